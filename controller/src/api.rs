@@ -1,7 +1,7 @@
 //! The APIs of the controller listener: the table from key to handler, and the code that all handlers share.
 //!
-//! [`protocol::guard`] checks the bytes before they are decoded. APIs that write go through the decision core: their
-//! rules are in [`crate::decide`], this module has only their wire format.
+//! [`protocol::guard`] validates the bytes before they are decoded. For APIs that change metadata, this module has only
+//! the wire format, and [`crate::decide`] has the rules.
 
 mod acls;
 mod api_versions;
@@ -56,23 +56,24 @@ pub(crate) use delegation_tokens::{Change as TokenChange, asked};
 struct Incoming<'a> {
     /// The name of the listener that it came in on.
     listener: &'a str,
-    /// What its sender may do.
+    /// The permissions of its sender.
     access: &'a Access,
     header: &'a RequestHeader,
     body: Bytes,
 }
 
-/// What a client needs for a request that the decision core answers.
+/// The permissions required for a request that [`crate::decide`] handles.
 pub(crate) enum Needs<Q: protocol::Request> {
-    /// The right to do this with the cluster.
+    /// Permission for this operation on the cluster.
     Cluster(Operation),
-    /// A right for each element. Elements without it get an error, and the others are served.
+    /// A permission for each resource in the request. Unauthorized resources get an error, and the others are
+    /// processed.
     Each(fn(&Check<'_>, &mut Q) -> Checked<Q::Response>),
 }
 
-/// A request that the decision core answers. The table has what it needs.
+/// A request that [`crate::decide`] handles. The API table implements this trait.
 pub(crate) trait Guarded: protocol::Request + Into<Request> {
-    /// What its sender needs.
+    /// The required permissions.
     const NEEDS: Needs<Self>;
 }
 
@@ -80,10 +81,10 @@ pub(crate) trait Guarded: protocol::Request + Into<Request> {
 ///
 /// - the key;
 /// - `direct` if the request comes to this listener only, `enveloped` if brokers also forward it for their clients;
-/// - what its sender needs: `cluster` with an operation on the cluster, `each` with a function of [`authorize`], `itself` if
-///   the handler authorizes it, or `nothing`;
-/// - `decided` with the type of the request if the decision core answers, `tokens` if it does so for a request about
-///   delegation tokens, `handler` with the call of another handler and the type of its response.
+/// - the required permission: `cluster` with an operation on the cluster, `each` with a function of [`authorize`],
+///   `itself` if the handler authorizes the request, or `nothing`;
+/// - how it is handled: `decided` with the request type if [`crate::decide`] handles it, `tokens` for the same with a
+///   delegation token request, or `handler` with the response type and a call to another handler.
 macro_rules! apis {
     (@needs cluster($right:ident) decided($request:ident)) => {
         impl Guarded for $request {
@@ -131,7 +132,7 @@ macro_rules! apis {
         $($key:ident, $from:ident, $needs:ident($($right:tt)*), $how:ident($($who:tt)+);)+) => {
         $(apis!(@needs $needs($($right)*) $how($($who)+));)+
 
-        /// Whether the controller answers requests of this API.
+        /// Whether the controller serves this API.
         pub(crate) fn is_served(api_key: i16) -> bool {
             matches!(api_key, $(ApiKey::$key)|+)
         }
@@ -144,7 +145,7 @@ macro_rules! apis {
             }
         }
 
-        /// Answers a request, if its sender may ask for it.
+        /// Authorizes a request and passes it to its handler.
         async fn answer(
             $controller: &ControllerHandle,
             Incoming { listener: $listener, access: $access, header: $header, body: $body }: Incoming<'_>,
@@ -157,10 +158,10 @@ macro_rules! apis {
             }
         }
 
-        /// The response to a request that no controller answered, with the reason.
+        /// An error response for a request that no controller has handled.
         ///
         /// # Errors
-        /// The response to this API has no place for an error.
+        /// This API's response cannot carry an error.
         pub(crate) fn failed(
             header: &RequestHeader,
             body: Bytes,
@@ -237,8 +238,8 @@ apis! {
 }
 
 impl ControllerHandle {
-    /// Answers one request that came in on `listener`, a controller listener. `body` is the part
-    /// after the request header.
+    /// Handles one request that arrived on the controller listener `listener`. `body` is the part after the request
+    /// header.
     ///
     /// # Errors
     /// The request has no response: the API is unknown, the version is not served, or the bytes are malformed.
@@ -248,20 +249,23 @@ impl ControllerHandle {
         header: &RequestHeader,
         body: Bytes,
     ) -> Result<EncodedResponse, InvalidRequest> {
-        let (key, version) = (header.api_key, header.api_version);
+        let key = header.api_key;
+        let version = header.api_version;
         let access = &self.access(requester, key);
-        // ApiVersions is answered in every version, so that a client can learn which versions there are.
+
+        // ApiVersions gets a response in any version, so that a client can learn the supported ones.
         if key == ApiKey::API_VERSIONS {
             return answer(self, Incoming { listener, access, header, body }).await;
         }
+
         if !is_taken(Listener::Controller, key, version) {
             return Err(invalid(header, "not served by a controller"));
         }
         checked(self, Incoming { listener, access, header, body }).await
     }
 
-    /// Answers a request of the broker in the same process: its own request, which needs no rights, or one that it forwards
-    /// for `client`. The broker has checked the version of the latter.
+    /// Handles a request from the broker in the same process. The broker's own requests need no permissions. For a
+    /// request that it forwards for `client`, it has already checked the version.
     ///
     /// # Errors
     /// See [`ControllerHandle::handle`].
@@ -278,8 +282,8 @@ impl ControllerHandle {
         checked(self, Incoming { listener: &self.shared().listener_name, access, header, body }).await
     }
 
-    /// What the sender of a request with this key may do. While the log is read at the start, only super users may do
-    /// something: the ACLs of the past may allow what is forbidden now.
+    /// The permissions of a request's sender. While the log is being replayed at startup, only super users have any,
+    /// because old ACLs may allow what is forbidden now.
     pub(crate) fn access(&self, requester: Requester, api_key: i16) -> Access {
         let shared = self.shared();
         let authorizer = shared.authorizer.as_ref().map(|authorizer| match shared.publisher.is_caught_up() {
@@ -290,7 +294,7 @@ impl ControllerHandle {
     }
 }
 
-/// Checks the bytes of a request, and answers it.
+/// Validates the bytes of a request, and handles it.
 async fn checked(
     controller: &ControllerHandle,
     incoming: Incoming<'_>,
@@ -299,14 +303,18 @@ async fn checked(
     if !is_served(header.api_key) {
         return Err(invalid(header, "not served by a controller"));
     }
+
     let checked = protocol::guard::check(header.api_key, header.api_version, &incoming.body);
     checked.map_err(|error| invalid(header, error))?;
+
+    // Log levels belong to this process, so changing them needs no decision.
     if header.api_key == ApiKey::INCREMENTAL_ALTER_CONFIGS
         && let Some(response) =
             loggers::alter(controller.node_id(), incoming.access, &decode(header, incoming.body.clone())?)
     {
         return encode(header, &response);
     }
+
     answer(controller, incoming).await
 }
 
@@ -326,7 +334,7 @@ where
     encode(header, &response)
 }
 
-/// Takes what the sender of a request may not ask for out of it.
+/// Authorizes a request, and removes the resources that its sender may not access.
 pub(crate) fn check<Q>(check: &Check<'_>, request: &mut Q) -> Checked<Q::Response>
 where
     Q: Guarded + Clone,
@@ -343,6 +351,7 @@ where
     }
 }
 
+/// Authorizes a request, charges its mutation quota, and passes it to the controller's loop.
 async fn decided<Q>(
     controller: &ControllerHandle,
     access: &Access,
@@ -356,6 +365,7 @@ where
     let mut request: Q = decode(header, body)?;
     let version = header.api_version;
     let cluster_right_deletes_topics = controller.shared().cluster_right_deletes_topics;
+
     let checked = check(
         &Check { access, image: &controller.image(), version, cluster_right_deletes_topics },
         &mut request,
@@ -365,17 +375,20 @@ where
         Checked::Partly(complete) => Some(complete),
         Checked::Refused(response) => return encode(header, &response),
     };
+
     let mut request = request.into();
     let charged = access.requester().and_then(|client| {
         let client = (&*client.principal.name, header.client_id.as_deref().unwrap_or_default());
         let now_ms = u64::try_from(steady_ms()).unwrap_or(0);
         controller.shared().mutations.charge(&controller.image(), client, (version, now_ms), &mut request)
     });
+
     let answered = controller.decide(version, request).await;
     let DecidedResponse { mut response, committed_offset, is_refused } = answered;
     if let Some(charged) = charged {
         controller.shared().mutations.settle(charged, &mut response);
     }
+
     let mut response = Q::Response::try_from(response)
         .map_err(|_| invalid(header, "the response belongs to a different API"))?;
     if let Some(complete) = complete {
@@ -388,7 +401,7 @@ fn decode<Q: Decodable + Message>(header: &RequestHeader, body: Bytes) -> Result
     protocol::guard::decode_checked(header.api_version, body).map_err(|error| invalid(header, error))
 }
 
-/// Response header and body, for a response that depends on no metadata record.
+/// Encodes the header and body of a response that depends on no metadata record.
 pub(crate) fn encode<R: Encodable + Message>(
     header: &RequestHeader,
     response: &R,

@@ -2,13 +2,12 @@
 //!
 //! ```text
 //!   request ─▶ who leads? ─┬─ this node ─▶ handle
-//!                 ▲        └─ another ──▶ connection (one for the node's own requests and one for those of clients,
-//!                 │                       requests one behind the other)
-//!                 └── NOT_CONTROLLER, connection lost, new leader: again, until the deadline
+//!                 ▲        └─ another ──▶ connection (one for this node's own requests, and one for forwarded ones)
+//!                 └── NOT_CONTROLLER, connection lost, new leader: retry until the deadline
 //! ```
 //!
-//! Source: `NodeToControllerChannelManager` and `ForwardingManager` (KIP-590). Like Kafka, it sends a request again
-//! after the connection was lost, although the controller may have carried out the first one.
+//! This corresponds to Kafka's `NodeToControllerChannelManager` and `ForwardingManager` (KIP-590). As in Kafka, a
+//! request is retried after a lost connection, even though the controller may have applied the first attempt.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -34,29 +33,29 @@ use crate::api::raft::topic_name;
 use crate::handle::{ControllerHandle, EncodedResponse};
 use crate::store::LeaderAndEpoch;
 
-/// Pauses between attempts (`reconnect.backoff.ms` of Kafka's channel is 50).
+/// The range of the retry backoff. Kafka's channel uses 50 ms (`reconnect.backoff.ms`).
 const RETRY_MIN: Duration = Duration::from_millis(10);
 const RETRY_MAX: Duration = Duration::from_millis(50);
-/// The largest answer that this node accepts from a controller.
+/// The maximum size of a controller's response.
 const RESPONSE_BYTES: usize = 100 * 1024 * 1024;
 
-/// Why there is no response of the active controller.
+/// Why there is no response from the active controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
-    /// No active controller answered in time.
+    /// No active controller responded in time.
     #[error("the active controller cannot be reached")]
     TimedOut,
     /// The active controller does not know this version of the request.
     #[error("the active controller does not support this version of the request")]
     UnsupportedVersion,
-    /// The active controller refused the request as such, or its response cannot be read.
+    /// The active controller rejected the whole request, or its response cannot be decoded.
     #[error("the active controller refused the request")]
     Refused,
 }
 
 impl Unavailable {
-    /// The error code for the client whose request was forwarded. `None` if its connection must be closed: the client
-    /// then asks again which versions there are.
+    /// The error code for the client whose request was forwarded. `None` if its connection must be closed, which makes
+    /// the client negotiate the API versions again.
     fn code(self) -> Option<ErrorCode> {
         match self {
             Self::TimedOut => Some(ErrorCode::REQUEST_TIMED_OUT),
@@ -66,29 +65,29 @@ impl Unavailable {
     }
 }
 
-/// A way to the active controller. Clones share its connections.
+/// A channel to the active controller. Clones share its connections.
 #[derive(Clone, Debug)]
 pub struct ActiveController {
     handle: ControllerHandle,
     runtime: Handle,
-    /// This node's own requests, heartbeats above all. They do not wait behind requests of clients.
+    /// For this node's own requests, so that heartbeats do not wait behind client requests.
     own: Arc<Link>,
     forwarded: Arc<Link>,
     forwarding: Forwarding,
-    /// Leader id and epoch of the controller that answered the last heartbeat.
-    told: Arc<parking_lot::Mutex<Option<(i32, i32)>>>,
+    /// The id and epoch of the controller that responded to the last heartbeat.
+    last_heartbeat_to: Arc<parking_lot::Mutex<Option<(i32, i32)>>>,
 }
 
-/// How requests of clients go to a controller on another node.
+/// How client requests are sent to a controller on another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Forwarding {
     /// In an Envelope, to a listener for controllers.
     Enveloped,
-    /// Unchanged. In ZooKeeper mode, the controller's listener is one for clients too.
+    /// Unchanged. In ZooKeeper mode, the controller's listener also serves clients.
     Plain,
 }
 
-/// One connection, to the controller that led last.
+/// One connection, to the most recent active controller.
 #[derive(Debug)]
 struct Link {
     limits: Arc<ClientLimits>,
@@ -120,8 +119,7 @@ enum Failed {
 }
 
 impl ActiveController {
-    /// Makes a way from this node to the active controller. `runtime` does the work;
-    /// `request_timeout` bounds one attempt.
+    /// Creates the channel. Requests run on `runtime`, and `request_timeout` limits each attempt.
     pub fn new(handle: ControllerHandle, runtime: Handle, request_timeout: Duration) -> Self {
         let limits = ClientLimits {
             client_id: handle.node_id().to_string(),
@@ -133,7 +131,14 @@ impl ActiveController {
         let limits = Arc::new(limits);
         let link = || Arc::new(Link { limits: limits.clone(), open: Mutex::new(None) });
         let forwarding = Forwarding::Enveloped;
-        Self { handle, runtime, own: link(), forwarded: link(), forwarding, told: Arc::default() }
+        Self {
+            handle,
+            runtime,
+            own: link(),
+            forwarded: link(),
+            forwarding,
+            last_heartbeat_to: Arc::default(),
+        }
     }
 
     /// For ZooKeeper mode, where the controller does not accept Envelope requests.
@@ -141,12 +146,13 @@ impl ActiveController {
         Self { forwarding: Forwarding::Plain, ..self }
     }
 
-    /// Completes when the active controller may not know that this node is alive: there is a new leader since the last
-    /// heartbeat was answered, or the connection of the last heartbeat has ended.
+    /// Completes when the active controller may not know that this node is alive, because the leader has changed or the
+    /// connection has closed since the last heartbeat.
     pub async fn lost_touch(&self) {
         let mut leader = self.handle.leader();
-        let told = *self.told.lock();
-        let is_local = told.is_some_and(|(id, _)| id == self.handle.node_id());
+        let last_heartbeat_to = *self.last_heartbeat_to.lock();
+        let is_local = last_heartbeat_to.is_some_and(|(id, _)| id == self.handle.node_id());
+
         let ended = async {
             let open = self.own.open.lock().await.as_ref().map(|(_, connection)| connection.clone());
             match open {
@@ -155,25 +161,27 @@ impl ActiveController {
                 _ => std::future::pending().await,
             }
         };
+
         let is_new = |leader: &LeaderAndEpoch| {
-            self.is_reachable(leader) && leader.leader_id.map(|id| (id, leader.epoch)) != told
+            self.is_reachable(leader) && leader.leader_id.map(|id| (id, leader.epoch)) != last_heartbeat_to
         };
         let another = async {
             if leader.wait_for(is_new).await.is_err() {
                 std::future::pending::<()>().await;
             }
         };
+
         tokio::select! {
             () = another => {}
             () = ended => {}
         }
     }
 
-    /// Sends a request of this node, header and body. The response also has header and body. When the caller stops
-    /// waiting, the request is not sent again.
+    /// Sends one of this node's own requests. Both the request and the response include their header. Dropping the
+    /// future stops the retries.
     ///
     /// # Errors
-    /// No controller answered within `timeout`, or its response cannot be read.
+    /// No controller responded within `timeout`, or its response cannot be decoded.
     pub async fn call(&self, request: Bytes, timeout: Duration) -> Result<EncodedResponse, Unavailable> {
         AbortOnDropHandle::new(self.spawn(Message::Own(request), timeout))
             .await
@@ -190,17 +198,18 @@ impl ActiveController {
         let mut frame = BytesMut::new();
         RequestHeader::put(Q::KEY, version, 0, Some(&self.handle.node_id().to_string()), &mut frame);
         request.encode(&mut frame, version).map_err(|_| Unavailable::UnsupportedVersion)?;
+
         let response = self.call(frame.freeze(), timeout).await?.bytes;
         let (_, start) =
             parse_response_header(Q::KEY, version, &response).map_err(|_| Unavailable::Refused)?;
         guard::decode_response::<Q>(version, response.slice(start..)).map_err(|_| Unavailable::Refused)
     }
 
-    /// Forwards the request of a client. The response's `committed_offset` covers everything that
-    /// the request changed. If there is no response, the result is a response that says why.
+    /// Forwards a client's request. The response's `committed_offset` covers everything that the request changed. If
+    /// the controller does not respond, the result is an error response.
     ///
     /// # Errors
-    /// The controller does not support the version, or the response of this API has no place for an error.
+    /// The controller does not support the version, or this API's response cannot carry an error.
     pub async fn forward(
         &self,
         request: Bytes,
@@ -219,7 +228,7 @@ impl ActiveController {
     fn spawn(&self, message: Message, timeout: Duration) -> JoinHandle<Result<EncodedResponse, Unavailable>> {
         let this = self.clone();
         let deadline = Instant::now() + timeout;
-        // This runtime never waits for the data of clients.
+        // Use the control runtime, which client traffic cannot block.
         self.runtime.spawn(async move {
             tokio::time::timeout_at(deadline, this.attempts(message))
                 .await
@@ -237,15 +246,16 @@ impl ActiveController {
                 attempt = self.attempt(&known, &message) => attempt,
                 () = is_replaced(&mut leader, &known) => continue,
             };
+
             match attempt {
-                Ok(answer) => {
+                Ok(response) => {
                     if message.is_own(ApiKey::BROKER_HEARTBEAT) {
-                        *self.told.lock() = known.leader_id.map(|id| (id, known.epoch));
+                        *self.last_heartbeat_to.lock() = known.leader_id.map(|id| (id, known.epoch));
                     }
-                    return Ok(answer);
+                    return Ok(response);
                 }
                 Err(Failed::Final(why)) => return Err(why),
-                // A new leader ends the pause early.
+                // A new leader ends the backoff early.
                 Err(Failed::Retry) => {
                     let pause = tokio::time::sleep(backoff.pause(known.epoch.unsigned_abs() << 16));
                     tokio::select! {
@@ -288,12 +298,12 @@ impl ActiveController {
         };
         let header = RequestHeader::parse(request).map_err(|_| Failed::Final(Unavailable::Refused))?;
         match self.handle.handle_local(client, &header, request.slice(header.body_start..)).await {
-            Ok(answer) if answer.is_refused => Err(Failed::Retry),
-            // In ZooKeeper mode, the broker counts its metadata by itself.
-            Ok(answer) if self.forwarding == Forwarding::Plain => {
-                Ok(EncodedResponse { committed_offset: -1, ..answer })
+            Ok(response) if response.is_refused => Err(Failed::Retry),
+            // In ZooKeeper mode, the controller's offsets mean nothing in the broker's metadata.
+            Ok(response) if self.forwarding == Forwarding::Plain => {
+                Ok(EncodedResponse { committed_offset: -1, ..response })
             }
-            Ok(answer) => Ok(answer),
+            Ok(response) => Ok(response),
             Err(error) => {
                 tracing::warn!("the controller refused a request: {error}");
                 Err(Failed::Final(Unavailable::UnsupportedVersion))
@@ -312,23 +322,25 @@ impl ActiveController {
             Message::Own(_) | Message::Forwarded(..) => &self.forwarded,
         };
         let connection = link.connection(address).await?;
-        let answered = match message {
+
+        let result = match message {
             Message::Own(request) => send_own(&connection, request).await,
             Message::Forwarded(request, _) if self.forwarding == Forwarding::Plain => {
                 send_own(&connection, request).await
             }
             Message::Forwarded(request, client) => send_envelope(&connection, request, client).await,
         };
-        let is_stale = match &answered {
-            Ok(answered) => matches!(answered, Err(Failed::Retry)),
+
+        let is_stale = match &result {
+            Ok(result) => matches!(result, Err(Failed::Retry)),
             Err(_) => true,
         };
         if is_stale {
-            // Kafka does the same: after an error or NOT_CONTROLLER it opens a new connection.
+            // As in Kafka, reconnect after an error or NOT_CONTROLLER.
             let mut open = link.open.lock().await;
             open.take_if(|(known, _)| known == address);
         }
-        answered
+        result
     }
 }
 
@@ -341,6 +353,7 @@ impl Link {
         {
             return Ok(connection.clone());
         }
+
         let limits = self.limits.clone();
         let connection =
             Connection::open_to_peer("The active controller", &address.host, address.port, limits).await?;
@@ -349,8 +362,8 @@ impl Link {
     }
 }
 
-/// Completes when another node leads, or when the leader has a new address. A new epoch alone is no reason to ask
-/// again: the node may have been the leader already when it was asked.
+/// Completes when the leader or its address changes. A new epoch alone is no reason to retry, because the node may
+/// already have been the leader when it got the request.
 async fn is_replaced(leader: &mut watch::Receiver<LeaderAndEpoch>, known: &LeaderAndEpoch) {
     let is_other = |leader: &LeaderAndEpoch| {
         leader.leader_id.is_some()
@@ -362,8 +375,8 @@ async fn is_replaced(leader: &mut watch::Receiver<LeaderAndEpoch>, known: &Leade
     }
 }
 
-/// Sends a request of this node without an envelope. The responses to all such requests have the error code
-/// right after the throttle time, except CreateTopics: it has one for each topic.
+/// Sends a request without an envelope. All responses to such requests have the error code right after the throttle
+/// time, except CreateTopics, which has one per topic.
 async fn send_own(
     connection: &Connection,
     request: &Bytes,
@@ -371,14 +384,17 @@ async fn send_own(
     let Ok(header) = RequestHeader::parse(request) else {
         return Ok(Err(Failed::Final(Unavailable::Refused)));
     };
-    let (key, version) = (header.api_key, header.api_version);
+    let key = header.api_key;
+    let version = header.api_version;
     if connection.versions().best(key, version..=version).is_none() {
         return Err(ClientError::UnsupportedVersion { key });
     }
+
     let sent = connection.call(key, version, &request[header.body_start..]);
     let is_creation = key == ApiKey::CREATE_TOPICS;
     let (body, committed_offset) = tokio::join!(biased; sent, committed_offset(connection, is_creation));
     let body = body?;
+
     let error = match is_creation {
         true => CreateTopicsResponse::decode(&mut body.clone(), version)
             .ok()
@@ -389,16 +405,19 @@ async fn send_own(
     if error == ErrorCode::NOT_CONTROLLER.code() {
         return Ok(Err(Failed::Retry));
     }
+
     let mut bytes = BytesMut::new();
     put_response_header(key, version, header.correlation_id, &mut bytes);
     bytes.put_slice(&body);
     Ok(Ok(EncodedResponse { bytes: bytes.freeze(), committed_offset, is_refused: false }))
 }
 
-/// How far the metadata is committed, after the request before this one. -1 if that request writes nothing.
+/// Asks for the last committed offset, after the preceding request on this connection. Returns -1 if that request
+/// writes nothing.
 async fn committed_offset(connection: &Connection, may_write: bool) -> i64 {
     let version = connection.versions().best(DescribeQuorumRequest::KEY, 0..=2);
     let Some(version) = version.filter(|_| may_write) else { return -1 };
+
     let partition = PartitionData::default().with_partition_index(0);
     let topic = TopicData::default().with_topic_name(topic_name()).with_partitions(vec![partition]);
     let quorum = DescribeQuorumRequest::default().with_topics(vec![topic]);
@@ -407,8 +426,8 @@ async fn committed_offset(connection: &Connection, may_write: bool) -> i64 {
     partition.map_or(-1, |partition| partition.high_watermark - 1).max(-1)
 }
 
-/// Sends a client's request in an envelope. A DescribeQuorum request follows on the same connection: its response comes
-/// later and tells how far the metadata is committed.
+/// Sends a client's request in an envelope. A DescribeQuorum request follows on the same connection, and its response
+/// gives an offset that covers the changes.
 async fn send_envelope(
     connection: &Connection,
     request: &Bytes,
@@ -422,12 +441,14 @@ async fn send_envelope(
         .with_request_data(request.clone())
         .with_request_principal(Some(client.principal.to_envelope()))
         .with_client_host_address(host);
+
     let sent = connection.request_in(0, &envelope);
-    // The envelope is in the queue first, because `join!` polls it first.
+    // The envelope is sent first, because `join!` polls it first.
     let described = committed_offset(connection, may_write(request));
-    let (answer, committed_offset) = tokio::join!(biased; sent, described);
-    let answer = answer?;
-    match ErrorCode(answer.error_code) {
+    let (response, committed_offset) = tokio::join!(biased; sent, described);
+    let response = response?;
+
+    match ErrorCode(response.error_code) {
         ErrorCode::NONE => {}
         ErrorCode::NOT_CONTROLLER => return Ok(Err(Failed::Retry)),
         ErrorCode::UNSUPPORTED_VERSION => return Ok(Err(Failed::Final(Unavailable::UnsupportedVersion))),
@@ -437,7 +458,7 @@ async fn send_envelope(
             return Ok(Err(Failed::Final(Unavailable::Refused)));
         }
     }
-    let Some(bytes) = answer.response_data else { return Ok(Err(Failed::Final(Unavailable::Refused))) };
+    let Some(bytes) = response.response_data else { return Ok(Err(Failed::Final(Unavailable::Refused))) };
     Ok(Ok(EncodedResponse { bytes, committed_offset, is_refused: false }))
 }
 
@@ -484,7 +505,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_hears_why_its_request_was_not_carried_out() {
+    async fn envelope_error_is_translated_for_the_client() {
         let mut request = BytesMut::new();
         RequestHeader::put(CreateTopicsRequest::KEY, 7, 1, Some("client"), &mut request);
         let topic = protocol::messages::create_topics_request::CreatableTopic::default();
@@ -499,22 +520,24 @@ mod tests {
             let port = listener.local_addr().unwrap().port();
             let serving = tokio::spawn(refuse_envelopes(listener, error));
             let connection = Connection::open("127.0.0.1", port, Arc::default()).await.unwrap();
-            let answered =
+            let result =
                 send_envelope(&connection, &request, &Requester::anonymous(Ipv4Addr::LOCALHOST.into()))
                     .await
                     .unwrap();
-            let Err(Failed::Final(why)) = answered else { panic!("an envelope with an error has no answer") };
+            let Err(Failed::Final(why)) = result else { panic!("an envelope with an error has no response") };
             assert_eq!(why.code(), heard);
             drop(connection);
             assert!(serving.await.unwrap().is_err(), "the connection has ended");
         }
         let header = RequestHeader::parse(&request).unwrap();
         let body = request.slice(header.body_start..);
-        let answer = api::failed(&header, body, ErrorCode::UNKNOWN_SERVER_ERROR).unwrap();
-        let (_, start) = protocol::request::parse_response_header(header.api_key, 7, &answer.bytes).unwrap();
-        let answer =
-            protocol::guard::decode_response::<CreateTopicsRequest>(7, answer.bytes.slice(start..)).unwrap();
-        let answer: CreateTopicsResponse = answer;
-        assert_eq!(answer.topics[0].error_code, ErrorCode::UNKNOWN_SERVER_ERROR.code());
+        let response = api::failed(&header, body, ErrorCode::UNKNOWN_SERVER_ERROR).unwrap();
+        let (_, start) =
+            protocol::request::parse_response_header(header.api_key, 7, &response.bytes).unwrap();
+        let response =
+            protocol::guard::decode_response::<CreateTopicsRequest>(7, response.bytes.slice(start..))
+                .unwrap();
+        let response: CreateTopicsResponse = response;
+        assert_eq!(response.topics[0].error_code, ErrorCode::UNKNOWN_SERVER_ERROR.code());
     }
 }

@@ -1,16 +1,17 @@
-//! The controller's loop: one task that owns the tip image, makes the decisions, and publishes what is committed.
+//! The controller's event loop: one task that owns the tip image, makes the decisions, and publishes committed
+//! metadata.
 //!
 //! ```text
 //!   requests ─┐                                     ┌─▶ tip image (decide here)
 //!   timers ───┼─▶ Event ─▶ decide(tip, event) ─▶ records
-//!   store ────┘                                     └─▶ store.append ─▶ Committed ─▶ publish, then answer
+//!   store ────┘                                     └─▶ store.append ─▶ Committed ─▶ publish, then respond
 //! ```
 //!
 //! Invariants:
 //!
-//! - The controller decides on the tip, which includes uncommitted records. It publishes only committed metadata.
-//! - A response leaves after all records that it depends on are committed and published.
-//! - A controller that loses the leadership drops the tip and everything that waits.
+//! - Decisions are based on the tip, which includes uncommitted records. Only committed metadata is published.
+//! - A response is sent only after all records that it depends on are committed and published.
+//! - A controller that loses leadership discards the tip and all pending requests.
 //!
 //! Group commit: the loop decides all requests that have arrived, appends their records, and flushes once.
 
@@ -35,7 +36,7 @@ use protocol::messages::ControllerRegistrationRequest;
 use protocol::records::Record;
 use tokio::sync::{mpsc, oneshot};
 
-use self::delayed_responses::{Held, Progress};
+use self::delayed_responses::{DelayedResponses, Progress};
 use crate::api_error::ApiError;
 use crate::decide::{Rules, UNCLEAN_ELECTION};
 use crate::entropy::Entropy;
@@ -47,15 +48,15 @@ use crate::metrics::Metrics;
 use crate::publisher::Publisher;
 use crate::store::{CommittedBatch, KraftQuorum, MetadataStore, StoreEvent};
 
-/// Requests that can wait for the controller. When the queue is full, further requests wait at their connections.
+/// Capacity of the request queue. When it is full, further requests wait on their connections.
 pub(crate) const COMMANDS_MAX: usize = 4_096;
-/// Health checks that can wait for the controller.
+/// Capacity of the health check queue.
 pub(crate) const PINGS_MAX: usize = 4;
-/// The most requests that are decided before one flush.
+/// The maximum number of requests that share one flush.
 const GROUP_MAX: usize = 1_024;
-/// A timer that fires this late shows that the process was stopped for a while.
+/// A timer that fires this late indicates that the process was paused.
 const PROCESS_PAUSE_MIN_MS: i64 = 500;
-/// How often the controller looks for partitions without a leader that need an unclean election.
+/// How often the controller checks for leaderless partitions that need an unclean election.
 const UNCLEAN_CHECK_MS: i64 = 300_000;
 
 /// A request for the loop.
@@ -65,18 +66,18 @@ pub(crate) struct Command {
     pub(crate) version: i16,
     /// The request.
     pub(crate) request: Request,
-    /// Takes the response. The caller may have stopped waiting.
+    /// The channel for the response. The caller may have stopped waiting.
     pub(crate) reply: oneshot::Sender<DecidedResponse>,
 }
 
-/// The periods of what the controller does without a request, in ms. `None` means never.
+/// The intervals of the controller's periodic work, in ms. `None` disables the work.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Periods {
-    /// Between two elections of preferred leaders.
+    /// The interval between preferred leader elections.
     pub(crate) rebalance_ms: Option<i64>,
-    /// Between two NoOp records.
+    /// A NoOp record is written after this long without any other record.
     pub(crate) idle_ms: Option<i64>,
-    /// The controller looks at a broker after this time without a sign of life.
+    /// A broker is probed after this long without a heartbeat or a metadata fetch.
     pub(crate) quiet_ms: Option<i64>,
     /// The longest time between two snapshots, if there are new records.
     pub(crate) snapshot_ms: Option<i64>,
@@ -110,12 +111,13 @@ pub(crate) struct Setup {
     pub(crate) commands: mpsc::Receiver<Command>,
     /// The connections of brokers to this controller.
     pub(crate) brokers: Arc<BrokerConnections>,
+    /// The ids of brokers whose last connection to this controller has closed.
     pub(crate) departures: mpsc::Receiver<i32>,
-    /// Requests of the health check. A loop that is not stuck answers them.
+    /// Health checks. Responding to one shows that the loop is not stuck.
     pub(crate) pings: mpsc::Receiver<oneshot::Sender<()>>,
-    /// Asks the loop to stop in good order.
+    /// Asks the loop to shut down gracefully.
     pub(crate) stop: oneshot::Receiver<()>,
-    /// A steady clock in ms.
+    /// A monotonic clock in ms.
     pub(crate) clock: Clock,
 }
 
@@ -153,11 +155,11 @@ impl Setup {
     }
 }
 
-/// Records that were appended and not committed yet, or a response that waits for earlier records.
+/// Appended records that are not committed yet, or a response that waits for earlier records to commit.
 struct Pending {
     last_offset: i64,
     deltas: Vec<MetadataDelta>,
-    answer: Option<(oneshot::Sender<DecidedResponse>, Response)>,
+    response: Option<(oneshot::Sender<DecidedResponse>, Response)>,
     /// When the records were appended; `None` if there are none.
     appended_at: Option<Instant>,
 }
@@ -168,19 +170,19 @@ struct Active {
     tip: Loader,
     liveness: Liveness,
     pending: VecDeque<Pending>,
-    /// The remaining steps of large changes, each with the request that waits for its end. One change ends before the
-    /// next begins: one may elect the very leaders that another takes away.
+    /// The remaining steps of large changes, each with the caller that waits for it. A change finishes before the next
+    /// one resumes, because one may elect the same leaders that the other removes.
     unfinished: VecDeque<(Event, Option<oneshot::Sender<DecidedResponse>>)>,
     /// See [`crate::decide::View::resume_at`].
     resume_at: Option<(uuid::Uuid, i32)>,
-    held: Held,
+    delayed: DelayedResponses,
     probes: LivenessProbes,
-    /// When the controller looks for silent brokers.
+    /// When to check for silent brokers next.
     quiet_at: Option<i64>,
     rebalance_at: Option<i64>,
     unclean_at: i64,
     idle_at: Option<i64>,
-    /// When the controller looks for delegation tokens that have expired.
+    /// When to check for expired delegation tokens next.
     tokens_at: Option<i64>,
 }
 
@@ -198,7 +200,7 @@ pub(crate) struct Controller<S> {
 /// Runs the controller until it is stopped or fails.
 ///
 /// # Errors
-/// The store failed, or the log contradicts itself. The process should end.
+/// The store failed, or the log cannot be replayed. The process should exit.
 pub(crate) async fn run<S: MetadataStore>(setup: Setup, store: S) -> Result<(), String> {
     let mut controller = Controller::new(setup, store);
     let result = controller.run().await;
@@ -207,21 +209,22 @@ pub(crate) async fn run<S: MetadataStore>(setup: Setup, store: S) -> Result<(), 
     result
 }
 
+/// The reason why the loop woke up.
 enum Wake {
     Stop,
     Store(StoreEvent),
     Command(Command),
     Ping(oneshot::Sender<()>),
-    /// The last connection of this broker has ended.
+    /// The last connection of this broker has closed.
     Departure(i32),
-    /// A look at a broker has ended.
+    /// A liveness probe has finished.
     Probed(Probe),
     Timer,
     NoMoreCommands,
 }
 
 impl<S: MetadataStore> Controller<S> {
-    /// A controller before the first event.
+    /// Creates an inactive controller with an empty image.
     pub(crate) fn new(setup: Setup, store: S) -> Self {
         let committed = Loader::new(MetadataImage::empty());
         Self {
@@ -244,7 +247,9 @@ impl<S: MetadataStore> Controller<S> {
     async fn run(&mut self) -> Result<(), String> {
         let mut stopping = false;
         let mut commands_open = true;
+
         loop {
+            // Wait for the next input. The branches are polled in order, so store events come before new requests.
             let deadline = self.next_deadline();
             let now_ms = self.setup.clock.now_ms();
             let wake = tokio::select! {
@@ -259,10 +264,13 @@ impl<S: MetadataStore> Controller<S> {
                 probe = next_probe(&mut self.active) => Wake::Probed(probe),
                 () = wait_until(deadline, now_ms) => Wake::Timer,
             };
-            self.note_sleep(deadline.map(|at| at.max(now_ms)));
-            // Due work gets its turn even under constant load.
+
+            self.detect_process_pause(deadline.map(|at| at.max(now_ms)));
+
+            // Under constant load the timer branch never wins, so the deadline is checked after every input.
             let is_due = matches!(wake, Wake::Timer) || deadline.is_some_and(|at| at <= now_ms);
             let woken = Instant::now();
+
             match wake {
                 Wake::Stop => {
                     stopping = true;
@@ -278,23 +286,28 @@ impl<S: MetadataStore> Controller<S> {
                 Wake::Timer => {}
                 Wake::NoMoreCommands => commands_open = false,
             }
+
             if is_due {
-                // A heartbeat may be waiting in the queue: it counts before its broker's session can end.
+                // Handle queued requests first: one of them may be the heartbeat that keeps a session from expiring.
                 if let Ok(command) = self.setup.commands.try_recv() {
                     self.on_commands(command)?;
                 }
                 self.on_timer()?;
             }
+
+            // Group commit: one flush covers everything that this iteration has appended.
             self.store.flush();
             self.setup.metrics.processing.add(woken.elapsed());
         }
     }
 
-    /// Detects that the process was stopped for a while. It heard no heartbeats during that time, so
-    /// every session gets longer.
-    fn note_sleep(&mut self, deadline: Option<i64>) {
+    /// Extends all broker sessions if the timer fired very late. The process was paused, and could not receive
+    /// heartbeats.
+    fn detect_process_pause(&mut self, deadline: Option<i64>) {
         let late_ms = deadline.map_or(0, |at| self.now_ms() - at);
-        if let Some(active) = self.active.as_mut().filter(|_| late_ms > PROCESS_PAUSE_MIN_MS) {
+        if late_ms > PROCESS_PAUSE_MIN_MS
+            && let Some(active) = &mut self.active
+        {
             tracing::warn!(
                 late_ms,
                 "The process was paused: extending all broker sessions by the length of the pause"
@@ -303,12 +316,12 @@ impl<S: MetadataStore> Controller<S> {
         }
     }
 
-    /// The finalized `kraft.version`, and the ids of the voters: level 0 and nobody without a Raft quorum.
+    /// The finalized `kraft.version` and the voter ids. Without a Raft quorum, these are 0 and an empty list.
     fn quorum(&self) -> (i16, Vec<i32>) {
         self.store.kraft().map(KraftQuorum::quorum).unwrap_or_default()
     }
 
-    /// When a broker last asked for metadata, as far as the store knows.
+    /// When a broker last fetched the metadata log; `i64::MIN` if that is unknown.
     fn heard_at(&self, broker: i32) -> i64 {
         self.store.kraft().map_or(i64::MIN, |quorum| quorum.heard_at(broker))
     }
@@ -317,15 +330,16 @@ impl<S: MetadataStore> Controller<S> {
         self.setup.clock.now_ms()
     }
 
-    /// Handles one event of the metadata log.
+    /// Handles one event from the store.
     pub(crate) fn on_store_event(&mut self, event: StoreEvent) -> Result<(), String> {
         match event {
-            StoreEvent::Observed(batches) if self.active.is_some() => self.on_foreign(batches)?,
+            StoreEvent::Observed(batches) if self.active.is_some() => self.on_external_records(batches)?,
             StoreEvent::Observed(batches) => {
                 for batch in batches {
                     self.committed
                         .replay_batch(batch.base_offset, batch.epoch, batch.timestamp_ms, &batch.records)
                         .map_err(|error| format!("metadata log: {error}"))?;
+                    // A control batch has no metadata records, but it uses up offsets.
                     if batch.records.is_empty() {
                         self.committed.skip(batch.last_offset, batch.epoch, batch.timestamp_ms);
                     }
@@ -337,6 +351,7 @@ impl<S: MetadataStore> Controller<S> {
                 image.set_kraft_version(self.quorum().0);
                 let image = image.after().clone();
                 let before = MetadataImage::clone(&self.setup.publisher.image());
+
                 self.snapshot_offset = image.next_offset();
                 self.setup.metrics.set_snapshot_offset(self.snapshot_offset);
                 self.committed = Loader::new(image.clone());
@@ -345,14 +360,16 @@ impl<S: MetadataStore> Controller<S> {
             StoreEvent::Asked(event) => self.decide(&event, None)?,
             StoreEvent::Leading { epoch } => self.activate(epoch)?,
             StoreEvent::Committed(high_watermark) => {
-                self.note_control_records();
+                self.skip_control_records();
                 self.on_committed(high_watermark);
             }
-            StoreEvent::Heard => self.release_held(),
+            StoreEvent::Heard => self.release_delayed_responses(),
             StoreEvent::Fenced => self.drop_active(),
             StoreEvent::Stopped => {}
             StoreEvent::Failed(reason) => return Err(reason),
         }
+
+        // The metadata is caught up once the store has reported everything below the high watermark.
         let publisher = &self.setup.publisher;
         if !publisher.is_caught_up() && self.store.kraft().is_some_and(KraftQuorum::has_reported_all) {
             publisher.caught_up();
@@ -360,32 +377,39 @@ impl<S: MetadataStore> Controller<S> {
         Ok(())
     }
 
-    /// Takes in records of somebody else while this node is the active controller: a tool or a broker has written to the
-    /// store. They are durable, and follow everything that was decided before. Partitions may need a leader afterwards.
-    fn on_foreign(&mut self, batches: Vec<CommittedBatch>) -> Result<(), String> {
+    /// Applies records that a tool or a broker wrote to the store while this node is the active controller. They are
+    /// already durable, and are ordered after all earlier decisions.
+    fn on_external_records(&mut self, batches: Vec<CommittedBatch>) -> Result<(), String> {
         let now_ms = self.now_ms();
         let Some(active) = &mut self.active else { return Ok(()) };
-        let mut concerns_leaders = false;
+
+        let mut needs_election = false;
         for batch in batches {
             for (offset, record) in (batch.base_offset..).zip(&batch.records) {
                 let replayed = active.tip.replay(offset, batch.epoch, batch.timestamp_ms, record);
                 replayed.map_err(|error| format!("external metadata change: {error}"))?;
+
                 if let Record::RegisterBroker(record) = record {
-                    // The last process of this broker may have looked dead. This one has just begun.
+                    // The broker's previous process may have been suspected dead. The new one gets a fresh session.
                     active.liveness.update(LivenessUpdate::Register(record.broker_id), now_ms, offset);
                 }
-                // Apache Kafka elects at once in ZooKeeper mode, and with its next periodic check in KRaft mode.
-                concerns_leaders |=
-                    matches!(record, Record::Config(config) if config.name == UNCLEAN_ELECTION);
+
+                // Enabling unclean elections triggers one immediately, as Apache Kafka does in ZooKeeper mode. In KRaft
+                // mode, Kafka waits for its next periodic check.
+                needs_election |= matches!(record, Record::Config(config) if config.name == UNCLEAN_ELECTION);
             }
+
+            // Changes to brokers or partitions can leave a partition without a leader.
             let deltas = active.tip.publish();
-            let changes = deltas.iter().map(|delta| &delta.changes);
-            concerns_leaders |=
-                changes.into_iter().any(|all| !all.brokers.is_empty() || !all.partitions.is_empty());
+            needs_election |= deltas
+                .iter()
+                .any(|delta| !delta.changes.brokers.is_empty() || !delta.changes.partitions.is_empty());
+
             let last_offset = batch.last_offset;
-            active.pending.push_back(Pending { last_offset, deltas, answer: None, appended_at: None });
+            active.pending.push_back(Pending { last_offset, deltas, response: None, appended_at: None });
         }
-        if concerns_leaders { self.decide(&Event::ElectionDue, None) } else { Ok(()) }
+
+        if needs_election { self.decide(&Event::ElectionDue, None) } else { Ok(()) }
     }
 
     fn publish_committed(&mut self) {
@@ -396,7 +420,9 @@ impl<S: MetadataStore> Controller<S> {
         self.maybe_snapshot();
     }
 
+    /// Makes this node the active controller for `epoch`.
     fn activate(&mut self, epoch: i32) -> Result<(), String> {
+        // The tip starts as the committed image, which the store has brought up to date.
         let now_ms = self.now_ms();
         let mut tip = self.committed.clone();
         let quorum = self.quorum();
@@ -404,6 +430,7 @@ impl<S: MetadataStore> Controller<S> {
         (rules.kraft_version, rules.quorum) = quorum;
         tip.set_kraft_version(rules.kraft_version);
         let in_transaction = tip.in_transaction();
+
         tracing::info!(epoch, next_offset = tip.image().next_offset(), "Becoming the active controller");
         self.setup.publisher.caught_up();
         self.setup.metrics.set_active(true);
@@ -414,7 +441,7 @@ impl<S: MetadataStore> Controller<S> {
             pending: VecDeque::new(),
             unfinished: VecDeque::new(),
             resume_at: None,
-            held: Held::default(),
+            delayed: DelayedResponses::default(),
             probes: LivenessProbes::default(),
             quiet_at: self.setup.periods.quiet_ms.map(|period| now_ms + period),
             rebalance_at: self.setup.periods.rebalance_ms.map(|period| now_ms + period),
@@ -422,43 +449,49 @@ impl<S: MetadataStore> Controller<S> {
             idle_at: self.setup.periods.idle_ms.map(|period| now_ms + period),
             tokens_at: self.tokens_at(now_ms),
         });
+
+        // Bootstrap an empty log, or clean up after the previous controller.
         let bootstrap = self.setup.bootstrap.clone();
         self.decide(&Event::Activated { bootstrap, in_transaction }, None)?;
         self.register_itself()?;
-        // Some brokers may have died together with the last controller.
+
+        // Some brokers may have died together with the previous controller.
         self.start_probe(|_| true);
-        // Requests that arrived during the start share the first flush, such as the registration of this node's broker.
+
+        // Requests that arrived during startup, such as the registration of this node's broker, share the first flush.
         match self.setup.commands.try_recv() {
             Ok(command) => self.on_commands(command),
             Err(_) => Ok(()),
         }
     }
 
-    /// Registers this controller. Every controller registers; the active one needs no request over the network for it.
+    /// Registers the active controller. The other controllers register by sending it a request.
     fn register_itself(&mut self) -> Result<(), String> {
         let registration = self.setup.registration.clone();
         let Some(active) = &self.active else { return Ok(()) };
         let image = active.tip.image();
         let known = image.cluster.controllers.get(&registration.controller_id);
-        let done = known.is_some_and(|known| known.incarnation_id == registration.incarnation_id);
-        if done || !image.features.metadata_version().is_controller_registration_supported() {
+        let is_registered = known.is_some_and(|known| known.incarnation_id == registration.incarnation_id);
+        if is_registered || !image.features.metadata_version().is_controller_registration_supported() {
             return Ok(());
         }
+
         self.decide(&Event::Request { version: 0, request: registration.into() }, None)
     }
 
-    /// Decides `command` and all others that have arrived. One flush follows for all of them.
+    /// Decides `command` and the other queued requests, up to [`GROUP_MAX`]. They all share one flush.
     pub(crate) fn on_commands(&mut self, command: Command) -> Result<(), String> {
         let mut next = Some(command);
         for left in (0..GROUP_MAX).rev() {
             let Some(Command { version, request, reply }) = next.take() else { break };
             if let Some(active) = &mut self.active {
                 if matches!(request, Request::SteerPartition(_)) {
-                    // The election of preferred leaders must not undo it in the middle of the test.
+                    // Postpone the preferred leader election, so that it does not undo a test's leader move.
                     let now_ms = self.setup.clock.now_ms();
                     active.rebalance_at = self.setup.periods.rebalance_ms.map(|period| now_ms + period);
                 }
-                self.note_successor(&request)?;
+
+                self.check_previous_process(&request)?;
                 if matches!(request, Request::CreateTopics(_)) {
                     self.setup.rules.names_in_deletion = self.store.names_in_deletion();
                 }
@@ -467,6 +500,7 @@ impl<S: MetadataStore> Controller<S> {
                 // The caller may have stopped waiting.
                 let _ = reply.send(refusal(version, &request));
             }
+
             if left > 0 {
                 next = self.setup.commands.try_recv().ok();
             }
@@ -474,23 +508,26 @@ impl<S: MetadataStore> Controller<S> {
         Ok(())
     }
 
-    /// Takes note of the records that the store wrote itself, such as a change of the voters: they use offsets too.
-    fn note_control_records(&mut self) {
+    /// Advances the tip past records that the store wrote itself, such as a voter change. They use up offsets too.
+    fn skip_control_records(&mut self) {
         let (now_ms, quorum) = (self.now_ms(), self.quorum());
         let Some(active) = &mut self.active else { return };
         let Some(end_offset) = self.store.end_offset() else { return };
         if active.tip.image().next_offset() >= end_offset {
             return;
         }
+
+        // The control records may have changed `kraft.version` or the voters.
         let rules = &mut self.setup.rules;
         (rules.kraft_version, rules.quorum) = quorum;
         active.tip.set_kraft_version(rules.kraft_version);
+
         active.tip.skip(end_offset - 1, active.epoch, now_ms);
         let deltas = active.tip.publish();
         active.pending.push_back(Pending {
             last_offset: end_offset - 1,
             deltas,
-            answer: None,
+            response: None,
             appended_at: None,
         });
     }
@@ -499,55 +536,68 @@ impl<S: MetadataStore> Controller<S> {
     fn on_committed(&mut self, high_watermark: i64) {
         let now_ms = self.now_ms();
         let Some(active) = &mut self.active else { return };
+
         while let Some(pending) = active.pending.pop_front_if(|pending| pending.last_offset < high_watermark)
         {
             if let Some(last) = pending.deltas.last() {
                 self.committed = Loader::new(last.after().clone());
             }
+
             for delta in pending.deltas {
                 if delta.adds_or_removes_partitions() {
-                    active.held.partitions_changed(pending.last_offset);
+                    active.delayed.partitions_changed(pending.last_offset);
                 }
                 self.setup.metrics.committed(&delta);
                 self.setup.publisher.publish(delta);
             }
+
             if let Some(appended_at) = pending.appended_at {
                 self.setup.metrics.commits.add(appended_at.elapsed());
             }
-            match pending.answer {
-                Some((reply, response)) if Held::concerns(&response) => {
+
+            // A client that has changed topics may contact any broker next, so such a response also waits for the
+            // brokers.
+            match pending.response {
+                Some((reply, response)) if DelayedResponses::concerns(&response) => {
                     let grace_ms = dead_brokers::grace_ms(&self.setup.leniency);
-                    active.held.keep(now_ms + grace_ms, pending.last_offset, reply, response);
+                    active.delayed.keep(now_ms + grace_ms, pending.last_offset, reply, response);
                 }
                 Some((reply, response)) => send(reply, response, pending.last_offset),
                 None => {}
             }
         }
-        self.release_held();
+
+        self.release_delayed_responses();
         self.maybe_snapshot();
     }
 
-    /// Sends the held answers that every live broker can act on.
+    /// Sends the delayed responses whose metadata has reached every live broker.
     ///
-    /// In KRaft mode, this node's own broker always knows what is committed. If it is the only live broker, nothing waits
-    /// here: it applies the records before its client gets the response.
-    fn release_held(&mut self) {
+    /// In KRaft mode, this node's own broker always knows what is committed. If it is the only live broker, there is no
+    /// need to wait, because it applies the records before it passes the response to its client.
+    fn release_delayed_responses(&mut self) {
         let now_ms = self.now_ms();
-        let Some(active) = self.active.as_mut().filter(|active| !active.held.is_empty()) else { return };
-        let (store, own) = (&mut self.store, self.setup.rules.node_id);
+        let Some(active) = self.active.as_mut().filter(|active| !active.delayed.is_empty()) else { return };
+        let store = &mut self.store;
+        let own_id = self.setup.rules.node_id;
+
         let brokers = active.tip.image().cluster.brokers.values();
         let mut live: Vec<i32> = brokers.filter(|b| !b.fenced).map(|b| b.id).collect();
-        if live == [own] && store.kraft().is_some() {
+        if live == [own_id] && store.kraft().is_some() {
             live.clear();
         }
+
+        // Without a metadata log, brokers report their progress promptly, so a late broker that has caught up is waited
+        // for again.
         let liveness = &active.liveness;
         if store.kraft().is_none() {
-            active.held.forget_lateness(|broker| liveness.metadata_offset(broker));
+            active.delayed.forget_lateness(|broker| liveness.metadata_offset(broker));
         }
-        active.held.release(now_ms, &live, |broker, offset| {
+
+        active.delayed.release(now_ms, &live, |broker, offset| {
             if liveness.metadata_offset(broker) >= offset {
                 Progress::Applied
-            } else if broker == own
+            } else if broker == own_id
                 || store.kraft_mut().is_none_or(|quorum| quorum.is_known_to(broker, offset + 1))
             {
                 Progress::Known
@@ -557,25 +607,30 @@ impl<S: MetadataStore> Controller<S> {
         });
     }
 
-    /// Ends this node's time as the active controller. The tip and everything that waits are void.
+    /// Steps down as the active controller, and discards the tip and all pending requests.
     pub(crate) fn drop_active(&mut self) {
         let Some(mut active) = self.active.take() else { return };
-        // Held answers depend only on committed records, so they are still right.
-        active.held.release_all();
+
+        // Delayed responses depend only on committed records, so they are still valid.
+        active.delayed.release_all();
         self.setup.metrics.set_active(false);
         tracing::info!(epoch = active.epoch, "No longer the active controller");
-        // The callers see their channels close, and answer NOT_CONTROLLER.
+
+        // The callers see their channels close, and respond with NOT_CONTROLLER.
         drop(active.pending);
     }
 
     /// When [`Controller::on_timer`] is due.
     pub(crate) fn next_deadline(&self) -> Option<i64> {
         let active = self.active.as_ref()?;
+        // The next step of a large change is due immediately.
         if !active.unfinished.is_empty() {
             return Some(self.now_ms());
         }
+
         let timeout_ms = self.setup.rules.session_timeout_ms;
         let expiry = active.liveness.next_expiry(active.tip.image(), timeout_ms).map(|(at, _)| at);
+
         let several_brokers = active.tip.image().cluster.brokers.len() > 1;
         // With a single broker no leader can move, so these timers need not wake the loop.
         let periodic = [active.rebalance_at, Some(active.unclean_at), active.quiet_at]
@@ -586,27 +641,31 @@ impl<S: MetadataStore> Controller<S> {
             active.tokens_at.filter(|_| !active.tip.image().tokens.is_empty()),
             active.idle_at,
             self.snapshot_due_at,
-            active.held.next_deadline(self.now_ms()),
+            active.delayed.next_deadline(self.now_ms()),
         ]);
         all.flatten().min()
     }
 
-    /// When the controller looks for expired tokens the next time.
+    /// When to check for expired delegation tokens next.
     fn tokens_at(&self, now_ms: i64) -> Option<i64> {
         self.setup.rules.tokens.as_ref().map(|tokens| now_ms.saturating_add(tokens.check_interval_ms))
     }
 
     /// Does all work that is due.
     pub(crate) fn on_timer(&mut self) -> Result<(), String> {
-        self.release_held();
+        self.release_delayed_responses();
         self.renew_connected_sessions();
         self.probe_silent_brokers();
+
+        // Continue a large change by one step. Sessions expire only when no such change is in progress.
         let now_ms = self.now_ms();
         let unfinished = self.active.as_mut().and_then(|active| active.unfinished.pop_front());
         match unfinished {
             Some((event, reply)) => self.decide(&event, reply)?,
             None => self.decide(&Event::SessionsDue, None)?,
         }
+
+        // Collect the periodic work that is due, and schedule its next run.
         let tokens_at = self.tokens_at(now_ms);
         let Some(active) = &mut self.active else { return Ok(()) };
         let mut due = Vec::new();
@@ -625,6 +684,7 @@ impl<S: MetadataStore> Controller<S> {
         if active.idle_at.is_some_and(|at| at <= now_ms) {
             due.push(Event::Idle);
         }
+
         for event in due {
             self.decide(&event, None)?;
         }
@@ -632,7 +692,7 @@ impl<S: MetadataStore> Controller<S> {
         Ok(())
     }
 
-    /// Whether a broker comes or goes, and clients wait for new leaders. A snapshot would delay them.
+    /// Whether a broker is joining or leaving, so that clients are waiting for new leaders.
     fn is_moving_leaders(&self, now_ms: i64) -> bool {
         let Some(active) = &self.active else { return false };
         let expiry = active.liveness.next_expiry(active.tip.image(), self.setup.rules.session_timeout_ms);
@@ -642,25 +702,29 @@ impl<S: MetadataStore> Controller<S> {
             || uncommitted.any(|delta| !delta.changes.brokers.is_empty())
     }
 
-    /// Writes a snapshot of the committed image if there are enough new records.
+    /// Writes a snapshot of the committed image if the new records are large or old enough.
     fn maybe_snapshot(&mut self) {
         let image = self.committed.image();
-        let new_records = image.next_offset() > self.snapshot_offset;
-        if !new_records
-            || self.committed.in_transaction()
-            || image.features.finalized_metadata_version.is_none()
-        {
+        let has_new_records = image.next_offset() > self.snapshot_offset;
+        let is_bootstrapped = image.features.finalized_metadata_version.is_some();
+        if !has_new_records || self.committed.in_transaction() || !is_bootstrapped {
             return;
         }
+
+        // The snapshot interval starts with the first record after the previous snapshot.
         let now_ms = self.setup.clock.now_ms();
         if self.snapshot_due_at.is_none() {
             self.snapshot_due_at = self.setup.periods.snapshot_ms.map(|period| now_ms + period);
         }
+
+        // Writing a snapshot blocks the loop, so one that is due only because of its size waits until leaders have
+        // moved.
         let new_bytes = self.store.bytes_written().saturating_sub(self.snapshot_bytes);
         let too_old = self.snapshot_due_at.is_some_and(|at| at <= now_ms);
         if !too_old && (new_bytes < self.setup.periods.snapshot_bytes || self.is_moving_leaders(now_ms)) {
             return;
         }
+
         let end = image.next_offset();
         self.store.write_snapshot(image);
         self.snapshot_offset = end;

@@ -1,4 +1,4 @@
-//! Random numbers as an argument of a decision. The caller gives the seed, so a decision can be repeated.
+//! The random number generator for decisions. The caller provides the seed, so a decision is reproducible.
 
 use uuid::Uuid;
 

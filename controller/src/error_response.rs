@@ -30,9 +30,10 @@ use protocol::messages::{
 use crate::api_error::ApiError;
 use crate::event::{Request, Response, SteerPartitionResponse};
 
-/// Answers `request` with `error`, in every field of the response that can hold an error.
+/// Builds a response to `request` with `error` in every field that can hold one.
 pub(crate) fn refuse(version: i16, request: &Request, error: &ApiError) -> Response {
-    let (code, message) = (error.code(), error.wire_message());
+    let code = error.code();
+    let message = error.wire_message();
     match request {
         Request::CreateTopics(request) => {
             let results = request.topics.iter().map(|topic| {
@@ -181,7 +182,8 @@ fn refuse_reassignments(
 
 /// The responses that have an error at top level.
 fn refuse_at_top_level(version: i16, request: &Request, error: &ApiError) -> Response {
-    let (code, message) = (error.code(), error.wire_message());
+    let code = error.code();
+    let message = error.wire_message();
     match request {
         Request::BrokerRegistration(_) => {
             BrokerRegistrationResponse::default().with_error_code(code).with_broker_epoch(-1).into()

@@ -41,23 +41,23 @@ pub enum Event {
         /// The request.
         request: Request,
     },
-    /// The session of a broker may have ended.
+    /// A broker's session may have expired.
     SessionsDue,
-    /// The session of a broker has ended, and the first steps of its fencing are done.
+    /// Continues fencing a broker whose session has expired, if that takes more than one step.
     SessionExpired {
         /// Broker id.
         broker: i32,
         /// Broker epoch.
         epoch: i64,
     },
-    /// A broker without a connection to this controller looks dead: nothing answers at its addresses.
+    /// A broker looks dead: it has no connection to this controller, and does not respond on its listeners.
     BrokerUnreachable {
         /// Broker id.
         broker: i32,
-        /// Epoch of the registration that was looked at.
+        /// The epoch of the registration that was probed.
         epoch: i64,
     },
-    /// A broker of ZooKeeper mode has told which of its replicas are in a log directory that has failed, and which are not.
+    /// In ZooKeeper mode, a broker has reported which of its replicas are in a failed log directory.
     ReplicasReported {
         /// Broker id.
         broker: i32,
@@ -68,7 +68,7 @@ pub enum Event {
         /// Topics and partitions whose replica can be used again.
         online: Vec<(Uuid, i32)>,
     },
-    /// A broker of ZooKeeper mode has refused LeaderAndIsr with these roles, and may have carried out a part of it.
+    /// In ZooKeeper mode, a broker has rejected a LeaderAndIsr request, but may have applied part of it.
     RolesRefused {
         /// Broker id.
         broker: i32,
@@ -77,18 +77,18 @@ pub enum Event {
         /// Topics and partitions in the request.
         replicas: Vec<(Uuid, i32)>,
     },
-    /// A broker of ZooKeeper mode has restarted, and no controller has noticed. It may lack the newest records.
+    /// In ZooKeeper mode, a broker restarted while there was no active controller. It may have lost its newest records.
     RestartedUnnoticed {
         /// Broker id.
         broker: i32,
-        /// Topics and partitions that still count its replica as in sync.
+        /// The partitions whose ISR still contains the broker.
         replicas: Vec<(Uuid, i32)>,
     },
     /// It is time to move leaders back to the preferred replicas.
     RebalanceDue,
-    /// It is time to find a leader for partitions without one, where unclean elections are allowed.
+    /// It is time to elect leaders for leaderless partitions that allow unclean elections.
     UncleanElectionDue,
-    /// It is time to find a leader for partitions without one, or whose leader is not registered, from their ISR or ELR.
+    /// It is time to elect leaders from the ISR or ELR, for partitions whose leader is missing or not registered.
     ElectionDue,
     /// It is time to remove delegation tokens that have expired.
     TokensDue,
@@ -96,34 +96,34 @@ pub enum Event {
     Idle,
 }
 
-/// A request whose response depends on who asks, and on the time of day.
+/// A request together with its principal and its wall-clock time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Asked<Q> {
     /// The request.
     pub request: Q,
-    /// Who asks.
+    /// The principal that sent the request.
     pub by: Principal,
     /// Milliseconds since 1970.
     pub at_ms: i64,
 }
 
 impl<Q> Asked<Q> {
-    /// A request without a sender, for a response that does not depend on it.
+    /// Wraps a request whose response depends on neither the principal nor the time.
     pub(crate) fn by_nobody(request: Q) -> Self {
         Self { request, by: Principal::anonymous(), at_ms: 0 }
     }
 }
 
-/// The leader and the ISR that a test wants for a partition. No API carries it: it comes from this process.
+/// Sets a partition's leader and ISR for the control API. This is an in-process request, not a Kafka API.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SteerPartitionRequest {
     /// The id of the topic.
     pub topic_id: Uuid,
     /// The number of the partition.
     pub partition: i32,
-    /// A member of the ISR. `None`: the leader stays, if it stays in the ISR.
+    /// The new leader, from the ISR. With `None`, the current leader stays unless it is removed from the ISR.
     pub leader: Option<i32>,
-    /// The members of the ISR that stay in it. `None`: all.
+    /// The ISR members to keep. `None` keeps them all.
     pub isr: Option<Vec<i32>>,
     /// Whether `leader` may come from outside the ISR. It is then the only member.
     pub is_unclean: bool,
@@ -136,11 +136,11 @@ pub struct SteerPartitionResponse(pub Result<PartitionRegistration, ApiError>);
 /// The result of a decision: records to write and a response to send.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Decision {
-    /// Records to append, in order. Every prefix of them is legal.
+    /// Records to append, in order. The metadata is valid after any prefix of them.
     pub records: Vec<Record>,
     /// True if all records must be in one batch.
     pub atomic: bool,
-    /// Changes of the sessions, which are not in the metadata log.
+    /// Updates to the broker sessions, which are not stored in the metadata log.
     pub liveness: Vec<LivenessUpdate>,
     /// The new level of `kraft.version`, and whether the request only validates it. The store writes the
     /// level before the records.
@@ -148,7 +148,7 @@ pub struct Decision {
     /// The response. The loop sends it when the records are committed. `None` if no caller waits for this event, or if
     /// the response comes with `rest`.
     pub reply: Option<Response>,
-    /// The rest of a large change. Other events get their turn first; then the loop decides this one on the new image.
+    /// The next step of a large change. The loop decides it on the new image, after other events have had their turn.
     pub rest: Option<Event>,
 }
 
@@ -176,7 +176,7 @@ impl Decision {
 
 macro_rules! apis {
     ($($name:ident($request:ty, $response:ident),)+) => {
-        /// The requests that the decision core answers.
+        /// The requests that [`crate::decide::decide`] handles.
         #[derive(Clone, Debug, PartialEq)]
         pub enum Request {
             $(
@@ -195,7 +195,7 @@ macro_rules! apis {
         }
 
         impl Request {
-            /// How long the client waits, in milliseconds, for the requests that Kafka lets time out.
+            /// The request's timeout in milliseconds, for the APIs where Kafka enforces one.
             pub fn timeout_ms(&self) -> Option<i32> {
                 match self {
                     Self::CreateTopics(request) => Some(request.timeout_ms),
@@ -274,6 +274,6 @@ pub(crate) struct DecidedResponse {
     pub(crate) response: Response,
     /// Offset of the last record that the response depends on; -1 if there is none.
     pub(crate) committed_offset: i64,
-    /// True if this controller is not the active one, so it decided nothing.
+    /// True if the request was rejected because this controller is not the active one.
     pub(crate) is_refused: bool,
 }

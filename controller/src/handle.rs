@@ -28,19 +28,19 @@ use crate::publisher::{Publisher, Subscription};
 use crate::store::LeaderAndEpoch;
 use crate::store::kraft::RaftCommand;
 
-/// An encoded answer, ready for a connection.
+/// An encoded response, ready to be sent.
 #[derive(Clone, Debug)]
 pub struct EncodedResponse {
     /// Response header and body, without the size.
     pub bytes: Bytes,
-    /// Offset of the last metadata record that the response depends on; -1 if there is none. A broker that applies the
-    /// committed metadata up to this offset before it sends the response never contradicts the response.
+    /// The offset of the last metadata record that the response depends on; -1 if there is none. A broker applies the
+    /// metadata up to this offset before it sends the response, so that its later responses agree with it.
     pub committed_offset: i64,
-    /// True if this controller is not the active one and decided nothing: the request belongs to another controller.
+    /// True if the request was rejected because this controller is not the active one.
     pub is_refused: bool,
 }
 
-/// A request without a response. The server closes the connection that it came on.
+/// A request that gets no response. The server closes its connection instead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("API {api_key} version {api_version}: {reason}")]
 pub struct InvalidRequest {
@@ -66,7 +66,7 @@ impl EndReporter {
     }
 }
 
-/// A request of the health check. A thread that is not stuck answers it.
+/// A health check. Responding to it shows that a thread is not stuck.
 pub(crate) type Ping = oneshot::Sender<()>;
 
 /// The brokers, with their epochs, that have asked for a controlled shutdown in ZooKeeper mode.
@@ -81,9 +81,10 @@ pub(crate) struct Shared {
     pub(crate) properties: Arc<StaticConfig>,
     /// First of `controller.listener.names`.
     pub(crate) listener_name: String,
-    /// `None`: everybody may do everything.
+    /// `None` if all requests are allowed.
     pub(crate) authorizer: Option<NodeAuthorizer>,
-    /// Whether Delete on the cluster is enough to delete any topic. In ZooKeeper mode, Apache Kafka asks only for the topic.
+    /// Whether Delete on the cluster is enough to delete any topic. In ZooKeeper mode, Apache Kafka checks only the
+    /// topic.
     pub(crate) cluster_right_deletes_topics: bool,
     /// How clients log in with delegation tokens. `None`: there are no tokens.
     pub(crate) tokens: Option<TokenLogins>,
@@ -154,9 +155,9 @@ impl ControllerHandle {
         &self.shared
     }
 
-    /// Keeps track of a connection with heartbeats. The connection keeps the returned value until it ends, and
-    /// passes it as `known` with the next request. When a broker's last such connection ends, the controller
-    /// looks closer at the broker.
+    /// Tracks the connections that carry heartbeats. The connection keeps the returned value until it closes, and
+    /// passes it as `known` with its next request. When a broker's last such connection closes, the controller probes
+    /// the broker.
     pub fn note_heartbeat(
         &self,
         header: &RequestHeader,
@@ -178,7 +179,7 @@ impl ControllerHandle {
         self.shared.node_id
     }
 
-    /// Sends a typed request to the loop. A controller that is not active answers NOT_CONTROLLER.
+    /// Sends a typed request to the loop. A controller that is not active responds with NOT_CONTROLLER.
     ///
     /// The response comes when all records that it depends on are committed, with the offset of the last one.
     pub async fn submit(&self, version: i16, request: Request) -> (Response, i64) {
@@ -192,13 +193,15 @@ impl ControllerHandle {
             let response = refuse(version, &request, &error);
             return DecidedResponse { response, committed_offset: -1, is_refused: false };
         }
+
+        // If the loop stops or steps down before it responds, the response is NOT_CONTROLLER.
         let refused = refusal(version, &request);
-        let (reply, answered) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         // Waits while the queue is full. The connections then stop reading requests.
         if self.shared.commands.send(Command { version, request, reply }).await.is_err() {
             return refused;
         }
-        answered.await.unwrap_or(refused)
+        receiver.await.unwrap_or(refused)
     }
 
     /// Subscribes to the committed metadata: deltas in order and without gaps. The first delta leads from the empty
@@ -217,7 +220,7 @@ impl ControllerHandle {
         self.shared.tokens.as_ref()?.find(&self.image(), mechanism, id)
     }
 
-    /// The leader of the quorum. The receiver also tells of changes.
+    /// The leader of the quorum, as a receiver that also reports changes.
     pub fn leader(&self) -> watch::Receiver<LeaderAndEpoch> {
         self.shared.leader.clone()
     }
@@ -229,9 +232,9 @@ impl ControllerHandle {
 
     /// State of the quorum; `None` on a node that does not lead it.
     pub async fn describe_quorum(&self) -> Option<raft::QuorumDescription> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.shared.raft.send(RaftCommand::Describe(reply)).await.ok()?;
-        answer.await.ok().flatten()
+        response.await.ok().flatten()
     }
 
     /// The metrics of the controller.
@@ -239,11 +242,11 @@ impl ControllerHandle {
         self.shared.metrics.snapshot()
     }
 
-    /// Completes when every thread of the controller has answered a ping of this call; false if one has stopped.
+    /// Pings every thread of the controller, and waits for the responses. Returns false if a thread has stopped.
     pub async fn ping(&self) -> bool {
         for thread in &self.shared.pings {
-            let (reply, answer) = oneshot::channel();
-            if thread.send(reply).await.is_err() || answer.await.is_err() {
+            let (reply, response) = oneshot::channel();
+            if thread.send(reply).await.is_err() || response.await.is_err() {
                 return false;
             }
         }
@@ -256,13 +259,13 @@ impl ControllerHandle {
         listener: &str,
         request: raft::message::Request,
     ) -> Option<raft::message::Response> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let listener = listener.to_owned();
         self.shared.raft.send(RaftCommand::Request { listener, request, reply }).await.ok()?;
-        answer.await.ok()
+        response.await.ok()
     }
 
-    /// Stops the controller in good order, and waits for its end.
+    /// Shuts the controller down gracefully, and waits until it has stopped.
     ///
     /// # Errors
     /// The controller had failed.
@@ -271,6 +274,7 @@ impl ControllerHandle {
             // The controller may have ended already.
             let _ = stop.send(());
         }
+
         let mut ended = self.shared.ended.clone();
         match ended.wait_for(Option::is_some).await {
             Ok(result) => result.clone().unwrap_or(Ok(())),

@@ -1,4 +1,4 @@
-//! KRaft mode, apart from its store: formatting, the connections of the quorum, and how a controller joins it.
+//! The parts of KRaft mode outside the store: formatting, the quorum's connections, and joining a quorum.
 
 pub(crate) mod auto_join;
 pub(crate) mod bootstrap;

@@ -1,4 +1,4 @@
-//! The controller: decides about topics, partitions, brokers and configurations.
+//! The controller, which makes the cluster-wide decisions about topics, partitions, brokers and configurations.
 //!
 //! ```text
 //!   ControllerHandle ──requests──▶ loop ──records──▶ store (Raft log, or ZooKeeper)

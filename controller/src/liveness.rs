@@ -1,7 +1,7 @@
-//! Which brokers are alive. The active controller keeps this in memory, next to the image.
+//! Broker sessions, which the active controller keeps in memory next to the image.
 //!
-//! A new active controller gives every registered broker a fresh session. If a broker looks dead, the controller cuts
-//! its session short; the next accepted heartbeat restores the full length. The time is an argument.
+//! A new active controller gives every registered broker a fresh session. If a broker looks dead, the controller
+//! shortens its session, and the next accepted heartbeat restores the full length. This module never reads the clock.
 //!
 //! A broker is probed when its last heartbeat connection closes, when this controller becomes active, or after 1 s of
 //! silence. If the probe fails, the session expires 0.2 s later. A live broker prevents that, because it sends a
@@ -21,11 +21,11 @@ pub const SUSPECT_TIMEOUT_MS: i64 = 200;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Contact {
     last_contact_ms: i64,
-    /// Last metadata offset that the broker applied; -1 if the broker has not told it.
+    /// The last metadata offset that the broker has applied; -1 if it has not reported one.
     metadata_offset: i64,
     /// Set during a controlled shutdown: the broker may stop when all others have applied this offset.
     shutdown_offset: Option<i64>,
-    /// When the broker began to look dead; `None` after a sign of life.
+    /// When the broker was first suspected dead. A heartbeat clears this.
     suspected_at: Option<i64>,
 }
 
@@ -41,7 +41,7 @@ impl Contact {
     }
 }
 
-/// A change of [`Liveness`] that a decision asks for.
+/// A change to [`Liveness`] that is part of a decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LivenessUpdate {
     /// The broker sent a heartbeat.
@@ -55,9 +55,9 @@ pub enum LivenessUpdate {
     },
     /// The broker enters controlled shutdown with the records of this decision.
     EnterControlledShutdown(i32),
-    /// A new process registers with this broker id. The state of the last process is void.
+    /// A new process has registered with this broker id, which resets the session.
     Register(i32),
-    /// The broker is fenced because it was silent.
+    /// The broker is fenced because its session has expired.
     Expire(i32),
     /// The broker looks dead: it has [`SUSPECT_TIMEOUT_MS`] to send a heartbeat.
     Suspect(i32),
@@ -76,7 +76,7 @@ impl Liveness {
         Self { contacts: image.cluster.brokers.keys().map(|id| (*id, contact)).collect() }
     }
 
-    /// Applies a change that a decision asks for. `last_offset` is the offset of the last record written so far.
+    /// Applies an update from a decision. `last_offset` is the offset of the last record written so far.
     pub fn update(&mut self, update: LivenessUpdate, now_ms: i64, last_offset: i64) {
         let fresh = Contact::new(now_ms);
         match update {
@@ -109,16 +109,17 @@ impl Liveness {
         }
     }
 
-    /// Makes every session longer by `ms`, after a time in which the controller could not receive heartbeats.
+    /// Extends every session by `ms`, after a period in which the controller could not receive heartbeats.
     pub fn excuse(&mut self, ms: i64) {
         self.contacts.values_mut().for_each(|contact| contact.last_contact_ms += ms);
     }
 
-    /// Restarts the sessions of the brokers that `is_alive` selects at `at_ms`, unless they have been heard from since.
+    /// Renews the sessions of the brokers that `is_alive` selects, as if they had sent a heartbeat at `at_ms`.
     pub fn renew(&mut self, at_ms: i64, is_alive: impl Fn(i32) -> bool) {
         for (id, contact) in &mut self.contacts {
             if contact.last_contact_ms < at_ms && is_alive(*id) {
-                (contact.last_contact_ms, contact.suspected_at) = (at_ms, None);
+                contact.last_contact_ms = at_ms;
+                contact.suspected_at = None;
             }
         }
     }
@@ -128,7 +129,7 @@ impl Liveness {
         self.contacts.retain(|id, _| image.cluster.brokers.contains_key(id));
     }
 
-    /// True if the session of the broker has not ended.
+    /// Whether the broker has a session that has not expired.
     pub fn has_session(&self, broker: i32, now_ms: i64, session_timeout_ms: i64) -> bool {
         self.contacts.get(&broker).is_some_and(|contact| contact.session_end(session_timeout_ms) >= now_ms)
     }
@@ -143,12 +144,12 @@ impl Liveness {
         self.contacts.get(&broker)?.shutdown_offset
     }
 
-    /// Time of the last sign of life; `i64::MIN` for an unknown broker.
+    /// The time of the broker's last heartbeat; `i64::MIN` for an unknown broker.
     pub fn last_contact(&self, broker: i32) -> i64 {
         self.contacts.get(&broker).map_or(i64::MIN, |contact| contact.last_contact_ms)
     }
 
-    /// Last metadata offset that the broker applied; -1 if the broker has not told it.
+    /// The last metadata offset that the broker has applied; -1 if it has not reported one.
     pub fn metadata_offset(&self, broker: i32) -> i64 {
         self.contacts.get(&broker).map_or(-1, |contact| contact.metadata_offset)
     }
@@ -163,7 +164,7 @@ impl Liveness {
         active.map(|(_, contact)| contact.metadata_offset).min().unwrap_or(i64::MAX)
     }
 
-    /// When the next session of an unfenced broker ends, and the id of that broker.
+    /// When the next session of an unfenced broker expires, and that broker's id.
     pub fn next_expiry(&self, image: &MetadataImage, session_timeout_ms: i64) -> Option<(i64, i32)> {
         let unfenced = self
             .contacts

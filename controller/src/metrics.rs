@@ -50,7 +50,7 @@ pub struct TimesSnapshot {
     pub max: Duration,
 }
 
-/// The state of the Raft node, as it was shown last.
+/// The most recently published state of the Raft node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RaftSnapshot {
     /// The role in the quorum, with Kafka's name.
@@ -86,9 +86,9 @@ pub struct ControllerSnapshot {
     pub commits: TimesSnapshot,
     /// Time to handle an event in the controller's loop.
     pub processing: TimesSnapshot,
-    /// Brokers that were fenced because they were silent.
+    /// The number of brokers that were fenced because their session expired.
     pub expired_sessions: u64,
-    /// Partitions that got a leader which may lack committed records.
+    /// The number of elections of a leader that may lack committed records.
     pub unclean_elections: u64,
     /// End offset of the newest snapshot that this process wrote or loaded; 0 if there is none.
     pub snapshot_offset: i64,
@@ -146,7 +146,7 @@ impl Metrics {
         Self { session: Some(session), ..Self::default() }
     }
 
-    /// This node becomes the active controller, or stops being it.
+    /// Records that this node has become the active controller, or has stepped down.
     pub(crate) fn set_active(&self, is_active: bool) {
         if !self.is_active.swap(is_active, Ordering::Relaxed) && is_active {
             self.activations.fetch_add(1, Ordering::Relaxed);
@@ -158,12 +158,12 @@ impl Metrics {
         *self.raft.lock() = Some(raft);
     }
 
-    /// A broker was fenced because it was silent.
+    /// Counts a broker that was fenced because its session expired.
     pub(crate) fn session_expired(&self) {
         self.expired_sessions.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// These changes are committed.
+    /// Counts the unclean elections in a committed delta.
     pub(crate) fn committed(&self, delta: &MetadataDelta) {
         self.unclean_elections.fetch_add(unclean_elections(delta), Ordering::Relaxed);
     }
@@ -194,7 +194,8 @@ impl Metrics {
 /// at the end of a reassignment does not count: it has nothing to recover.
 fn unclean_elections(delta: &MetadataDelta) -> u64 {
     let changed = delta.changes.partitions.iter().flat_map(|(topic, partitions)| {
-        let (before, after) = (delta.before().topics.by_id(*topic), delta.after().topics.by_id(*topic));
+        let before = delta.before().topics.by_id(*topic);
+        let after = delta.after().topics.by_id(*topic);
         partitions
             .iter()
             .filter_map(move |at| Some((before?.partitions.get(at)?, after?.partitions.get(at)?)))

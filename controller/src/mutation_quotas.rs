@@ -19,10 +19,10 @@ use crate::event::{Request, Response};
 
 const KEY: &str = "controller_mutation_rate";
 const REFUSED: i16 = ErrorCode::THROTTLING_QUOTA_EXCEEDED.code();
-/// Above this number of allowances, those that are full again are removed.
+/// Once there are this many token buckets, the full ones are removed.
 const PRUNE_THRESHOLD: usize = 10_000;
 
-/// The allowances of all clients that have this quota.
+/// The token buckets of all clients that have this quota.
 #[derive(Debug, Default)]
 pub(crate) struct MutationQuotas {
     window: Window,
@@ -31,7 +31,7 @@ pub(crate) struct MutationQuotas {
     buckets: Mutex<HashMap<Sharers, TokenBucket>>,
 }
 
-/// What must still be said in the response.
+/// The result of charging a request, which is settled once its response is known.
 pub(crate) struct Charged {
     refused: Option<Response>,
     is_throttled: bool,
@@ -41,25 +41,26 @@ pub(crate) struct Charged {
     taken: HashMap<String, usize>,
 }
 
-/// The allowance of one client, for one request.
+/// One client's token bucket, while a request is being charged.
 struct Allowance<'a> {
     bucket: &'a mut TokenBucket,
     limit: f64,
     now_ms: u64,
-    /// Whether the client knows the error.
+    /// Whether the request version supports THROTTLING_QUOTA_EXCEEDED.
     is_strict: bool,
     throttle_ms: u64,
     taken: HashMap<String, usize>,
 }
 
 impl Allowance<'_> {
-    /// Takes this many partitions. False if the client must wait first.
+    /// Charges for `partitions` partitions. Returns false if the client must wait first.
     fn take(&mut self, topic: &str, partitions: usize) -> bool {
         let throttle_ms = self.bucket.throttle_ms(self.now_ms, self.limit);
         if throttle_ms > 0 && self.is_strict {
             self.throttle_ms = throttle_ms;
             return false;
         }
+
         self.bucket.take(partitions as f64);
         *self.taken.entry(topic.to_owned()).or_default() += partitions;
         if !self.is_strict {
@@ -77,8 +78,8 @@ impl MutationQuotas {
         Self { window, default_partitions, buckets: Mutex::default() }
     }
 
-    /// Counts the partitions of a request, and takes the topics out that must wait. `None` if the client has no quota, or if
-    /// the request creates and deletes nothing.
+    /// Charges for the partitions of a request, and removes the topics that must wait. Returns `None` if the client has
+    /// no quota, or if the request creates and deletes nothing.
     pub(crate) fn charge(
         &self,
         image: &MetadataImage,
@@ -93,26 +94,35 @@ impl MutationQuotas {
             _ => return None,
         };
         let Quota { limit, sharers } = quota_of(&image.quotas, KEY, user, client_id)?;
+
         let mut buckets = self.buckets.lock();
         if buckets.len() >= PRUNE_THRESHOLD {
             buckets.retain(|_, bucket| !bucket.is_full());
         }
         let new = || TokenBucket::new(self.window, limit, now_ms);
         let bucket = buckets.entry(sharers.clone()).or_insert_with(new);
+
         let is_strict = version >= strict_since;
         let mut allowance =
             Allowance { bucket, limit, now_ms, is_strict, throttle_ms: 0, taken: HashMap::new() };
         let refused = charge(image, self.default_partitions, &mut allowance, request);
-        let (is_throttled, taken) = (allowance.throttle_ms > 0, allowance.taken);
-        Some(Charged { refused, is_throttled, quota: Quota { limit, sharers }, now_ms, taken })
+        let is_throttled = allowance.throttle_ms > 0;
+        Some(Charged {
+            refused,
+            is_throttled,
+            quota: Quota { limit, sharers },
+            now_ms,
+            taken: allowance.taken,
+        })
     }
 
-    /// Gives back what was counted for topics that the controller has not changed. Adds the refused topics and the throttle
-    /// time to the response.
+    /// Refunds the topics that the controller did not change. Adds the rejected topics and the throttle time to the
+    /// response.
     pub(crate) fn settle(&self, mut charged: Charged, response: &mut Response) {
         for name in changed(response) {
             charged.taken.remove(name);
         }
+
         let unused: usize = charged.taken.values().sum();
         let throttle_ms = self.buckets.lock().get_mut(&charged.quota.sharers).map_or(0, |bucket| {
             bucket.take(-(unused as f64));
@@ -141,7 +151,7 @@ fn changed(response: &Response) -> Vec<&str> {
     }
 }
 
-/// Takes the topics that must wait out of the request. Returns their errors.
+/// Removes the topics that must wait from the request, and returns their errors.
 fn charge(
     image: &MetadataImage,
     default_partitions: usize,
@@ -240,9 +250,10 @@ mod tests {
 
     use super::*;
 
-    /// The series of Apache Kafka 4.1.2 with a limit of 1: 12 partitions, then 1, then 1 by an old client, then 1.
+    /// Matches what Apache Kafka 4.1.2 does with a limit of 1, for requests of 12 partitions, 1, 1 in an old version,
+    /// and 1.
     #[test]
-    fn a_client_may_overdraw_once() {
+    fn request_may_exceed_the_quota_and_later_ones_are_throttled() {
         let mut image = MetadataImage::empty();
         let entity = QuotaEntity::new(vec![("user".to_owned(), Some("ann".to_owned()))]);
         image.quotas.insert(entity, [(KEY.to_owned(), 1.0)].into_iter().collect());

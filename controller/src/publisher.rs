@@ -57,12 +57,12 @@ impl Publisher {
         Arc::clone(&self.state.lock().image)
     }
 
-    /// Whether the image has all that was committed before this process began. Until then, it is a state of the past.
+    /// Whether the image has everything that was committed before this process started. Until then, it may be stale.
     pub(crate) fn is_caught_up(&self) -> bool {
         self.state.lock().is_caught_up
     }
 
-    /// All that is known to be committed has been published.
+    /// Records that everything known to be committed has been published.
     pub(crate) fn caught_up(&self) {
         self.state.lock().is_caught_up = true;
     }
@@ -71,6 +71,7 @@ impl Publisher {
     pub(crate) fn publish(&self, delta: MetadataDelta) {
         let mut state = self.state.lock();
         state.image = Arc::new(delta.after().clone());
+
         let delta = Arc::new(delta);
         state.subscribers.retain(|subscriber| match subscriber.upgrade() {
             Some(queue) => {
@@ -89,6 +90,7 @@ impl Publisher {
         if image.provenance != MetadataImage::empty().provenance {
             queue.push(Arc::new(MetadataDelta::between(MetadataImage::empty(), image)));
         }
+
         if state.closed {
             queue.close();
         }
@@ -108,6 +110,8 @@ impl Queue {
     fn push(&self, delta: Arc<MetadataDelta>) {
         let mut state = self.deltas.lock();
         state.deltas.push_back(delta);
+
+        // Bound the queue of a slow subscriber by merging all its deltas into one.
         if state.deltas.len() > QUEUE_MAX {
             let ends = state.deltas.front().cloned().zip(state.deltas.back().cloned());
             state.deltas.clear();
@@ -115,6 +119,7 @@ impl Queue {
                 .map(|(first, last)| MetadataDelta::between(first.before().clone(), last.after().clone()));
             state.deltas.extend(merged.map(Arc::new));
         }
+
         drop(state);
         self.wake.notify_one();
     }
@@ -126,7 +131,7 @@ impl Queue {
 }
 
 impl Subscription {
-    /// The next committed delta; `None` when the controller has stopped. The caller may drop the future without loss.
+    /// The next committed delta; `None` when the controller has stopped. This is cancellation safe.
     pub async fn next(&mut self) -> Option<Arc<MetadataDelta>> {
         loop {
             {

@@ -18,10 +18,10 @@ const BROKERS_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct ResetEpochs {
     /// The leader epoch of new partitions.
     pub leader_epoch: i32,
-    /// The ids of topics that the reset has removed, by name. The next topic of such a name gets the same id. Whoever has
-    /// reset the cluster removes the name then, so that a topic that is deleted and created again gets a new one.
+    /// The ids of the topics that the reset has removed, by name. The next topic with such a name gets the same id. The
+    /// code that reset the cluster then removes the entry, so that a later recreation gets a new id.
     pub topic_ids: Arc<Mutex<BTreeMap<String, Uuid>>>,
-    /// Set if all brokers start together with this node. The barrier counts them all.
+    /// Set if all brokers start at the same time as this node. The barrier waits for all of them.
     pub together: Option<Arc<Barrier>>,
 }
 
@@ -30,14 +30,15 @@ impl ResetEpochs {
         self.topic_ids.lock().get(name).copied()
     }
 
-    /// Waits until all brokers are registered. A controller that is elected before would move the leaderships of the others.
+    /// Waits until all brokers are registered. A controller that is elected earlier would move the leaderships of the
+    /// missing ones.
     pub(crate) async fn wait_for_all_brokers(&self, mut own_epoch: watch::Receiver<i64>) {
         let Some(together) = &self.together else { return };
         let registered = async {
             let _ = own_epoch.wait_for(|epoch| *epoch >= 0).await;
             together.wait().await;
         };
-        // A broker that does not come is treated as any other that is down.
+        // A broker that does not register in time is treated as down.
         let _ = tokio::time::timeout(BROKERS_TIMEOUT, registered).await;
     }
 }

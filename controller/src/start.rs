@@ -40,8 +40,8 @@ use crate::store::kraft::driver::drive;
 use crate::store::kraft::log::{KraftLog, KraftLogConfig, OpenError};
 use crate::store::kraft::quorum::{PeerResponse, Quorum, QuorumArgs};
 
-/// The controller looks at a broker after this time without a sign of life. A live broker fetches the metadata
-/// at least every half second.
+/// The controller probes a broker that has been silent for this long. A live broker fetches the metadata at least twice
+/// a second.
 const SILENCE_BEFORE_PROBE_MS: i64 = 1_000;
 
 /// The arguments of [`start`].
@@ -74,7 +74,7 @@ pub enum StartError {
     /// The metadata log cannot be opened.
     #[error(transparent)]
     Log(#[from] OpenError),
-    /// The first records of an empty log cannot be read.
+    /// The bootstrap records cannot be read.
     #[error(transparent)]
     Bootstrap(#[from] BootstrapError),
     /// The node cannot join the quorum.
@@ -106,7 +106,7 @@ pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
     let (raft, raft_inbox) = mpsc::channel(COMMANDS_MAX);
     let (raft_pings, raft_pinged) = mpsc::channel(PINGS_MAX);
     let [raft_runtime, runtime] = [OwnRuntime::new()?, OwnRuntime::new()?];
-    let (peers, answers) = raft_peers(&raft_config, args.security.clone(), raft_runtime.handle());
+    let (peers, responses) = raft_peers(&raft_config, args.security.clone(), raft_runtime.handle());
     let quorum = Quorum::start(QuorumArgs {
         config: raft_config,
         log,
@@ -126,12 +126,13 @@ pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
     if node.is_controller {
         keep_registered(&handle, runtime.handle(), &config, setup.registration.clone(), joins);
     }
-    let driven = drive(Arc::clone(&quorum), raft_inbox, answers, raft_pinged);
+
+    let driven = drive(Arc::clone(&quorum), raft_inbox, responses, raft_pinged);
     let decide = move || {
         let result = runtime.run(run(setup, KraftStore::new(Arc::clone(&quorum))));
         result.inspect(|_| quorum.lock().end()).unwrap_or(Ok(()))
     };
-    run_aside(move || raft_runtime.run(driven).unwrap_or_default(), decide, ended)?;
+    spawn_threads(move || raft_runtime.run(driven).unwrap_or_default(), decide, ended)?;
     Ok(handle)
 }
 
@@ -152,8 +153,8 @@ fn raft_peers(
     RaftPeers::new(limits, &config.listener_name, runtime)
 }
 
-/// Registers this controller, and repeats it when a new active controller does not know this one. With `joins`, it also
-/// becomes a voter.
+/// Starts the task that keeps this controller registered. If auto-join is enabled, also starts the task that sends
+/// `joins`.
 fn keep_registered(
     handle: &ControllerHandle,
     runtime: Handle,
@@ -176,7 +177,7 @@ fn first_records(node: &NodeConfig) -> Result<Vec<Record>, StartError> {
 }
 
 /// Runs the Raft node and the controller, each on its own thread. The Raft node ends soon after the controller.
-fn run_aside(
+fn spawn_threads(
     raft: impl FnOnce() + Send + 'static,
     controller: impl FnOnce() -> Result<(), String> + Send + 'static,
     ended: EndReporter,
@@ -194,7 +195,7 @@ fn run_aside(
     Ok(())
 }
 
-/// A runtime with its own thread. With it, a slow data disk or a busy broker cannot cost this node the leadership.
+/// A runtime with its own thread, so that a slow data disk or a busy broker cannot cost this node its leadership.
 pub(crate) struct OwnRuntime(Option<Runtime>);
 
 impl OwnRuntime {
@@ -264,8 +265,9 @@ pub(crate) fn rules(node: &NodeConfig, cluster_id: &str, config: &BrokerConfig) 
     }
 }
 
-/// NoOp records help observers to see how far they are behind. Kafka writes two per second by default. Here they are
-/// written only if the key is set, because otherwise they would be the only work of an idle node.
+/// The intervals of the periodic work. NoOp records let observers see how far behind they are, and Kafka writes two per
+/// second by default. Here they are written only if the property is set, since they would be the only work of an idle
+/// node.
 pub(crate) fn periods(node: &NodeConfig, config: &BrokerConfig) -> Periods {
     let positive = |ms: i64| (ms > 0).then_some(ms);
     let idle = node.properties.original("metadata.max.idle.interval.ms");

@@ -28,14 +28,14 @@ pub struct LeaderAndEpoch {
     pub leader_id: Option<i32>,
     /// The leader's epoch.
     pub epoch: i32,
-    /// The leader's address on the listener of the quorum, if known.
+    /// The leader's address on the controller listener, if known.
     pub address: Option<Address>,
 }
 
 /// The most records that one batch may hold (Kafka's `MAX_RECORDS_PER_USER_OP`).
 pub const MAX_RECORDS_PER_BATCH: usize = 10_000;
 
-/// Why records cannot be appended. None of them was appended.
+/// The reason why an append failed. A failed append writes none of its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     /// This node is not the leader.
@@ -44,8 +44,8 @@ pub enum AppendError {
     /// A batch would exceed 8 MiB.
     #[error("the records do not fit into one batch")]
     TooLarge,
-    /// The store has written records of its own meanwhile. The first record would get another offset
-    /// than its decision expects.
+    /// The store has written its own records in the meantime, so the first record would not get the offset that the
+    /// decision expects.
     #[error("the log was appended to concurrently")]
     Overtaken,
     /// A record cannot be encoded at the finalized `metadata.version`.
@@ -58,7 +58,7 @@ pub enum AppendError {
 pub struct CommittedBatch {
     /// Offset of the first record.
     pub base_offset: i64,
-    /// Offset of the last record. A control batch counts too, although `records` is empty.
+    /// Offset of the last record. For a control batch, this covers the control records, which are not in `records`.
     pub last_offset: i64,
     /// Epoch in which the records were written.
     pub epoch: i32,
@@ -71,28 +71,29 @@ pub struct CommittedBatch {
 /// An event that the store reports to the controller's loop.
 #[derive(Debug)]
 pub enum StoreEvent {
-    /// Records of other leaders, or records found in the log at start. They are durable and committed.
+    /// Committed records that another leader wrote, or that were in the log at startup.
     ///
-    /// A store that others can write to also reports their records while this node is the active controller. They follow all
-    /// records that were appended before, and count when [`StoreEvent::Committed`] has passed them.
+    /// A store that others can write to also reports their records while this node is the active controller. Those
+    /// records follow all earlier appends, and take effect when [`StoreEvent::Committed`] passes them.
     Observed(Vec<CommittedBatch>),
-    /// The committed state starts anew with this snapshot.
+    /// This snapshot replaces the committed state.
     Snapshot(Box<MetadataImage>),
-    /// Somebody has put a request into the store, and expects no response. Only the active controller gets it.
+    /// A request that arrived through the store, such as an admin znode. It needs no response, and only the active
+    /// controller gets it.
     Asked(Event),
-    /// This node is the active controller now. Everything that is committed was reported before.
+    /// This node has become the active controller. All committed records have already been reported.
     Leading {
         /// Epoch of the Raft leader, which is also the controller epoch.
         epoch: i32,
     },
     /// All appended records below this offset are committed.
     Committed(i64),
-    /// Another node told how far it knows the log to be committed. Reported only after
-    /// [`KraftQuorum::is_known_to`] was false for some node.
+    /// Another node has fetched, and may know a higher high watermark now. Reported only after
+    /// [`KraftQuorum::is_known_to`] returned false.
     Heard,
     /// This node is no longer the active controller. Appended records that are not committed may be lost or kept.
     Fenced,
-    /// The store has stopped in good order.
+    /// The store has shut down gracefully.
     Stopped,
     /// The store cannot continue.
     Failed(String),
@@ -103,8 +104,8 @@ pub type UpgradeError = raft::UpgradeError;
 
 /// A log for the controller's records. Only one node at a time writes to it.
 pub trait MetadataStore {
-    /// Queues records behind all records that were appended before. Each inner list becomes one atomic batch. If the
-    /// first record cannot get `first_offset`, nothing is queued.
+    /// Queues records after all earlier appends. Each inner list becomes one atomic batch. Nothing is queued unless the
+    /// first record gets `first_offset`.
     ///
     /// # Errors
     /// Nothing was queued: see [`AppendError`].
@@ -118,47 +119,48 @@ pub trait MetadataStore {
     /// Makes the queued records durable.
     fn flush(&mut self);
 
-    /// The next event. The caller may drop the future without loss.
+    /// Waits for the next event. This is cancellation safe.
     fn next(&mut self) -> impl Future<Output = StoreEvent>;
 
-    /// Writes a snapshot of a committed image. The log may then delete its records. A store without a log needs none.
+    /// Writes a snapshot of a committed image, after which the log may delete older records. A store without a log
+    /// ignores this.
     fn write_snapshot(&mut self, _image: &MetadataImage) {}
 
-    /// The names of deleted topics that still have replicas. No topic of these names can be created.
+    /// The names of deleted topics that still have replicas. These names cannot be reused yet.
     fn names_in_deletion(&self) -> BTreeSet<String> {
         BTreeSet::new()
     }
 
-    /// Offset of the next record. It can grow without an append, because the store writes records of its own. `None` if
-    /// this node has lost the leadership, even before the event says so.
+    /// The offset of the next record. It can grow without an append, because the store writes its own records too.
+    /// `None` as soon as this node has lost leadership, even before [`StoreEvent::Fenced`] is reported.
     fn end_offset(&self) -> Option<i64>;
 
     /// Bytes appended or observed so far. The controller uses this to decide when a snapshot is due.
     fn bytes_written(&self) -> u64;
 
-    /// What only a Raft quorum has; `None` for another kind of store.
+    /// Access to the Raft quorum; `None` if the store has none.
     fn kraft(&self) -> Option<&dyn KraftQuorum> {
         None
     }
 
-    /// The same, to change it.
+    /// Mutable access to the Raft quorum.
     fn kraft_mut(&mut self) -> Option<&mut dyn KraftQuorum> {
         None
     }
 
-    /// Starts an orderly stop, which ends with [`StoreEvent::Stopped`].
+    /// Starts a graceful shutdown, which ends with [`StoreEvent::Stopped`].
     fn shutdown(&mut self);
 }
 
-/// The store of KRaft mode knows more than others: its voters, and how far each node is.
+/// What only the KRaft store provides: the voters, and the progress of each node.
 pub trait KraftQuorum {
     /// The finalized `kraft.version`, and the ids of the voters.
     fn quorum(&self) -> (i16, Vec<i32>);
 
-    /// Whether `node_id` has told that it knows everything below `offset` to be committed.
+    /// Whether `node_id` has reported a high watermark of at least `offset`.
     fn is_known_to(&mut self, node_id: i32, offset: i64) -> bool;
 
-    /// Whether this node knows how far the log is committed, and the store has reported all of that.
+    /// Whether the high watermark is known, and the store has reported all records below it.
     fn has_reported_all(&self) -> bool;
 
     /// When a node last fetched from the log; `i64::MIN` if this is not known.

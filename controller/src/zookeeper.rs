@@ -1,4 +1,5 @@
-//! ZooKeeper mode, apart from its store: the broker in ZooKeeper, control requests, and the migration to KRaft mode.
+//! The parts of ZooKeeper mode outside the store: broker registration, control requests, and the migration to KRaft
+//! mode.
 
 pub(crate) mod broker;
 pub(crate) mod channel;

@@ -23,7 +23,8 @@ pub(super) fn answer(
     header: &RequestHeader,
     body: &Bytes,
 ) -> Result<EncodedResponse, InvalidRequest> {
-    let (version, correlation_id) = (header.api_version, header.correlation_id);
+    let version = header.api_version;
+    let correlation_id = header.correlation_id;
     let mut out = BytesMut::new();
     if !is_taken(Listener::Controller, ApiKey::API_VERSIONS, version) {
         put_api_versions_unsupported(Listener::Controller, correlation_id, &mut out);
@@ -35,14 +36,14 @@ pub(super) fn answer(
         let finalized: Vec<_> = finalized.map(|(name, level)| FinalizedFeature { name, level }).collect();
         let finalized_epoch = image.provenance.last_offset;
         let features = FeatureLevels { supported: &FEATURES, finalized: &finalized, finalized_epoch };
-        // The listener answers these two before the controller sees a request.
+        // The listener handles the two SASL APIs itself.
         let has = |key| is_served(key) || [ApiKey::SASL_HANDSHAKE, ApiKey::SASL_AUTHENTICATE].contains(&key);
         put_api_versions(Listener::Controller, version, correlation_id, has, &features, &mut out);
     }
     Ok(EncodedResponse { bytes: out.freeze(), committed_offset: -1, is_refused: false })
 }
 
-/// An error if the request cannot be read.
+/// Whether the request's fields are valid. Fails if it cannot be decoded.
 fn is_well_formed(header: &RequestHeader, body: &Bytes) -> Result<bool, InvalidRequest> {
     let version = header.api_version;
     if version < 3 {

@@ -24,10 +24,10 @@ use uuid::Uuid;
 use crate::api_error::ApiError;
 
 const TOPIC_AUTHORIZATION_FAILED: i16 = ErrorCode::TOPIC_AUTHORIZATION_FAILED.code();
-/// The first version of CreateTopics whose response has the settings of the new topics.
+/// The first version of CreateTopics whose response includes the configuration of the new topics.
 const WITH_SETTINGS: i16 = 5;
 
-/// What a check may look at.
+/// The context for authorizing a request.
 pub(crate) struct Check<'a> {
     pub(crate) access: &'a Access,
     pub(crate) image: &'a MetadataImage,
@@ -35,15 +35,15 @@ pub(crate) struct Check<'a> {
     pub(crate) cluster_right_deletes_topics: bool,
 }
 
-/// Whether the sender may do this with the cluster. Only nodes ask for ClusterAction, and a response cannot tell a node which
-/// user it was taken for. So the log does.
+/// Whether the sender may perform `operation` on the cluster. A denied ClusterAction is logged: only nodes need it, and
+/// the error response does not tell a node which principal it was authenticated as.
 pub(super) fn may_with_cluster(access: &Access, operation: Operation) -> bool {
-    static TOLD: LazyLock<LogPause> = LazyLock::new(LogPause::default);
+    static WARNED: LazyLock<LogPause> = LazyLock::new(LogPause::default);
     let may = access.may(operation, Resource::CLUSTER);
     if !may
         && operation == Operation::ClusterAction
         && let Some(sender) = access.requester()
-        && TOLD.is_over(Instant::now())
+        && WARNED.is_over(Instant::now())
     {
         let (user, host) = (sender.principal.to_string(), sender.host);
         tracing::warn!(
@@ -54,7 +54,8 @@ pub(super) fn may_with_cluster(access: &Access, operation: Operation) -> bool {
     may
 }
 
-/// Create on the cluster or on the topic. The response has the settings of a new topic only with DescribeConfigs.
+/// Requires Create on the cluster or on the topic. The response includes a new topic's configuration only with
+/// DescribeConfigs.
 pub(super) fn create_topics(
     check: &Check<'_>,
     request: &mut CreateTopicsRequest,
@@ -64,12 +65,14 @@ pub(super) fn create_topics(
         true => Vec::new(),
         false => split_off(&mut request.topics, |t| access.may(Operation::Create, Resource::topic(&t.name))),
     };
+
     let sees = |name: &TopicName| access.may_also(Operation::DescribeConfigs, Resource::topic(name));
     let names = request.topics.iter().map(|topic| &topic.name);
     let hidden: HashSet<TopicName> = match check.version >= WITH_SETTINGS {
         true => names.filter(|name| !sees(name)).cloned().collect(),
         false => HashSet::new(),
     };
+
     Checked::partly(move |response: &mut CreateTopicsResponse| {
         for topic in response.topics.iter_mut().filter(|t| t.error_code == 0 && hidden.contains(&t.name)) {
             topic.topic_config_error_code = TOPIC_AUTHORIZATION_FAILED;
@@ -85,7 +88,8 @@ pub(super) fn create_topics(
     })
 }
 
-/// Delete on the topic, or perhaps on the cluster. Without Describe, the response does not tell whether there is such a topic.
+/// Requires Delete on the topic, or on the cluster if that is enabled. Without Describe, the response does not reveal
+/// whether the topic exists.
 pub(super) fn delete_topics(
     check: &Check<'_>,
     request: &mut DeleteTopicsRequest,
@@ -94,6 +98,7 @@ pub(super) fn delete_topics(
     if check.cluster_right_deletes_topics && access.may_also(Operation::Delete, Resource::CLUSTER) {
         return Checked::Allowed;
     }
+
     let mut known = BTreeMap::new();
     let mut rights = |name: &str| {
         *known.entry(name.to_owned()).or_insert_with(|| {
@@ -101,6 +106,7 @@ pub(super) fn delete_topics(
             (may(Operation::Describe), may(Operation::Delete))
         })
     };
+
     let mut refused = Vec::new();
     let mut refuse = |name: Option<TopicName>, id: Uuid, is_described: bool| {
         let is_missing = name.as_ref().is_some_and(|name| check.image.topics.by_name(name).is_none());
@@ -116,6 +122,7 @@ pub(super) fn delete_topics(
                 .with_error_message(error.wire_message()),
         );
     };
+
     request.topic_names.retain(|name| {
         let (is_described, is_allowed) = rights(name);
         if !(is_described && is_allowed) {
@@ -123,12 +130,13 @@ pub(super) fn delete_topics(
         }
         is_described && is_allowed
     });
+
     request.topics.retain(|topic| {
         let found = check.image.topics.by_id(topic.topic_id);
         let (is_described, is_allowed) = match (&topic.name, found) {
             (Some(name), _) => rights(name),
             (None, Some(found)) => rights(&found.name),
-            // Nobody has this id. The response tells nothing about other topics.
+            // No topic has this id, so the response reveals nothing.
             (None, None) => (true, true),
         };
         if !(is_described && is_allowed) {
@@ -137,8 +145,9 @@ pub(super) fn delete_topics(
         }
         is_described && is_allowed
     });
+
     Checked::partly(move |response: &mut DeleteTopicsResponse| {
-        // The order must not tell which topics exist, so the forbidden ones are not at the end.
+        // Sort the results, so that their order does not reveal which topics exist.
         response.responses.extend(refused);
         response.responses.sort_by(|a, b| (&a.name, a.topic_id).cmp(&(&b.name, b.topic_id)));
     })
@@ -148,7 +157,7 @@ fn topic_name(name: &str) -> TopicName {
     TopicName(StrBytes::from_string(name.to_owned()))
 }
 
-/// Alter on each topic.
+/// Requires Alter on each topic.
 pub(super) fn create_partitions(
     check: &Check<'_>,
     request: &mut CreatePartitionsRequest,
@@ -164,7 +173,7 @@ pub(super) fn create_partitions(
     })
 }
 
-/// AlterConfigs on each resource.
+/// Requires AlterConfigs on each resource.
 pub(super) fn alter_configs(
     check: &Check<'_>,
     request: &mut AlterConfigsRequest,
@@ -185,7 +194,7 @@ pub(super) fn alter_configs(
     Checked::partly(move |response: &mut AlterConfigsResponse| response.responses.extend(refused))
 }
 
-/// AlterConfigs on each resource.
+/// Requires AlterConfigs on each resource.
 pub(super) fn incremental_alter_configs(
     check: &Check<'_>,
     request: &mut IncrementalAlterConfigsRequest,

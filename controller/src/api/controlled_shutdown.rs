@@ -1,7 +1,7 @@
-//! ControlledShutdown: a broker in ZooKeeper mode asks the controller to take its leaderships away before it stops.
+//! ControlledShutdown: in ZooKeeper mode, a broker asks the controller to move its leaderships before it stops.
 //!
-//! The decision core sees it as a KRaft heartbeat with `WantShutDown`. The response is sent when the broker may stop, or
-//! after [`PROPAGATION_TIMEOUT`] with the partitions that it still leads.
+//! The request is translated into a KRaft heartbeat with `WantShutDown`. The response is sent when the broker may stop,
+//! or after [`PROPAGATION_TIMEOUT`] with the partitions that it still leads.
 
 use std::time::Duration;
 
@@ -34,12 +34,14 @@ pub(super) async fn answer(
     // Versions 0 and 1 have no epoch.
     let epoch = if request.broker_epoch >= 0 { request.broker_epoch } else { registered.unwrap_or(-1) };
     controller.shared().leaving.lock().insert((broker, epoch));
+
+    // Repeat the heartbeat until the controller lets the broker stop.
     let deadline = Instant::now() + PROPAGATION_TIMEOUT;
     loop {
         let heartbeat = BrokerHeartbeatRequest::default()
             .with_broker_id(BrokerId(broker))
             .with_broker_epoch(epoch)
-            // Nobody waits for a broker that stops.
+            // Report the highest offset, so that nothing waits for a broker that is stopping.
             .with_current_metadata_offset(i64::MAX)
             .with_want_shut_down(true);
         let answered = controller.decide(0, heartbeat.into()).await;
@@ -52,6 +54,7 @@ pub(super) async fn answer(
         if response.error_code != 0 {
             return encode(header, &refused(ErrorCode(response.error_code)));
         }
+
         if response.should_shut_down {
             return encode(header, &ControlledShutdownResponse::default());
         }

@@ -1,7 +1,7 @@
 //! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken (keys 38 to 41).
 //!
-//! The decision core has the rules for the first three, and [`metadata::tokens`] answers the last one. This module checks
-//! whether the client may ask. The responses depend on the client, and on the time of day.
+//! [`crate::decide`] has the rules for the first three, and [`metadata::tokens`] handles the last. This module
+//! authorizes the requests, and adds the principal and the wall-clock time that the responses depend on.
 
 use bytes::Bytes;
 use metadata::authorizer::Access;
@@ -18,9 +18,9 @@ use super::{decode, encode, invalid};
 use crate::event::{Asked, DecidedResponse, Request, Response};
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
-/// A change of a token.
+/// A request that changes a token.
 pub(crate) trait Change: TokenRequest {
-    /// Whether the client may ask for it, as far as ACLs decide that.
+    /// Whether the ACLs allow the request.
     fn is_allowed(&self, _access: &Access, _by: &Principal) -> bool {
         true
     }
@@ -36,10 +36,10 @@ impl Change for RenewDelegationTokenRequest {}
 
 impl Change for ExpireDelegationTokenRequest {}
 
-/// A request with its sender, if it may ask for that.
+/// Authorizes a request, and adds its principal and the current time.
 ///
 /// # Errors
-/// The response to a sender that may not.
+/// The error response for an unauthorized request.
 pub(crate) fn asked<Q: Change>(access: &Access, version: i16, request: Q) -> Result<Asked<Q>, Q::Response> {
     let by = access.requester().map_or_else(Principal::anonymous, |client| (*client.principal).clone());
     if !may_ask(&by) {
@@ -51,7 +51,7 @@ pub(crate) fn asked<Q: Change>(access: &Access, version: i16, request: Q) -> Res
     Ok(Asked { request, by, at_ms: wall_ms() })
 }
 
-/// Lets the decision core change a token.
+/// Passes a token change to the controller's loop.
 pub(super) async fn change<Q>(
     controller: &ControllerHandle,
     access: &Access,
@@ -75,7 +75,7 @@ where
     Ok(EncodedResponse { committed_offset, is_refused, ..encode(header, &response)? })
 }
 
-/// Shows the tokens that the client may see.
+/// Describes the tokens that the client may see.
 pub(super) fn describe(
     controller: &ControllerHandle,
     access: &Access,

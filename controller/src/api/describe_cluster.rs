@@ -27,6 +27,7 @@ pub(super) fn answer(
     let request: DescribeClusterRequest = decode(header, body)?;
     let image = controller.image();
     let version = image.features.finalized_metadata_version;
+
     let error = match request.endpoint_type {
         // With an empty list of controllers, the client would retry until its timeout.
         CONTROLLERS if version.is_some_and(|version| !version.is_controller_registration_supported()) => {
@@ -35,7 +36,7 @@ pub(super) fn answer(
         }
         CONTROLLERS => None,
         BROKERS => Some(ApiError::new(
-            // Version 0 knows no types.
+            // Version 0 has no endpoint type.
             match header.api_version {
                 0 => ErrorCode::INVALID_REQUEST,
                 _ => ErrorCode::MISMATCHED_ENDPOINT_TYPE,
@@ -53,6 +54,7 @@ pub(super) fn answer(
             .with_error_message(error.wire_message());
         return encode(header, &response);
     }
+
     let shared = controller.shared();
     let controllers = image.cluster.controllers.values().filter_map(|controller| {
         let listener = controller.end_points.iter().find(|end| end.name == shared.listener_name)?;
@@ -63,6 +65,7 @@ pub(super) fn answer(
                 .with_port(listener.port.into()),
         )
     });
+
     let leader = shared.leader.borrow().leader_id.unwrap_or(-1);
     let operations = access.cluster_operations(request.include_cluster_authorized_operations);
     let response = DescribeClusterResponse::default()

@@ -1,7 +1,7 @@
 //! DescribeQuorum (key 55), versions 0-2: the state of the Raft quorum (KIP-595, KIP-836).
 //!
 //! - Only partition 0 of `__cluster_metadata` exists. Every other partition gets UNKNOWN_TOPIC_OR_PARTITION.
-//! - A node that does not lead answers NOT_LEADER_OR_FOLLOWER for the partition.
+//! - A node that is not the leader returns NOT_LEADER_OR_FOLLOWER for the partition.
 //! - v1: when each replica last fetched, and when it was last caught up. v2: directory ids, error
 //!   messages, listeners of the voters.
 
@@ -31,7 +31,9 @@ pub(super) async fn answer(
     if !known {
         return encode(header, &unknown(header.api_version, &request));
     }
-    let (version, mut response) = (header.api_version, DescribeQuorumResponse::default());
+
+    let version = header.api_version;
+    let mut response = DescribeQuorumResponse::default();
     let partition = match controller.describe_quorum().await {
         None => {
             let code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
@@ -43,7 +45,7 @@ pub(super) async fn answer(
                 .with_leader_epoch(leader.epoch)
         }
         Some(quorum) => {
-            // For "no error", Apache Kafka sends an empty message instead of null.
+            // Apache Kafka sends an empty message instead of null if there is no error.
             let no_message = (version >= 2).then(StrBytes::default);
             if version >= 2 {
                 response.nodes = nodes(controller, &quorum.voters);
@@ -61,6 +63,7 @@ pub(super) async fn answer(
                 .with_observers(states(&quorum.observers))
         }
     };
+
     response.topics =
         vec![TopicData::default().with_topic_name(topic_name()).with_partitions(vec![partition])];
     encode(header, &response)

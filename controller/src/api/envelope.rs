@@ -1,8 +1,8 @@
 //! Envelope (key 58), version 0: a request that a broker forwards for a client (KIP-590).
 //!
-//! - The sender needs ClusterAction. What the inner request needs is asked of the client's principal and address.
-//! - The inner request is answered like a direct one. The encoded inner response, header and body, is the
-//!   data of the outer response.
+//! - The sender needs ClusterAction. The inner request is authorized with the client's principal and address.
+//! - The inner request is handled like a direct one. Its encoded response, with the header, is the data of the outer
+//!   response.
 //! - An inner NOT_CONTROLLER becomes the error of the envelope, without data, so that the broker looks for the leader.
 //! - An inner request that cannot be read gets UNSUPPORTED_VERSION. The broker then closes the client's connection.
 
@@ -27,29 +27,35 @@ pub(super) async fn answer(
 ) -> Result<EncodedResponse, InvalidRequest> {
     let request: EnvelopeRequest = decode(header, body)?;
     let refuse = |code: ErrorCode| encode(header, &EnvelopeResponse::default().with_error_code(code.code()));
+
     let shared = controller.shared();
-    // Without the ACLs, the client would be refused. This way the broker asks again.
+    // Until the ACLs are loaded, the client would be denied. NOT_CONTROLLER makes the broker retry instead.
     let lacks_acls = shared.authorizer.is_some() && !shared.publisher.is_caught_up();
     if lacks_acls || shared.leader.borrow().leader_id != Some(shared.node_id) {
         return refuse(ErrorCode::NOT_CONTROLLER);
     }
+
     let principal = request.request_principal.as_deref().map(Principal::from_envelope);
     let Some(Ok(principal)) = principal else {
         return refuse(ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE);
     };
     let Some(host) = address(&request.client_host_address) else { return refuse(ErrorCode::INVALID_REQUEST) };
+
+    // Translate a request in an old version, and validate the inner request.
     let (translation, frame) = match Translation::of_request(&request.request_data, &|_| None) {
         Ok((translation, frame)) => (Some(translation), frame.freeze()),
-        // Any other request is judged below.
+        // Any other request is validated below.
         Err(_) => (None, request.request_data),
     };
     let Ok(inner) = RequestHeader::parse(&frame) else { return refuse(ErrorCode::UNSUPPORTED_VERSION) };
     let inner_body = frame.slice(inner.body_start..);
-    let (key, version) = (inner.api_key, inner.api_version);
+    let key = inner.api_key;
+    let version = inner.api_version;
     let is_taken = versions::is_taken(versions::Listener::Controller, key, version);
     if !is_taken || !is_enveloped(key) || guard::check(key, version, &inner_body).is_err() {
         return refuse(ErrorCode::UNSUPPORTED_VERSION);
     }
+
     let client = Requester { principal: Arc::new(principal), host };
     let access = &controller.access(client, key);
     let incoming = Incoming { listener, access, header: &inner, body: inner_body };
@@ -58,6 +64,7 @@ pub(super) async fn answer(
     if answer.is_refused {
         return refuse(ErrorCode::NOT_CONTROLLER);
     }
+
     let bytes = match translation.map(|translation| translation.response(&answer.bytes)) {
         None => answer.bytes,
         Some(Ok(translated)) => translated.freeze(),
@@ -67,7 +74,7 @@ pub(super) async fn answer(
     Ok(EncodedResponse { committed_offset: answer.committed_offset, ..encode(header, &response)? })
 }
 
-/// An address in 4 or 16 bytes.
+/// Parses an IPv4 or IPv6 address.
 fn address(bytes: &[u8]) -> Option<IpAddr> {
     let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
     v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()

@@ -3,7 +3,7 @@
 //! - Only partition 0 of `__cluster_metadata` exists here, and requests name it by topic id. Versions up to 12 have no
 //!   topic id, so they are not served.
 //! - `PartitionMaxBytes` and `MinBytes` are ignored. Every response names the leader, also with an error.
-//! - v15: the replica in its own field. v16: the leader's endpoint. v17: directory id (KIP-853).
+//! - v15: the replica in its own field. v17: the directory id and the leader's endpoint (KIP-853).
 //! - v18: the replica's high watermark, so that a newer high watermark ends the wait (KIP-1166).
 
 use bytes::Bytes;
@@ -50,6 +50,7 @@ pub(super) fn read_request(version: i16, request: &FetchRequest) -> Option<messa
         }
         _ => return None,
     };
+
     let replica_id = if version >= 15 { request.replica_state.replica_id } else { request.replica_id };
     Some(message::FetchRequest {
         cluster_id: text(&request.cluster_id),
@@ -112,6 +113,7 @@ pub(crate) fn request(version: i16, asked: &message::FetchRequest) -> FetchReque
     if version >= 18 {
         partition.high_watermark = asked.high_watermark;
     }
+
     let topic = FetchTopic::default().with_topic_id(METADATA_TOPIC_ID).with_partitions(vec![partition]);
     let mut request = FetchRequest::default()
         .with_cluster_id(cluster_id(&asked.cluster_id))
@@ -120,6 +122,7 @@ pub(crate) fn request(version: i16, asked: &message::FetchRequest) -> FetchReque
         .with_session_id(0)
         .with_session_epoch(-1)
         .with_topics(vec![topic]);
+
     let replica_id = BrokerId(asked.replica.id);
     if version >= 15 {
         request.replica_state = ReplicaState::default().with_replica_id(replica_id).with_replica_epoch(-1);
@@ -145,6 +148,7 @@ pub(crate) fn read_response(listener: &str, answer: &FetchResponse) -> Option<me
     if top_level_error.is_error() {
         return Some(fetched);
     }
+
     let partition = match answer.responses.as_slice() {
         [topic] if topic.topic_id == METADATA_TOPIC_ID => match topic.partitions.as_slice() {
             [partition] if partition.partition_index == 0 => partition,
@@ -152,12 +156,14 @@ pub(crate) fn read_response(listener: &str, answer: &FetchResponse) -> Option<me
         },
         _ => return None,
     };
+
     let leader = &partition.current_leader;
     fetched.error = ErrorCode(partition.error_code);
     fetched.leader = current_leader!(listener, leader.leader_id, leader.leader_epoch, answer.node_endpoints);
     fetched.high_watermark = partition.high_watermark;
     fetched.log_start_offset = partition.log_start_offset;
-    let (diverging, snapshot) = (&partition.diverging_epoch, &partition.snapshot_id);
+    let diverging = &partition.diverging_epoch;
+    let snapshot = &partition.snapshot_id;
     fetched.diverging_epoch = (diverging.end_offset >= 0)
         .then_some(OffsetAndEpoch { offset: diverging.end_offset, epoch: diverging.epoch });
     fetched.snapshot_id = (snapshot.end_offset >= 0)

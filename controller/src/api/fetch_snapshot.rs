@@ -1,4 +1,4 @@
-//! FetchSnapshot (key 59), versions 0-1: a piece of a snapshot of the metadata log (KIP-630).
+//! FetchSnapshot (key 59), versions 0-1: fetches a chunk of a metadata snapshot (KIP-630).
 //!
 //! - v1: directory id and the leader's endpoint (KIP-853).
 
@@ -34,7 +34,7 @@ pub(super) async fn answer(
         return refuse(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     };
     match ask(controller, listener, Request::FetchSnapshot(asked)).await {
-        Ok(Response::FetchSnapshot(piece)) => encode(header, &response(version, &piece)),
+        Ok(Response::FetchSnapshot(chunk)) => encode(header, &response(version, &chunk)),
         Ok(_) => refuse(ErrorCode::UNKNOWN_SERVER_ERROR),
         Err(code) => refuse(code),
     }
@@ -55,26 +55,26 @@ pub(super) fn read_request(request: &FetchSnapshotRequest) -> Option<message::Fe
     })
 }
 
-pub(super) fn response(version: i16, piece: &message::FetchSnapshotResponse) -> FetchSnapshotResponse {
-    if piece.top_level_error.is_error() {
-        return FetchSnapshotResponse::default().with_error_code(piece.top_level_error.code());
+pub(super) fn response(version: i16, chunk: &message::FetchSnapshotResponse) -> FetchSnapshotResponse {
+    if chunk.top_level_error.is_error() {
+        return FetchSnapshotResponse::default().with_error_code(chunk.top_level_error.code());
     }
     let id =
-        SnapshotId::default().with_end_offset(piece.snapshot_id.offset).with_epoch(piece.snapshot_id.epoch);
+        SnapshotId::default().with_end_offset(chunk.snapshot_id.offset).with_epoch(chunk.snapshot_id.epoch);
     let leader = LeaderIdAndEpoch::default()
-        .with_leader_id(leader_id(&piece.leader))
-        .with_leader_epoch(piece.leader.epoch);
+        .with_leader_id(leader_id(&chunk.leader))
+        .with_leader_epoch(chunk.leader.epoch);
     let partition = PartitionSnapshot::default()
-        .with_error_code(piece.error.code())
+        .with_error_code(chunk.error.code())
         .with_snapshot_id(id)
         .with_current_leader(leader)
-        .with_size(piece.size)
-        .with_position(piece.position)
-        .with_unaligned_records(piece.bytes.clone());
+        .with_size(chunk.size)
+        .with_position(chunk.position)
+        .with_unaligned_records(chunk.bytes.clone());
     let topic = TopicSnapshot::default().with_name(topic_name()).with_partitions(vec![partition]);
     FetchSnapshotResponse::default().with_topics(vec![topic]).with_node_endpoints(node_endpoints!(
         NodeEndpoint,
-        &piece.leader,
+        &chunk.leader,
         1,
         version
     ))
@@ -104,7 +104,7 @@ pub(crate) fn read_response(
     answer: &FetchSnapshotResponse,
 ) -> Option<message::FetchSnapshotResponse> {
     let top_level_error = ErrorCode(answer.error_code);
-    let mut piece = message::FetchSnapshotResponse {
+    let mut chunk = message::FetchSnapshotResponse {
         top_level_error,
         error: ErrorCode::NONE,
         leader: message::CurrentLeader::default(),
@@ -114,15 +114,17 @@ pub(crate) fn read_response(
         bytes: Bytes::new(),
     };
     if top_level_error.is_error() {
-        return Some(piece);
+        return Some(chunk);
     }
+
     let partition = only_partition!(answer, name, index)?;
-    let (leader, id) = (&partition.current_leader, &partition.snapshot_id);
-    piece.error = ErrorCode(partition.error_code);
-    piece.leader = current_leader!(listener, leader.leader_id, leader.leader_epoch, answer.node_endpoints);
-    piece.snapshot_id = OffsetAndEpoch { offset: id.end_offset, epoch: id.epoch };
-    piece.size = partition.size;
-    piece.position = partition.position;
-    piece.bytes = partition.unaligned_records.clone();
-    Some(piece)
+    let leader = &partition.current_leader;
+    let id = &partition.snapshot_id;
+    chunk.error = ErrorCode(partition.error_code);
+    chunk.leader = current_leader!(listener, leader.leader_id, leader.leader_epoch, answer.node_endpoints);
+    chunk.snapshot_id = OffsetAndEpoch { offset: id.end_offset, epoch: id.epoch };
+    chunk.size = partition.size;
+    chunk.position = partition.position;
+    chunk.bytes = partition.unaligned_records.clone();
+    Some(chunk)
 }

@@ -71,7 +71,7 @@ fn check<Q: Request + Encodable>(
 }
 
 #[test]
-fn raft_frames_read_back() {
+fn recorded_raft_frames_round_trip() {
     let mut seen = std::collections::BTreeSet::new();
     for frame in frames() {
         let version = frame.version;
@@ -129,7 +129,7 @@ fn raft_frames_read_back() {
 }
 
 #[test]
-fn answers_of_other_nodes_pass_the_guard() {
+fn guard_accepts_recorded_responses_and_rejects_truncated_ones() {
     for frame in frames() {
         let checked = guard::check_response(frame.key, frame.version, &frame.response);
         let checked = checked.unwrap_or_else(|error| panic!("{}: {error}", frame.name));

@@ -1,4 +1,5 @@
-//! IncrementalAlterConfigs for the loggers of this controller. It need not be the active one: the levels are not stored.
+//! IncrementalAlterConfigs for this controller's loggers. Log levels are not stored, so the controller need not be
+//! active.
 
 use metadata::authorizer::Access;
 use metadata::config::alter::ResourceType;
@@ -7,7 +8,7 @@ use protocol::messages::incremental_alter_configs_response::AlterConfigsResource
 use protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use protocol::{ErrorCode, StrBytes};
 
-/// `None` unless the request is about loggers alone. Clients send those to their node, apart from other resources.
+/// Returns `None` unless the request has only logger resources. Clients send those separately, to the node concerned.
 pub(super) fn alter(
     node_id: i32,
     access: &Access,
@@ -18,6 +19,7 @@ pub(super) fn alter(
     {
         return None;
     }
+
     let results = request.resources.iter().map(|resource| {
         let refusal = match access.config_error(Operation::AlterConfigs, kind, &resource.resource_name) {
             Some(error) => Some((error, error.message().to_owned())),

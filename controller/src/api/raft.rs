@@ -10,7 +10,7 @@ use crate::handle::ControllerHandle;
 /// The topic of the metadata log.
 pub(super) const TOPIC: &str = "__cluster_metadata";
 
-/// The topic name, for answers.
+/// The topic name, for responses.
 pub(crate) fn topic_name() -> TopicName {
     TopicName(StrBytes::from_static_str(TOPIC))
 }

@@ -1,7 +1,8 @@
 //! AddRaftVoter (key 80), RemoveRaftVoter (key 81) and UpdateRaftVoter (key 82): the
 //! voters of the quorum (KIP-853).
 //!
-//! - With version 1 of Add, a controller that adds itself can have its response before the change is committed (KIP-1186).
+//! - With AddRaftVoter version 1, a controller that adds itself can get the response before the change is committed
+//!   (KIP-1186).
 //! - A successful Add or Remove has the message `NONE`, like in Apache Kafka.
 
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! Vote (key 52), versions 0-2.
 //!
-//! - v1: id of the voter that should answer, directory ids (KIP-853). v2: pre-vote (KIP-996).
+//! - v1: the id of the voter that the request is for, and directory ids (KIP-853). v2: pre-vote (KIP-996).
 
 use bytes::Bytes;
 use protocol::ErrorCode;

@@ -1,4 +1,5 @@
-//! One decision of the loop: it is made on the tip, appended, and replayed on the tip. Its response waits for the commit.
+//! The path of one decision through the loop: decide on the tip, append the records, replay them, and queue the
+//! response.
 
 use std::time::Instant;
 
@@ -22,13 +23,21 @@ impl<S: MetadataStore> Controller<S> {
         reply: Option<oneshot::Sender<DecidedResponse>>,
     ) -> Result<(), String> {
         loop {
-            self.note_control_records();
+            // Decide on the latest tip.
+            self.skip_control_records();
             let now_ms = self.now_ms();
             let Some(active) = &self.active else { return Ok(()) };
             let image = active.tip.image();
-            let (rules, resume_at) = (&self.setup.rules, active.resume_at);
-            let view = View { image, liveness: &active.liveness, rules, now_ms, resume_at };
+            let view = View {
+                image,
+                liveness: &active.liveness,
+                rules: &self.setup.rules,
+                now_ms,
+                resume_at: active.resume_at,
+            };
             let mut decision = decide(view, &mut self.setup.entropy, event);
+
+            // The Raft layer stores `kraft.version`, so it is upgraded separately, before the records are appended.
             if let Some((level, validate_only)) = decision.kraft_version
                 && let Err(error) = self.upgrade_kraft_version(level, validate_only)
             {
@@ -37,11 +46,12 @@ impl<S: MetadataStore> Controller<S> {
                 }
                 return Ok(());
             }
+
             let batches = split(std::mem::take(&mut decision.records), decision.atomic);
             match self.append(&batches) {
-                Ok(()) => return self.carry_out(event, decision, &batches, reply),
-                // The store wrote records of its own meanwhile. A record may contain its own offset, so
-                // decide again on the new tip.
+                Ok(()) => return self.apply_decision(event, decision, &batches, reply),
+                // The store has written its own records in the meantime. A record may contain its own offset, so the
+                // decision has to be made again.
                 Err(AppendError::Overtaken) if decision.kraft_version.is_none() => {}
                 Err(error) => {
                     refuse_unwritten(event, error, reply);
@@ -65,8 +75,9 @@ impl<S: MetadataStore> Controller<S> {
     }
 
     fn upgrade_kraft_version(&mut self, level: i16, validate_only: bool) -> Result<(), ApiError> {
-        // The records of the quorum follow all records that were decided before.
+        // Flush first, so that the quorum's control records follow all earlier decisions.
         self.store.flush();
+
         let unsupported = UpgradeError::Unsupported { level };
         let quorum = self.store.kraft_mut();
         let upgraded =
@@ -81,12 +92,13 @@ impl<S: MetadataStore> Controller<S> {
             };
             ApiError::new(code, format!("Invalid update version {level} for feature kraft.version. {error}"))
         })?;
-        self.note_control_records();
+
+        self.skip_control_records();
         Ok(())
     }
 
-    /// Applies an appended decision to the state of this controller.
-    fn carry_out(
+    /// Applies an appended decision to the tip and the broker sessions, and queues its response.
+    fn apply_decision(
         &mut self,
         event: &Event,
         decision: Decision,
@@ -97,28 +109,34 @@ impl<S: MetadataStore> Controller<S> {
         let Some(active) = &mut self.active else { return Ok(()) };
         let first_offset = active.tip.image().next_offset();
         let Decision { liveness, reply: response, rest, .. } = decision;
+
         for batch in batches {
             let replayed =
                 active.tip.replay_batch(active.tip.image().next_offset(), active.epoch, now_ms, batch);
             replayed.map_err(|error| format!("replay of the controller's own records: {error}"))?;
         }
         let last_offset = active.tip.image().next_offset() - 1;
+
         for update in liveness {
             if matches!(update, LivenessUpdate::Expire(_)) {
                 self.setup.metrics.session_expired();
             }
             active.liveness.update(update, now_ms, last_offset);
         }
+
         let wrote = last_offset >= first_offset;
         if wrote {
             active.liveness.retain(active.tip.image());
             active.idle_at = self.setup.periods.idle_ms.map(|period| now_ms + period);
             if rest.is_some() {
+                // The next step of this change resumes after the last partition that this step changed.
                 active.resume_at = last_changed(batches);
             }
             log_decision(event, batches.iter().flatten(), first_offset);
         }
-        let answer = match (rest, response) {
+
+        // If a large change has more steps and no response yet, the caller waits for its last step.
+        let outgoing = match (rest, response) {
             (None, response) => reply.zip(response),
             (Some(rest), Some(response)) => {
                 active.unfinished.push_front((rest, None));
@@ -129,29 +147,33 @@ impl<S: MetadataStore> Controller<S> {
                 None
             }
         };
-        let answer = match answer {
+        let outgoing = match outgoing {
             Some((reply, response)) if planted::is(planted::Bug::AnswerBeforeCommit) => {
                 send(reply, response, last_offset);
                 None
             }
-            answer => answer,
+            outgoing => outgoing,
         };
-        if wrote || answer.is_some() {
+
+        // Even a response without records must wait for the commit, because it was decided on uncommitted metadata.
+        if wrote || outgoing.is_some() {
             let deltas = active.tip.publish();
             active.pending.push_back(Pending {
                 last_offset,
                 deltas,
-                answer,
+                response: outgoing,
                 appended_at: wrote.then(Instant::now),
             });
         }
+
+        // If there are no uncommitted records, the response is sent right away.
         let committed = self.committed.image().next_offset();
         self.on_committed(committed);
         Ok(())
     }
 }
 
-/// Tells the caller that its request was not carried out.
+/// Sends the error response for a decision whose records could not be appended.
 fn refuse_unwritten(event: &Event, error: AppendError, reply: Option<oneshot::Sender<DecidedResponse>>) {
     tracing::warn!(%error, "A metadata change could not be written");
     let (Some(reply), Event::Request { version, request }) = (reply, event) else { return };
@@ -162,7 +184,7 @@ fn refuse_unwritten(event: &Event, error: AppendError, reply: Option<oneshot::Se
     }
 }
 
-/// The batches of a decision, in order; none if it has no records.
+/// Splits the records of a decision into batches. An atomic decision is never split.
 fn split(mut records: Vec<Record>, atomic: bool) -> Vec<Vec<Record>> {
     let mut batches = Vec::new();
     while !atomic && records.len() > MAX_RECORDS_PER_BATCH {

@@ -1,16 +1,17 @@
-//! Delays a response until every live broker has the metadata that it reports.
+//! Delays the response to a topic change until every live broker has the new metadata.
 //!
-//! A client that has created a topic may ask any broker for it. A broker reports its high watermark of the metadata log in
-//! Fetch requests, and its applied offset in heartbeats. minikafka brokers send a heartbeat right after applying such a
-//! change.
+//! A client that has created a topic may ask any broker for it next. A broker reports its metadata high watermark in
+//! Fetch requests, and its applied offset in heartbeats. minikafka brokers send a heartbeat right after applying a
+//! topic change.
 //!
 //! Every wait is bounded:
 //!
-//! - A broker that does not fetch the records, because it is dead or cut off, delays a response for [`FETCH_TIMEOUT_MS`].
-//! - A broker that knows the records and has not applied them, because it creates many logs or its disk is slow, delays
-//!   a response for [`APPLY_TIMEOUT_MS`]. Later responses wait only until this broker knows the records. Brokers of Apache Kafka
-//!   are like this: they send a heartbeat every two seconds. In ZooKeeper mode every broker reports at once, so responses wait
-//!   for it again when it has caught up.
+//! - If a broker does not fetch the records, because it is dead or partitioned, the response waits for
+//!   [`FETCH_TIMEOUT_MS`].
+//! - If a broker has fetched the records but not applied them, for example because its disk is slow, the response waits
+//!   for [`APPLY_TIMEOUT_MS`]. The broker is then marked as late, and later responses wait only for its fetch. Apache
+//!   Kafka brokers usually end up late, because they send a heartbeat only every two seconds. In ZooKeeper mode, all
+//!   brokers report promptly, so the mark is cleared when the broker catches up.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -18,32 +19,32 @@ use tokio::sync::oneshot;
 
 use crate::event::{DecidedResponse, Response};
 
-/// How long a response waits for brokers that do not fetch the metadata. They sync their log first, which a busy disk can
-/// stretch beyond 100 ms.
+/// How long a response waits for a broker to fetch its records. A broker syncs its log first, which can take more than
+/// 100 ms on a busy disk.
 const FETCH_TIMEOUT_MS: i64 = 500;
-/// How long a response waits for brokers that know its records but have not applied them.
+/// How long a response waits for a broker to apply the records that it has fetched.
 const APPLY_TIMEOUT_MS: i64 = 2_000;
 
-/// How far a broker is with the records of a response.
+/// A broker's progress with the records that a response depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// It does not know yet that they are committed.
+    /// The broker does not know yet that the records are committed.
     Unheard,
-    /// It knows that they are committed.
+    /// The broker knows that the records are committed.
     Known,
-    /// It has applied them, so its clients see them.
+    /// The broker has applied the records, so its clients see them.
     Applied,
 }
 
-/// A response that waits.
-struct HeldResponse {
+/// A response that is waiting for the brokers.
+struct DelayedResponse {
     last_offset: i64,
     since_ms: i64,
     reply: oneshot::Sender<DecidedResponse>,
     response: Response,
 }
 
-impl HeldResponse {
+impl DelayedResponse {
     fn send(self) {
         let Self { last_offset, reply, response, .. } = self;
         // The caller may have stopped waiting.
@@ -51,19 +52,20 @@ impl HeldResponse {
     }
 }
 
-/// The held answers, in the order of their records.
+/// The delayed responses, in offset order.
 #[derive(Default)]
-pub(crate) struct Held {
-    answers: VecDeque<HeldResponse>,
-    /// The last record that added or removed partitions. Brokers do not hurry to report that they have applied others.
+pub(crate) struct DelayedResponses {
+    responses: VecDeque<DelayedResponse>,
+    /// The offset of the last change that added or removed partitions. Brokers report promptly only after such a
+    /// change.
     last_change: i64,
-    /// Brokers that once did not apply in time, with the offset that they were late with. Answers wait only until
-    /// they know the records.
+    /// Brokers that missed [`APPLY_TIMEOUT_MS`], with the offset that they were late for. Responses do not wait for
+    /// these brokers to apply records.
     late: BTreeMap<i32, i64>,
 }
 
-impl Held {
-    /// Whether the client may take this answer to another broker.
+impl DelayedResponses {
+    /// Whether this kind of response is delayed, because the client may contact another broker next.
     pub(crate) fn concerns(response: &Response) -> bool {
         matches!(
             response,
@@ -71,12 +73,12 @@ impl Held {
         )
     }
 
-    /// Partitions were added or removed by the records up to this offset, which are committed.
+    /// Records that a committed change ending at `last_offset` added or removed partitions.
     pub(crate) fn partitions_changed(&mut self, last_offset: i64) {
         self.last_change = last_offset;
     }
 
-    /// Keeps a response. It depends on the records up to `last_offset`, which are committed.
+    /// Delays a response that depends on the committed records up to `last_offset`.
     pub(crate) fn keep(
         &mut self,
         now_ms: i64,
@@ -85,61 +87,65 @@ impl Held {
         response: Response,
     ) {
         let last_offset = last_offset.min(self.last_change);
-        self.answers.push_back(HeldResponse { last_offset, since_ms: now_ms, reply, response });
+        self.responses.push_back(DelayedResponse { last_offset, since_ms: now_ms, reply, response });
     }
 
-    /// Sends the responses that need not wait any more. `progress` tells how far a live broker is with
-    /// the records up to an offset.
+    /// Sends the responses that are done waiting. `progress` returns a live broker's progress with the records up to an
+    /// offset.
     pub(crate) fn release(
         &mut self,
         now_ms: i64,
         live: &[i32],
         mut progress: impl FnMut(i32, i64) -> Progress,
     ) {
+        // A broker that was fenced gets a fresh start when it comes back.
         self.late.retain(|broker, _| live.contains(broker));
-        while let Some(answer) = self.answers.front() {
-            let waited_ms = now_ms - answer.since_ms;
+
+        // Responses are sent in order, so the first one that must wait holds back the rest.
+        while let Some(response) = self.responses.front() {
+            let waited_ms = now_ms - response.since_ms;
             let mut is_due = true;
             for broker in live {
-                match progress(*broker, answer.last_offset) {
+                match progress(*broker, response.last_offset) {
                     Progress::Unheard if waited_ms < FETCH_TIMEOUT_MS => is_due = false,
                     Progress::Known if waited_ms < APPLY_TIMEOUT_MS && !self.late.contains_key(broker) => {
                         is_due = false
                     }
                     Progress::Known => {
-                        self.late.entry(*broker).or_insert(answer.last_offset);
+                        self.late.entry(*broker).or_insert(response.last_offset);
                     }
                     Progress::Unheard | Progress::Applied => {}
                 }
             }
+
             if !is_due {
                 return;
             }
-            self.answers.pop_front().into_iter().for_each(HeldResponse::send);
+            self.responses.pop_front().into_iter().for_each(DelayedResponse::send);
         }
     }
 
-    /// Answers wait again for the brokers that have applied what they were late with. `applied` gives the offset of a broker.
+    /// Clears the mark of late brokers that have caught up. `applied` returns a broker's applied offset.
     pub(crate) fn forget_lateness(&mut self, applied: impl Fn(i32) -> i64) {
         self.late.retain(|broker, offset| applied(*broker) < *offset);
     }
 
-    /// Sends all answers, because this controller is no longer the active one. Their records are committed.
+    /// Sends all responses when the controller steps down. This is safe, because their records are committed.
     pub(crate) fn release_all(&mut self) {
-        self.answers.drain(..).for_each(HeldResponse::send);
+        self.responses.drain(..).for_each(DelayedResponse::send);
     }
 
-    /// When to call [`Held::release`] again, at the latest.
+    /// When to call [`DelayedResponses::release`] again, at the latest.
     pub(crate) fn next_deadline(&self, now_ms: i64) -> Option<i64> {
-        let since_ms = self.answers.front()?.since_ms;
+        let since_ms = self.responses.front()?.since_ms;
         let timeout_ms =
             if now_ms < since_ms + FETCH_TIMEOUT_MS { FETCH_TIMEOUT_MS } else { APPLY_TIMEOUT_MS };
         Some(since_ms + timeout_ms)
     }
 
-    /// Whether no response waits.
+    /// Whether no response is delayed.
     pub(crate) fn is_empty(&self) -> bool {
-        self.answers.is_empty()
+        self.responses.is_empty()
     }
 }
 
@@ -149,49 +155,50 @@ mod tests {
 
     use super::*;
 
-    /// Whether a response leaves after `waited_ms`. Broker 1 has applied its records, broker 2 has made this `progress`.
-    fn goes(held: &mut Held, waited_ms: i64, progress: Progress) -> bool {
-        let (reply, mut answer) = oneshot::channel();
-        held.partitions_changed(7);
-        held.keep(0, 7, reply, CreateTopicsResponse::default().into());
+    /// Whether a response is sent after `waited_ms`, if broker 1 has applied its records and broker 2 has made
+    /// `progress`.
+    fn is_sent(delayed: &mut DelayedResponses, waited_ms: i64, progress: Progress) -> bool {
+        let (reply, mut response) = oneshot::channel();
+        delayed.partitions_changed(7);
+        delayed.keep(0, 7, reply, CreateTopicsResponse::default().into());
         let of = |broker, _| if broker == 1 { Progress::Applied } else { progress };
-        held.release(waited_ms, &[1, 2], of);
-        held.answers.clear();
-        answer.try_recv().is_ok()
+        delayed.release(waited_ms, &[1, 2], of);
+        delayed.responses.clear();
+        response.try_recv().is_ok()
     }
 
     #[test]
-    fn every_wait_has_an_end() {
-        let mut held = Held::default();
-        assert!(goes(&mut held, 0, Progress::Applied));
-        assert!(!goes(&mut held, FETCH_TIMEOUT_MS - 1, Progress::Unheard));
-        assert!(goes(&mut held, FETCH_TIMEOUT_MS, Progress::Unheard));
-        assert!(!goes(&mut held, APPLY_TIMEOUT_MS - 1, Progress::Known));
-        assert!(goes(&mut held, APPLY_TIMEOUT_MS, Progress::Known));
-        assert!(goes(&mut held, 0, Progress::Known), "it was late once");
-        held.release(0, &[1], |_, _| Progress::Applied);
-        assert!(!goes(&mut held, 0, Progress::Known), "it was away since");
+    fn response_waits_for_a_slow_broker_only_until_the_timeout() {
+        let mut delayed = DelayedResponses::default();
+        assert!(is_sent(&mut delayed, 0, Progress::Applied));
+        assert!(!is_sent(&mut delayed, FETCH_TIMEOUT_MS - 1, Progress::Unheard));
+        assert!(is_sent(&mut delayed, FETCH_TIMEOUT_MS, Progress::Unheard));
+        assert!(!is_sent(&mut delayed, APPLY_TIMEOUT_MS - 1, Progress::Known));
+        assert!(is_sent(&mut delayed, APPLY_TIMEOUT_MS, Progress::Known));
+        assert!(is_sent(&mut delayed, 0, Progress::Known), "it was late once");
+        delayed.release(0, &[1], |_, _| Progress::Applied);
+        assert!(!is_sent(&mut delayed, 0, Progress::Known), "it was away since");
     }
 
     #[test]
-    fn a_late_broker_that_has_caught_up_is_awaited_again() {
-        let mut held = Held::default();
-        assert!(goes(&mut held, APPLY_TIMEOUT_MS, Progress::Known));
-        held.forget_lateness(|_| 6);
-        assert!(goes(&mut held, 0, Progress::Known), "it is still behind");
-        held.forget_lateness(|_| 7);
-        assert!(!goes(&mut held, 0, Progress::Known));
+    fn late_broker_is_waited_for_again_once_it_has_caught_up() {
+        let mut delayed = DelayedResponses::default();
+        assert!(is_sent(&mut delayed, APPLY_TIMEOUT_MS, Progress::Known));
+        delayed.forget_lateness(|_| 6);
+        assert!(is_sent(&mut delayed, 0, Progress::Known), "it is still behind");
+        delayed.forget_lateness(|_| 7);
+        assert!(!is_sent(&mut delayed, 0, Progress::Known));
     }
 
     #[test]
-    fn a_refusal_does_not_wait_for_other_records() {
-        let mut held = Held::default();
-        held.partitions_changed(7);
-        let (reply, mut answer) = oneshot::channel();
-        held.keep(0, 9, reply, CreateTopicsResponse::default().into());
+    fn response_does_not_wait_for_records_after_the_last_partition_change() {
+        let mut delayed = DelayedResponses::default();
+        delayed.partitions_changed(7);
+        let (reply, mut response) = oneshot::channel();
+        delayed.keep(0, 9, reply, CreateTopicsResponse::default().into());
         let applied = 8;
         let progress = |_, offset| if offset <= applied { Progress::Applied } else { Progress::Known };
-        held.release(0, &[1, 2], progress);
-        assert!(answer.try_recv().is_ok());
+        delayed.release(0, &[1, 2], progress);
+        assert!(response.try_recv().is_ok());
     }
 }

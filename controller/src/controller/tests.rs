@@ -37,7 +37,7 @@ pub(super) async fn ask(commands: &mpsc::Sender<Command>, request: Request) -> D
 }
 
 #[tokio::test]
-async fn what_somebody_else_writes_is_known_to_the_next_decision() {
+async fn external_records_are_visible_to_the_next_decision() {
     let Bench { setup, publisher, commands, stop } = bench();
     let (store, writer) = MemoryStore::shared();
     let running = async { run(setup, store).await.unwrap() };
@@ -61,7 +61,7 @@ async fn what_somebody_else_writes_is_known_to_the_next_decision() {
 }
 
 #[tokio::test]
-async fn answers_come_after_what_they_rest_on_is_published() {
+async fn response_is_sent_after_its_records_are_published() {
     let Bench { setup, publisher, commands, stop } = bench();
     let running = async { run(setup, MemoryStore::new()).await.unwrap() };
     let asking = async {

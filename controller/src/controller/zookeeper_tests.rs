@@ -64,7 +64,7 @@ async fn wait_for_leader(client: &Client, leader: i32, leader_epoch: i32, isr: &
 }
 
 #[tokio::test]
-async fn the_controller_of_zookeeper_mode_acts_on_what_brokers_and_tools_write() {
+async fn controller_acts_on_znodes_written_by_brokers_and_tools() {
     let server = server().await;
     let connect = server.address().to_string();
     let Bench { mut setup, commands, stop, .. } = bench();

@@ -1,7 +1,8 @@
 //! A controller adds itself to the voters (`controller.quorum.auto.join.enable`, KIP-1186).
 //!
-//! It sends what an administrator would: first it removes a voter that has its id and another disk, then it adds itself. Once it is a
-//! voter, it is done. So a controller that somebody removes stays outside until its next start.
+//! It sends the same requests as an administrator would: it removes any voter with its id but another directory id, and
+//! then adds itself. The task ends once it is a voter, so a controller that is removed later stays out until it
+//! restarts.
 
 use std::time::Duration;
 
@@ -13,10 +14,10 @@ use protocol::messages::{AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftV
 use crate::channel::ActiveController;
 use crate::kraft::registration::{ask, succeeded};
 
-/// The first and the longest pause between two attempts. The leader refuses a controller that has not caught up.
+/// The initial and the maximum backoff. The leader rejects a controller until it has caught up.
 const RETRY_BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
 
-/// The request that adds the node with this configuration.
+/// The AddRaftVoter request for the node with this configuration.
 pub(crate) fn request(config: &raft::Config) -> AddRaftVoterRequest {
     let text = |text: &str| StrBytes::from_string(text.to_owned());
     let listeners = config.listeners.iter().map(|listener| {
@@ -35,7 +36,8 @@ pub(crate) fn request(config: &raft::Config) -> AddRaftVoterRequest {
 
 /// Runs until this controller is a voter.
 pub(crate) async fn run(active: ActiveController, add: AddRaftVoterRequest) {
-    let (mut pause, mut last) = (RETRY_BACKOFF_RANGE.0, String::new());
+    let mut pause = RETRY_BACKOFF_RANGE.0;
+    let mut last = String::new();
     while let Err(why) = join(&active, &add).await {
         if why != last {
             tracing::info!("This controller has not joined the voters yet: {why}");
@@ -55,6 +57,8 @@ async fn join(active: &ActiveController, add: &AddRaftVoterRequest) -> Result<()
     succeeded(described.error_code)?;
     let quorum = described.topics.iter().flat_map(|topic| &topic.partitions).next().ok_or("no quorum")?;
     succeeded(quorum.error_code)?;
+
+    // If this id is already a voter, it is either this node, or this node with a disk that has since been replaced.
     if let Some(voter) = quorum.current_voters.iter().find(|voter| voter.replica_id == id) {
         // A static voter has no directory id.
         if voter.replica_directory_id.is_nil() || voter.replica_directory_id == add.voter_directory_id {
@@ -66,6 +70,7 @@ async fn join(active: &ActiveController, add: &AddRaftVoterRequest) -> Result<()
             .with_voter_directory_id(voter.replica_directory_id);
         succeeded(ask(active, 0, &remove).await?.error_code)?;
     }
+
     let added = ask(active, 0, add).await?;
     succeeded(added.error_code)
         .map_err(|name| added.error_message.map_or(name, |message| message.to_string()))?;

@@ -13,7 +13,7 @@ use storage::dirs::CLUSTER_METADATA_DIR;
 use crate::kraft::format::BOOTSTRAP_FILE;
 use crate::store::kraft::snapshot_file::{self, SnapshotError};
 
-/// Why the first records cannot be read.
+/// Why the bootstrap records cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum BootstrapError {
     /// A file cannot be read, or is not a snapshot.
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_snapshot_counts_if_there_is_no_other_file() {
+    fn bootstrap_checkpoint_takes_precedence_over_the_first_snapshot() {
         let dir = tempfile::tempdir().unwrap();
         assert!(read_bootstrap(dir.path()).unwrap().is_none());
         let log = dir.path().join(CLUSTER_METADATA_DIR);

@@ -24,7 +24,7 @@ use crate::store::kraft::snapshot_file::{self, Header, SnapshotError};
 /// Name of the file with the first records of an empty log.
 pub const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
 
-/// The epoch of the metadata that a log begins with.
+/// The epoch of a snapshot of imported metadata.
 pub const FIRST_EPOCH: i32 = 1;
 
 /// What to format.
@@ -61,6 +61,7 @@ pub fn bootstrap_records(
     let record = |name: &str, feature_level| {
         Record::FeatureLevel(FeatureLevelRecord { name: name.to_owned(), feature_level })
     };
+
     let mut others: Vec<_> = FEATURES
         .iter()
         .filter(|feature| feature.name != METADATA_VERSION && feature.name != KRAFT_VERSION)
@@ -71,6 +72,7 @@ pub fn bootstrap_records(
         .filter(|(_, level)| *level > 0)
         .collect();
     others.sort_unstable();
+
     let mut records = vec![record(METADATA_VERSION, version.0)];
     records.extend(others.into_iter().map(|(name, level)| record(name, level)));
     records.extend(more);
@@ -87,6 +89,8 @@ pub fn format(args: &FormatArgs<'_>) -> Result<(), StorageError> {
         let (path, bytes) = snapshot(args, raft::snapshot::BOOTSTRAP_ID, &[], MetadataVersion(0))?;
         write(args, &path, &bytes)?;
     }
+
+    // Write the bootstrap records to every directory before any of them is marked as formatted.
     let header = Header {
         epoch: 0,
         timestamp_ms: args.now_ms,
@@ -101,6 +105,7 @@ pub fn format(args: &FormatArgs<'_>) -> Result<(), StorageError> {
         durable::create_dir_all(dir).map_err(StorageError::of("create", dir))?;
         write(args, &dir.join(BOOTSTRAP_FILE), &bootstrap)?;
     }
+
     for (dir, directory_id) in args.log_dirs {
         let properties = MetaProperties {
             version: 1,
@@ -114,10 +119,10 @@ pub fn format(args: &FormatArgs<'_>) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Writes the files of a controller whose metadata comes from elsewhere: its log begins after a snapshot with `records`.
+/// Formats a controller with imported metadata. Its log starts after a snapshot that contains `records`.
 ///
-/// With the same arguments, except for the directories, all controllers get the same snapshot. So none of them must fetch
-/// it, and one that lacks it cannot be elected.
+/// All controllers that are formatted with the same arguments, apart from the directories, get the same snapshot. None
+/// of them has to fetch it, and a controller without it cannot be elected.
 ///
 /// # Errors
 /// See [`format()`].
@@ -132,10 +137,11 @@ pub fn format_with_metadata(
     format(&FormatArgs { voters: None, ..args.clone() })
 }
 
-/// The name and the bytes of a snapshot file, after which a log of a static quorum goes on at `offset`, above `epoch`.
+/// Encodes a snapshot for a static quorum that ends at `offset` and `epoch` or later. Returns its file name and its
+/// bytes.
 ///
 /// # Errors
-/// A record does not fit `version`.
+/// A record cannot be encoded at `version`.
 pub fn encode_snapshot(
     records: &[Record],
     version: MetadataVersion,
@@ -157,7 +163,7 @@ pub fn encode_snapshot(
 /// The metadata in a snapshot file.
 ///
 /// # Errors
-/// The bytes are no whole snapshot, or its records contradict each other.
+/// The snapshot is incomplete, or its records cannot be replayed.
 pub fn decode_snapshot(bytes: &[u8]) -> Result<MetadataImage, SnapshotError> {
     let mut delta = MetadataDelta::new(MetadataImage::empty());
     snapshot_file::decode_each(bytes, |records| Ok(delta.replay_all(&records)?))?;
@@ -173,6 +179,7 @@ fn snapshot(
 ) -> Result<(PathBuf, Vec<u8>), StorageError> {
     let dir = args.metadata_log_dir.join(CLUSTER_METADATA_DIR);
     durable::create_dir_all(&dir).map_err(StorageError::of("create", &dir))?;
+
     let header = Header {
         epoch: id.epoch,
         timestamp_ms: args.now_ms,

@@ -1,4 +1,4 @@
-//! Finds out whether another release has written metadata that this one cannot read, before any file is changed.
+//! Detects metadata from another release that this one cannot read, before any file is changed.
 //!
 //! An unknown format is not corruption, so this module reports only intact data that it does not understand. Corruption and
 //! IO errors end the check without a result, and are handled when the log is opened.
@@ -19,7 +19,7 @@ use crate::kraft::format::BOOTSTRAP_FILE;
 use crate::store::kraft::log::synced_end::SyncedEnd;
 use crate::store::kraft::stored::{StoredEnd, StoredLog};
 
-/// Why the metadata in a directory is not for this release.
+/// Why this release cannot use the metadata in a directory.
 #[derive(Debug, thiserror::Error)]
 pub enum Unreadable {
     /// The cluster uses features that this release does not have.
@@ -36,7 +36,7 @@ pub enum Unreadable {
         /// `downgrade` or `upgrade`.
         change: &'static str,
     },
-    /// The directory was formatted for such features, and has no records yet.
+    /// The directory was formatted with unsupported feature levels, and has no records yet.
     #[error(
         "{dir} is formatted for {levels}, which this release does not support: format it with --release-version 4.4 \
          or older"
@@ -71,15 +71,19 @@ pub fn check_readable(dir: &Path, is_controller: bool) -> Result<(), Unreadable>
         let path = folder.join(quorum_state::FILE_NAME);
         return Err(Unreadable::Content { path, what: format!("data_version {version} is not known") });
     }
+
     let mut found = Found::default();
     found.read_log(&log);
-    // The unknown level is the cause of unknown records, and tells more.
+
+    // Report an unsupported feature level first. It explains any unknown records, and is more useful to the operator.
     if let Some(levels) = found.unsupported_levels() {
         let is_old =
             found.levels.get(METADATA_VERSION).is_some_and(|level| *level < MetadataVersion::MINIMUM.0);
         let change = if is_old { "upgrade" } else { "downgrade" };
         return Err(Unreadable::Levels { dir: dir.to_owned(), levels, change });
     }
+
+    // The bootstrap levels matter only to a controller whose log has no metadata yet.
     let is_new = !found.levels.contains_key(METADATA_VERSION);
     let mut first = Found::default();
     first.read_snapshot(&folder.join(file_name(BOOTSTRAP_ID)));
@@ -87,37 +91,40 @@ pub fn check_readable(dir: &Path, is_controller: bool) -> Result<(), Unreadable>
     if let Some(levels) = first.unsupported_levels().filter(|_| is_new && is_controller) {
         return Err(Unreadable::Formatted { dir: dir.to_owned(), levels });
     }
+
     found.unknown.or(first.unknown).map_or(Ok(()), Err)
 }
 
-/// Whether the batch at `offset` was not yet synced when the node crashed. It can then have any bytes.
+/// Whether the batch at `offset` may have been unsynced when the node crashed, in which case its bytes can be anything.
 fn may_be_torn(folder: &Path, offset: i64) -> bool {
     !folder.with_file_name(CleanShutdown::FILE_NAME).exists()
         && matches!(SyncedEnd::read(folder), Ok(Some(end)) if offset >= end)
 }
 
-/// What the records so far have shown.
+/// The findings from the records read so far.
 #[derive(Default)]
 struct Found {
-    /// The last level of each feature. An earlier one does not matter: the cluster has left it.
+    /// The latest level of each feature. Earlier levels do not matter.
     levels: BTreeMap<String, i16>,
     /// The first thing that cannot be read.
     unknown: Option<Unreadable>,
 }
 
 impl Found {
-    /// Reads what a start replays: the newest snapshot, and the batches after it.
+    /// Reads what a startup replays: the newest snapshot, and the batches after it.
     fn read_log(&mut self, log: &StoredLog) {
         let snapshot = log.snapshot_before(i64::MAX);
         if let Some(id) = snapshot {
             self.read_snapshot(&log.folder().join(file_name(id)));
         }
+
         let mut next_offset = snapshot.map_or(0, |id| id.offset);
         let end = log.each(next_offset, |batch| {
             next_offset = batch.next_offset();
             self.read_batch(log.folder(), batch);
             ControlFlow::Continue(())
         });
+
         if let Ok(StoredEnd::Format(magic)) = end
             && !may_be_torn(log.folder(), next_offset)
         {
@@ -143,6 +150,7 @@ impl Found {
             let what = format!("the records of the batch at offset {} cannot be read", batch.base_offset());
             return self.note_unknown(path, what);
         };
+
         for (offset, (key, value)) in (batch.base_offset()..).zip(records) {
             let read =
                 if batch.is_control() { self.read_control(key, value) } else { self.read_record(value) };
@@ -174,7 +182,7 @@ impl Found {
         self.unknown.get_or_insert_with(|| Unreadable::Content { path: path.to_owned(), what });
     }
 
-    /// The features whose levels this release does not support, as a list for people.
+    /// The features whose levels this release does not support, formatted for an error message.
     fn unsupported_levels(&self) -> Option<String> {
         let is_unsupported = |(name, level): &(&String, &i16)| {
             feature(name).map_or(**level > 0, |feature| !(feature.min..=feature.max).contains(*level))
@@ -208,7 +216,7 @@ mod tests {
         value(offset, &encode_records([record], 27).unwrap()[0])
     }
 
-    /// The refusal of a directory with these files; empty if there is none.
+    /// The error message for a directory with these files; empty if it is readable.
     fn refusal(is_controller: bool, files: &[(&str, &[u8])]) -> String {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join(CLUSTER_METADATA_DIR)).unwrap();
@@ -217,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unknown_is_named_in_the_log_and_in_a_snapshot() {
+    fn error_names_the_unknown_level_or_format_in_a_log_or_snapshot() {
         let control = |key: &'static [u8], value: &'static [u8]| {
             batch::encode(1, 1, 0, true, &[(Some(Bytes::from_static(key)), Bytes::from_static(value))])
                 .to_vec()
@@ -263,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_level_counts() {
+    fn only_the_latest_level_of_a_feature_is_checked() {
         let raised = [level(0, "metadata.version", 34), level(1, "streams.version", 2)].concat();
         let lowered = [level(9, "metadata.version", 27), level(10, "streams.version", 0)].concat();
         assert_eq!(refusal(true, &[(LOG, &[&raised[..], &lowered].concat()), (BOOTSTRAP_FILE, &raised)]), "");
@@ -277,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_not_reported_here() {
+    fn corruption_is_not_reported_as_a_newer_format() {
         let mut flipped = value(0, &[1, 99, 0]);
         flipped[30] ^= 1;
         for bytes in [&flipped[..], &flipped[..40], &[0; 100], &[0x55; 100]] {

@@ -1,12 +1,12 @@
 //! The Raft node's connections to its peers: one connection for each peer, with at most one request at a time.
 //!
 //! ```text
-//!   Effect::Send ─▶ slot of the peer ─▶ task: connect, encode, wait ─▶ queue of answers ─▶ Input::Response
+//!   Effect::Send ─▶ slot of the peer ─▶ task: connect, encode, wait ─▶ response queue ─▶ Input::Response
 //! ```
 //!
-//! A new request replaces one that is still waiting for its response, because the Raft node has given up on the older
-//! one. The connection is then opened anew, since it would give the older response first. The Raft node decides what it
-//! sends again; this module only waits between attempts to connect.
+//! A new request replaces one that is still in flight, because the Raft node has given up on the older one. The
+//! connection is then reopened, since it would deliver the older response first. The Raft node decides what to retry.
+//! This module only backs off between connection attempts.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,14 +25,14 @@ use tokio::time::Instant;
 use crate::api::{begin_quorum_epoch, end_quorum_epoch, fetch, fetch_snapshot, raft_voters, vote};
 use crate::store::kraft::quorum::{PeerResponse, Peers};
 
-/// Pauses between attempts to connect. Longer pauses would only extend the time without a leader.
+/// The range of the reconnect backoff. A longer backoff would only extend the time without a leader.
 const RECONNECT_MIN: Duration = Duration::from_millis(20);
 const RECONNECT_MAX: Duration = Duration::from_millis(200);
-/// A peer hears of a new leader within this time.
+/// How long a peer may take to learn of a new leader, before it is suspected of being in another quorum.
 const OTHER_QUORUM_WARNING_DELAY: Duration = Duration::from_secs(5);
-/// The time between two lines about another quorum.
+/// The interval between warnings about another quorum.
 const OTHER_QUORUM_WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// Capacity of the queue of answers. In practice one answer for each peer waits for the Raft node.
+/// Capacity of the response queue. In practice it holds at most one response per peer.
 const RESPONSE_QUEUE_SIZE: usize = 64;
 
 /// A request for a peer.
@@ -49,7 +49,7 @@ pub(crate) struct RaftPeers {
     limits: Arc<ClientLimits>,
     listener: Arc<str>,
     slots: HashMap<Peer, watch::Sender<Option<Outgoing>>>,
-    answers: mpsc::Sender<PeerResponse>,
+    responses: mpsc::Sender<PeerResponse>,
     /// Runs the tasks of the connections.
     runtime: Handle,
 }
@@ -62,19 +62,25 @@ impl RaftPeers {
         listener: &str,
         runtime: Handle,
     ) -> (Self, mpsc::Receiver<PeerResponse>) {
-        let (answers, answered) = mpsc::channel(RESPONSE_QUEUE_SIZE);
-        let (limits, listener) = (Arc::new(limits), listener.into());
-        (Self { limits, listener, slots: HashMap::new(), answers, runtime }, answered)
+        let (responses, receiver) = mpsc::channel(RESPONSE_QUEUE_SIZE);
+        let peers = Self {
+            limits: Arc::new(limits),
+            listener: listener.into(),
+            slots: HashMap::new(),
+            responses,
+            runtime,
+        };
+        (peers, receiver)
     }
 }
 
 impl Peers for RaftPeers {
     fn send(&mut self, id: u64, to: Peer, address: Address, request: Request) {
-        let Self { limits, listener, answers, runtime, .. } = self;
+        let Self { limits, listener, responses, runtime, .. } = self;
         let slot = self.slots.entry(to).or_insert_with(|| {
             let (slot, requests) = watch::channel(None);
             let link = Link::new(to, limits.clone(), listener.clone());
-            runtime.spawn(serve(link, requests, answers.clone()));
+            runtime.spawn(serve(link, requests, responses.clone()));
             slot
         });
         slot.send_replace(Some(Outgoing { id, address, request }));
@@ -85,13 +91,14 @@ impl Peers for RaftPeers {
 async fn serve(
     mut link: Link,
     mut requests: watch::Receiver<Option<Outgoing>>,
-    answers: mpsc::Sender<PeerResponse>,
+    responses: mpsc::Sender<PeerResponse>,
 ) {
     while requests.changed().await.is_ok() {
         let Some(outgoing) = requests.borrow_and_update().clone() else { continue };
         let id = outgoing.id;
         let result = tokio::select! {
             result = link.call(outgoing) => result,
+            // A newer request has arrived. Drop the connection, and let the next iteration send that request.
             changed = requests.changed() => {
                 link.connection = None;
                 if changed.is_err() {
@@ -101,7 +108,7 @@ async fn serve(
                 continue;
             }
         };
-        if answers.send((id, result)).await.is_err() {
+        if responses.send((id, result)).await.is_err() {
             return;
         }
     }
@@ -118,21 +125,25 @@ struct Link {
     not_before: Option<Instant>,
     /// The top-level error of the last response to a vote or a fetch.
     refusal: ErrorCode,
-    apart: OtherQuorumWarning,
+    other_quorum: OtherQuorumWarning,
 }
 
-/// Decides when the log says that a peer is in another quorum.
+/// Decides when to log that a peer is in another quorum.
 #[derive(Default)]
 struct OtherQuorumWarning {
-    /// The time for the next line, as long as all answers of the peer show another quorum.
+    /// When the next warning is due. `None` unless the peer's latest response indicated another quorum.
     due: Option<Instant>,
 }
 
 impl OtherQuorumWarning {
-    /// Notes whether a response shows another quorum. Returns whether it is time to say so.
-    fn note(&mut self, is_apart: bool, now: Instant) -> bool {
-        self.due = is_apart.then(|| self.due.unwrap_or(now + OTHER_QUORUM_WARNING_DELAY));
-        let is_due = self.due.is_some_and(|due| now >= due);
+    /// Records whether a response indicates another quorum. Returns whether a warning is due.
+    fn note(&mut self, is_other_quorum: bool, now: Instant) -> bool {
+        if !is_other_quorum {
+            self.due = None;
+            return false;
+        }
+
+        let is_due = now >= *self.due.get_or_insert(now + OTHER_QUORUM_WARNING_DELAY);
         if is_due {
             self.due = Some(now + OTHER_QUORUM_WARNING_INTERVAL);
         }
@@ -152,25 +163,28 @@ impl Link {
             backoff,
             not_before: None,
             refusal: ErrorCode::NONE,
-            apart: OtherQuorumWarning::default(),
+            other_quorum: OtherQuorumWarning::default(),
         }
     }
 
     async fn call(&mut self, outgoing: Outgoing) -> Result<Response, SendError> {
+        // A new address starts with a fresh connection and no backoff.
         if self.address.as_ref() != Some(&outgoing.address) {
             self.connection = None;
             self.not_before = None;
             self.backoff.reset();
             self.address = Some(outgoing.address.clone());
         }
+
         let result = match self.connection(&outgoing.address).await {
             Ok(connection) => exchange(&connection, &self.listener, &outgoing.request).await,
             Err(error) => Err(error),
         };
         if let Ok(response) = &result {
-            self.tell_refusal(&outgoing.address, response);
-            self.tell_other_quorum(&outgoing, response);
+            self.log_refusal(&outgoing.address, response);
+            self.log_other_quorum(&outgoing, response);
         }
+
         result.map_err(|error| {
             let Address { host, port } = &outgoing.address;
             tracing::debug!("request to {host}:{port}: {error}");
@@ -182,8 +196,8 @@ impl Link {
         })
     }
 
-    /// Says once why the peer refuses this node. The Raft node would only try again, for ever.
-    fn tell_refusal(&mut self, Address { host, port }: &Address, response: &Response) {
+    /// Logs once why the peer rejects this node. The Raft node itself would just retry forever.
+    fn log_refusal(&mut self, Address { host, port }: &Address, response: &Response) {
         let error = match response {
             Response::Vote(vote) => vote.top_level_error,
             Response::Fetch(fetch) => fetch.top_level_error,
@@ -192,6 +206,7 @@ impl Link {
         if std::mem::replace(&mut self.refusal, error) == error {
             return;
         }
+
         let remedy = match error {
             ErrorCode::INCONSISTENT_CLUSTER_ID => "format all nodes with the same cluster id".to_owned(),
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED => match self.limits.security.principal() {
@@ -204,19 +219,21 @@ impl Link {
         tracing::error!("The controller at {host}:{port} refuses this node with {}: {remedy}", error.name());
     }
 
-    /// Says if the peer goes on with a leader that cannot be that of this node's quorum: another one in the epoch that this
-    /// node leads, or one of an older epoch. The Raft node ends only if it would have to follow such a leader.
-    fn tell_other_quorum(&mut self, outgoing: &Outgoing, response: &Response) {
+    /// Logs an error if the peer keeps reporting a leader that cannot belong to this node's quorum: a different leader
+    /// in the epoch that this node leads, or a leader of an older epoch. The Raft node itself fails only if it would
+    /// have to follow such a leader.
+    fn log_other_quorum(&mut self, outgoing: &Outgoing, response: &Response) {
         let leader = match (&outgoing.request, response) {
-            (Request::BeginQuorumEpoch(own), Response::BeginQuorumEpoch(answer)) => Some(&answer.leader)
+            (Request::BeginQuorumEpoch(own), Response::BeginQuorumEpoch(response)) => Some(&response.leader)
                 .filter(|its| its.epoch == own.leader_epoch && its.id != Some(own.leader_id)),
-            (_, Response::Fetch(answer)) => {
-                Some(&answer.leader).filter(|_| answer.error == ErrorCode::UNKNOWN_LEADER_EPOCH)
+            (_, Response::Fetch(response)) => {
+                Some(&response.leader).filter(|_| response.error == ErrorCode::UNKNOWN_LEADER_EPOCH)
             }
             _ => None,
         };
         let leader = leader.and_then(|leader| Some((leader.id?, leader.epoch)));
-        if self.apart.note(leader.is_some(), Instant::now())
+
+        if self.other_quorum.note(leader.is_some(), Instant::now())
             && let Some((id, epoch)) = leader
         {
             let Address { host, port } = &outgoing.address;
@@ -232,6 +249,7 @@ impl Link {
         if let Some(connection) = self.connection.as_ref().filter(|connection| connection.is_open()) {
             return Ok(connection.clone());
         }
+
         if let Some(at) = self.not_before.take() {
             tokio::time::sleep_until(at).await;
         }
@@ -259,48 +277,51 @@ async fn exchange(
     listener: &str,
     request: &Request,
 ) -> Result<Response, ClientError> {
-    let answer = match request {
+    let response = match request {
         Request::Vote(vote) => {
-            // Versions below 2 cannot say that a request is a pre-vote.
+            // Versions below 2 cannot mark a request as a pre-vote.
             let least = if vote.pre_vote { 2 } else { 0 };
-            let (_, answer) = connection.request(least..=2, |version| vote::request(version, vote)).await?;
-            vote::read_response(listener, &answer).map(Response::Vote)
+            let (_, response) = connection.request(least..=2, |version| vote::request(version, vote)).await?;
+            vote::read_response(listener, &response).map(Response::Vote)
         }
-        Request::BeginQuorumEpoch(asked) => {
-            let encode = |version| begin_quorum_epoch::request(version, asked);
-            let (_, answer) = connection.request(0..=1, encode).await?;
-            begin_quorum_epoch::read_response(listener, &answer).map(Response::BeginQuorumEpoch)
+        Request::BeginQuorumEpoch(request) => {
+            let encode = |version| begin_quorum_epoch::request(version, request);
+            let (_, response) = connection.request(0..=1, encode).await?;
+            begin_quorum_epoch::read_response(listener, &response).map(Response::BeginQuorumEpoch)
         }
-        Request::EndQuorumEpoch(asked) => {
-            let encode = |version| end_quorum_epoch::request(version, asked);
-            let (_, answer) = connection.request(0..=1, encode).await?;
-            end_quorum_epoch::read_response(listener, &answer).map(Response::EndQuorumEpoch)
+        Request::EndQuorumEpoch(request) => {
+            let encode = |version| end_quorum_epoch::request(version, request);
+            let (_, response) = connection.request(0..=1, encode).await?;
+            end_quorum_epoch::read_response(listener, &response).map(Response::EndQuorumEpoch)
         }
-        Request::Fetch(asked) => {
-            let (_, answer) = connection.request(13..=18, |version| fetch::request(version, asked)).await?;
-            fetch::read_response(listener, &answer).map(Response::Fetch)
+        Request::Fetch(request) => {
+            let (_, response) =
+                connection.request(13..=18, |version| fetch::request(version, request)).await?;
+            fetch::read_response(listener, &response).map(Response::Fetch)
         }
-        Request::FetchSnapshot(asked) => {
-            let encode = |version| fetch_snapshot::request(version, asked);
-            let (_, answer) = connection.request(0..=1, encode).await?;
-            fetch_snapshot::read_response(listener, &answer).map(Response::FetchSnapshot)
+        Request::FetchSnapshot(request) => {
+            let encode = |version| fetch_snapshot::request(version, request);
+            let (_, response) = connection.request(0..=1, encode).await?;
+            fetch_snapshot::read_response(listener, &response).map(Response::FetchSnapshot)
         }
-        Request::UpdateVoter(asked) => {
-            let (_, answer) = connection.request(0..=0, |_| raft_voters::update_request(asked)).await?;
-            Some(Response::UpdateVoter(raft_voters::read_updated(listener, &answer)))
+        Request::UpdateVoter(request) => {
+            let (_, response) = connection.request(0..=0, |_| raft_voters::update_request(request)).await?;
+            Some(Response::UpdateVoter(raft_voters::read_updated(listener, &response)))
         }
-        // The connection learned the range when it was opened.
+        // The supported range was already fetched with ApiVersions when the connection was opened.
         Request::KRaftVersions => {
             let (min, max) = connection.versions().feature(KRAFT_VERSION).unwrap_or((0, 0));
             Some(Response::KRaftVersions { min, max })
         }
         Request::AddVoter(_) | Request::RemoveVoter(_) => {
-            // The Raft node answers these requests and never sends them.
+            // The Raft node handles these requests, but never sends them.
             let key = protocol::versions::ApiKey::ADD_RAFT_VOTER;
             return Err(ClientError::UnsupportedVersion { key });
         }
     };
-    answer.ok_or_else(|| {
+
+    // A response that cannot be interpreted is treated as a broken connection.
+    response.ok_or_else(|| {
         connection.close();
         ClientError::Disconnected
     })
@@ -310,16 +331,19 @@ async fn exchange(
 mod tests {
     use super::*;
 
-    /// The seconds with a line, if the peer answers once a second, and only the response at `fitting` fits this quorum.
+    /// The seconds at which a warning is logged, if the peer responds every second and only the response at `fitting`
+    /// matches this quorum.
     fn lines(fitting: Option<u64>) -> Vec<u64> {
-        let (mut apart, start) = (OtherQuorumWarning::default(), Instant::now());
+        let (mut other_quorum, start) = (OtherQuorumWarning::default(), Instant::now());
         (0..150)
-            .filter(|second| apart.note(Some(*second) != fitting, start + Duration::from_secs(*second)))
+            .filter(|second| {
+                other_quorum.note(Some(*second) != fitting, start + Duration::from_secs(*second))
+            })
             .collect()
     }
 
     #[test]
-    fn another_quorum_is_named_each_minute_while_it_lasts() {
+    fn other_quorum_is_logged_after_five_seconds_and_then_every_minute() {
         assert_eq!(lines(None), [5, 65, 125]);
         assert_eq!(lines(Some(4)), [10, 70, 130], "a peer may need a moment to hear of a new leader");
     }

@@ -10,28 +10,33 @@ use protocol::{ErrorCode, Request};
 use crate::channel::ActiveController;
 use crate::handle::ControllerHandle;
 
-/// The longest time for one registration.
+/// The timeout of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// Pauses between attempts.
+/// The range of the retry backoff.
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(120);
 
-/// Runs until the controller stops. A registration that UnregisterController has removed is made again, as in Apache Kafka.
+/// Runs until the controller stops. As in Apache Kafka, it registers again if UnregisterController removes the
+/// registration.
 pub(crate) async fn run(
     controller: ControllerHandle,
     active: ActiveController,
     request: ControllerRegistrationRequest,
 ) {
     let mut committed = controller.subscribe();
-    let (mut was_registered, mut pause) = (false, RETRY_MIN);
+    let mut was_registered = false;
+    let mut pause = RETRY_MIN;
     loop {
         let image = controller.image();
         let known = image.cluster.controllers.get(&request.controller_id);
         let is_own = known.is_some_and(|known| known.incarnation_id == request.incarnation_id);
         if is_own {
-            (was_registered, pause) = (true, RETRY_MIN);
+            was_registered = true;
+            pause = RETRY_MIN;
         }
-        // Two processes with one id must not take the registration from each other for ever.
+
+        // If another process has replaced this registration, leave it. Two processes with the same id would otherwise
+        // take turns forever.
         let is_registered = is_own || was_registered && known.is_some();
         let is_supported = image.features.finalized_metadata_version.is_some()
             && image.features.metadata_version().is_controller_registration_supported();
@@ -40,7 +45,8 @@ pub(crate) async fn run(
             if let Err(why) = send(&active, &request).await {
                 tracing::info!("This controller is not registered yet: {why}");
             }
-            // The log will show the registration soon.
+
+            // Wait for the registration to appear in the metadata, or for the backoff to end.
             tokio::select! {
                 delta = committed.next() => if delta.is_none() { return },
                 () = tokio::time::sleep(pause) => pause = (pause * 2).min(RETRY_MAX),
@@ -64,7 +70,7 @@ pub(crate) async fn ask<Q: Request>(
     active.request(version, request, REQUEST_TIMEOUT).await.map_err(|error| error.to_string())
 }
 
-/// The name of the error, if there is one.
+/// Converts an error code to a result, with the name of the error.
 pub(crate) fn succeeded(error_code: i16) -> Result<(), String> {
     match ErrorCode(error_code) {
         ErrorCode::NONE => Ok(()),

@@ -1,18 +1,18 @@
-//! Finds dead brokers before their session ends: the controller connects to a broker that may be dead.
+//! Detects dead brokers before their session expires, by connecting to their listeners.
 //!
 //! ```text
-//!   last connection with heartbeats ends ─────────┐
-//!   this controller becomes the active one ───────┼─▶ does anything respond at the broker's addresses?
-//!   neither heartbeat nor Fetch of the metadata ──┘
-//!        nothing does, and no sign of life since ─▶ Event::BrokerUnreachable: its session becomes a short one
+//!   the last heartbeat connection closes ─────────┐
+//!   this controller becomes active ───────────────┼─▶ does any of the broker's listeners respond?
+//!   no heartbeat or metadata fetch for a while ───┘
+//!        none does, and no contact since ─▶ Event::BrokerUnreachable: the session is shortened
 //! ```
 //!
-//! A process that dies closes its connections and its listeners. A process that hangs keeps them open and is silent. A
-//! process that only lost a connection opens another.
+//! A dead process closes its connections and listeners. A hung process keeps them open, but does not respond. A process
+//! that has only lost a connection opens another.
 //!
-//! The first three events are only hints. The cluster is correct without them. If a hint is lost, the broker is fenced
-//! when its session ends. If a hint is wrong, the next heartbeat with the right epoch repairs it. A broker that is fenced
-//! by mistake comes back like any broker that was silent for a while.
+//! The three triggers are only hints, and correctness does not depend on them. If a hint is lost, the broker is fenced
+//! when its session expires. If a probe is wrong, the next heartbeat restores the session. A broker that is fenced by
+//! mistake rejoins like any other fenced broker.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use tokio::task::JoinSet;
 
 /// How long a broker has to respond.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(600);
-/// Hints that can wait for the controller; further hints are lost.
+/// Capacity of the queue of hints. Further hints are dropped.
 const HINTS_MAX: usize = 256;
 
 /// The connections on which brokers send their heartbeats to this controller.
@@ -44,7 +44,7 @@ impl BrokerConnections {
         (Arc::new(Self { open: Mutex::default(), ended }), hints)
     }
 
-    /// Whether the broker has an open connection on which heartbeats came.
+    /// Whether the broker has an open heartbeat connection.
     pub(crate) fn has(&self, broker: i32) -> bool {
         self.open.lock().contains_key(&broker)
     }
@@ -76,7 +76,7 @@ impl Drop for BrokerConnection {
         *count -= 1;
         if *count == 0 {
             open.remove(&self.broker);
-            // A full queue loses the hint, which is allowed.
+            // If the queue is full, the hint is dropped, which is harmless.
             let _ = self.all.ended.try_send(self.broker);
         }
     }
@@ -97,21 +97,21 @@ pub(crate) enum ProbeResult {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Probe {
     pub(crate) broker: i32,
-    /// Broker epoch of the registration with the addresses.
+    /// The epoch of the registration whose listeners were probed.
     pub(crate) epoch: i64,
     /// When the probe began.
     pub(crate) since_ms: i64,
-    pub(crate) seen: ProbeResult,
+    pub(crate) result: ProbeResult,
     /// A new hint arrived during this probe, so its result is stale.
-    pub(crate) is_void: bool,
+    pub(crate) is_stale: bool,
 }
 
 /// The probes that are running, at most one for each broker.
 #[derive(Debug, Default)]
 pub(crate) struct LivenessProbes {
     running: JoinSet<Probe>,
-    /// The brokers with a running probe; true if another probe must follow.
-    under_way: BTreeMap<i32, bool>,
+    /// The brokers with a running probe, and whether another probe was requested in the meantime.
+    in_progress: BTreeMap<i32, bool>,
     /// Start of the last probe that found the broker alive.
     found_at: BTreeMap<i32, i64>,
 }
@@ -120,30 +120,31 @@ impl LivenessProbes {
     /// Starts to probe a broker. If a probe is running, its result is marked as stale. Needs a tokio runtime.
     pub(crate) fn probe(&mut self, registered: &BrokerRegistration, now_ms: i64) {
         let broker = registered.id;
-        if let Some(again) = self.under_way.get_mut(&broker) {
-            *again = true;
+        if let Some(is_stale) = self.in_progress.get_mut(&broker) {
+            *is_stale = true;
             return;
         }
-        self.under_way.insert(broker, false);
+
+        self.in_progress.insert(broker, false);
         let epoch = registered.epoch;
         let listeners = registered.listeners.clone();
         self.running.spawn(async move {
-            let seen = probe_all(&listeners).await;
-            Probe { broker, epoch, since_ms: now_ms, seen, is_void: false }
+            let result = probe_all(&listeners).await;
+            Probe { broker, epoch, since_ms: now_ms, result, is_stale: false }
         });
     }
 
-    /// The next probe that has ended. Waits forever if none is running. The caller may drop the future without loss.
+    /// Waits for the next probe to finish, or forever if none is running. This is cancellation safe.
     pub(crate) async fn next(&mut self) -> Probe {
         match self.running.join_next().await {
             Some(Ok(probe)) => {
-                let is_void = self.under_way.remove(&probe.broker).unwrap_or(false);
-                if probe.seen == ProbeResult::Alive {
+                let is_stale = self.in_progress.remove(&probe.broker).unwrap_or(false);
+                if probe.result == ProbeResult::Alive {
                     self.found_at.insert(probe.broker, probe.since_ms);
                 }
-                Probe { is_void, ..probe }
+                Probe { is_stale, ..probe }
             }
-            // The panic of a probe was reported already; the broker keeps its session.
+            // A panic in a probe has already been logged. The broker keeps its session.
             Some(Err(_)) | None => std::future::pending().await,
         }
     }
@@ -155,11 +156,12 @@ impl LivenessProbes {
 
     /// Whether a probe of the broker is running.
     pub(crate) fn is_probing(&self, broker: i32) -> bool {
-        self.under_way.contains_key(&broker)
+        self.in_progress.contains_key(&broker)
     }
 }
 
-/// Probes each listener of a broker, with TLS where it expects that: plain text would count as a failed authentication.
+/// Probes each listener of a broker. TLS listeners are probed with TLS, since plaintext would count as a failed
+/// authentication.
 pub(crate) fn probe_each(listeners: &[Endpoint]) -> JoinSet<Reach> {
     let with_tls = [SecurityProtocol::Ssl, SecurityProtocol::SaslSsl].map(SecurityProtocol::code);
     let probes = listeners.iter().cloned().map(|Endpoint { host, port, security_protocol, .. }| async move {
@@ -171,18 +173,18 @@ pub(crate) fn probe_each(listeners: &[Endpoint]) -> JoinSet<Reach> {
     probes.collect()
 }
 
-/// Probes all listeners of a broker at once. One response is enough: the broker is alive.
+/// Probes all listeners of a broker concurrently. The broker is alive if any of them responds.
 pub(crate) async fn probe_all(listeners: &[Endpoint]) -> ProbeResult {
     let mut probes = probe_each(listeners);
-    let mut seen = if probes.is_empty() { ProbeResult::Alive } else { ProbeResult::Gone };
+    let mut result = if probes.is_empty() { ProbeResult::Alive } else { ProbeResult::Gone };
     while let Some(reach) = probes.join_next().await {
         match reach {
             Ok(Reach::Refused) => {}
-            Ok(Reach::Silent) => seen = ProbeResult::Silent,
+            Ok(Reach::Silent) => result = ProbeResult::Silent,
             Ok(Reach::Answering | Reach::Unknown) | Err(_) => return ProbeResult::Alive,
         }
     }
-    seen
+    result
 }
 
 #[cfg(test)]
@@ -192,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_connection_of_a_broker_gives_the_hint() {
+    fn closing_the_last_connection_of_a_broker_sends_a_hint() {
         let (connections, mut hints) = BrokerConnections::new();
         let first = BrokerConnection::new(&connections, 3);
         let second = BrokerConnection::new(&connections, 3);
@@ -225,14 +227,14 @@ mod tests {
         }
     }
 
-    /// Answers one connection, whatever it asks.
+    /// Accepts one connection and writes a few bytes to it.
     async fn answer_once(listener: &tokio::net::TcpListener) {
         let (mut stream, _) = listener.accept().await.unwrap();
         stream.write_all(b"here").await.unwrap();
     }
 
     #[tokio::test]
-    async fn a_broker_is_gone_when_none_of_its_listeners_listens() {
+    async fn probe_distinguishes_alive_silent_and_gone_brokers() {
         let one = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let two = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let ports = [&one, &two].map(|listener| listener.local_addr().unwrap().port());
@@ -242,14 +244,14 @@ mod tests {
         probes.probe(&broker, 5);
         probes.probe(&broker, 6);
         let (found, ()) = tokio::join!(probes.next(), answer_once(&two));
-        let expected = Probe { broker: 3, epoch: 7, since_ms: 5, seen: ProbeResult::Alive, is_void: true };
+        let expected = Probe { broker: 3, epoch: 7, since_ms: 5, result: ProbeResult::Alive, is_stale: true };
         assert_eq!(found, expected, "the second look was noted");
         assert_eq!(probes.found_at(3), 5);
         probes.probe(&broker, 7);
-        assert_eq!(probes.next().await.seen, ProbeResult::Silent, "it hangs");
+        assert_eq!(probes.next().await.result, ProbeResult::Silent, "it hangs");
         drop(two);
         probes.probe(&broker, 8);
-        assert_eq!(probes.next().await.seen, ProbeResult::Gone);
+        assert_eq!(probes.next().await.result, ProbeResult::Gone);
         assert_eq!(probe_all(&[]).await, ProbeResult::Alive, "nothing is known of it");
     }
 }

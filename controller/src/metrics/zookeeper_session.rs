@@ -10,7 +10,8 @@ use tokio::time::Instant;
 pub struct SessionSnapshot {
     /// Whether there is a connection with a session.
     pub is_connected: bool,
-    /// Whether the broker has its znode. Without a connection, that holds for as long as a session lasts.
+    /// Whether the broker's znode exists. While disconnected, it is assumed to exist until the session timeout has
+    /// passed.
     pub is_registered: bool,
     /// How often a connection was made.
     pub connects: u64,
@@ -31,7 +32,7 @@ impl SessionSnapshot {
 #[derive(Debug)]
 pub(crate) struct SessionHealth {
     session_timeout: Duration,
-    /// The last news, and the end of the last connection while there is none.
+    /// The latest state, and when the connection was lost if there is none.
     known: Mutex<(SessionSnapshot, Option<Instant>)>,
 }
 
@@ -71,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_registration_outlasts_its_connection_for_one_session() {
+    fn broker_counts_as_registered_until_the_session_timeout_after_a_disconnect() {
         let (health, start) = (SessionHealth::new(Duration::from_secs(18)), Instant::now());
         let at = |second| start + Duration::from_secs(second);
         health.set_connected(true, at(0));

@@ -38,7 +38,7 @@ pub struct MachineArgs {
     pub seed: [u8; 32],
     /// Feature levels that the first controller writes, besides `metadata.version`.
     pub features: BTreeMap<String, i16>,
-    /// Brokers that always count as connected, so the controller never looks closer at them.
+    /// Brokers that always count as connected, so the controller never probes them.
     pub brokers: Vec<i32>,
     /// Time between two elections of preferred leaders, in ms; `None` for never.
     pub rebalance_ms: Option<i64>,
@@ -101,7 +101,7 @@ pub struct Machine<L: MetadataLog> {
 }
 
 impl<L: MetadataLog> Machine<L> {
-    /// Starts a node on its log, like a new process. `clock` gives its steady time.
+    /// Starts a node on its log, like a new process. `clock` is its monotonic clock.
     ///
     /// # Errors
     /// The log cannot be used.

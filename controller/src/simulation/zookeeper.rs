@@ -32,7 +32,7 @@ use crate::store::zookeeper::session::{Ensemble, Sessions};
 use crate::store::zookeeper::{Links, Settings, ZooKeeperStore};
 use crate::zookeeper::control_requests::queue::{ControlQueue, ControlResponse, ControlRoute};
 
-/// The pause before a control request is repeated.
+/// The backoff before a control request is retried.
 const RETRY_BACKOFF_MS: i64 = 100;
 
 /// The settings of a candidate.
@@ -40,11 +40,11 @@ const RETRY_BACKOFF_MS: i64 = 100;
 pub struct CandidateArgs {
     /// Settings of the controller.
     pub rules: Rules,
-    /// The name of the listener between brokers.
+    /// The name of the inter-broker listener.
     pub listener: String,
     /// Seed of the random choices and ids.
     pub seed: [u8; 32],
-    /// Brokers that always count as connected, so the controller never looks closer at them.
+    /// Brokers that always count as connected, so the controller never probes them.
     pub brokers: Vec<i32>,
     /// Time between two elections of preferred leaders, in ms; `None` for never.
     pub rebalance_ms: Option<i64>,
@@ -54,7 +54,7 @@ pub struct CandidateArgs {
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "each one is moved once or twice, and none is kept")]
 pub enum Output {
-    /// Ask ZooKeeper. The caller passes the response to [`Candidate::answered`].
+    /// Send a request to ZooKeeper. The caller passes the response to [`Candidate::answered`].
     Ask(KeeperRequest),
     /// Send a control request. The caller passes the response to [`Candidate::heard`] with the same id.
     Tell {
@@ -75,17 +75,17 @@ pub enum Output {
     },
 }
 
-/// Tells one broker.
+/// Sends the control requests to one broker.
 struct Sender {
     queue: ControlQueue,
     committed: Subscription,
     /// The id of the request that was sent.
     sent: Option<u64>,
-    /// When the next request may leave.
+    /// When the next request may be sent.
     due: i64,
-    /// Another controller or another registration is newer.
+    /// Whether the broker has reported a stale controller epoch or broker epoch.
     is_replaced: bool,
-    /// The offset that the controller's loop has heard of.
+    /// The offset that was last reported to the controller's loop.
     reported: i64,
 }
 
@@ -98,7 +98,7 @@ pub struct Candidate {
     links: Links,
     /// The epoch of the controller that the senders belong to.
     epoch: Option<i32>,
-    /// Tells which brokers are registered.
+    /// Reports the changes to the broker registrations.
     registered: Subscription,
     senders: BTreeMap<(i32, i64), Sender>,
     last_id: u64,
@@ -112,7 +112,7 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// Starts a candidate without a session, like a new process. `clock` gives its steady time.
+    /// Starts a candidate without a session, like a new process. `clock` is its monotonic clock.
     pub fn start(args: CandidateArgs, clock: Clock) -> Self {
         let node_id = args.rules.node_id;
         let periods = Periods { rebalance_ms: args.rebalance_ms, ..Periods::NEVER };
@@ -149,7 +149,7 @@ impl Candidate {
         self.step(Input::Connected(session))
     }
 
-    /// The client has given up, or has heard that its session has expired. The open question gets no response.
+    /// The client has abandoned its session, or the session has expired. The request in flight gets no response.
     pub fn disconnected(&mut self) -> Result<(), String> {
         self.step(Input::Disconnected)
     }
@@ -159,28 +159,28 @@ impl Candidate {
         self.step(Input::Fired(Target::new(path, at_children)))
     }
 
-    /// The response to the last [`Output::Ask`]. `None`: the connection has ended, and nobody knows the outcome.
+    /// The response to the last [`Output::Ask`]. `None` means that the connection was lost, and the outcome is unknown.
     pub fn answered(&mut self, reply: Option<Reply>) -> Result<(), String> {
         self.step(reply.map_or(Input::ConnectionLost, Input::Replied))
     }
 
     /// The response to an [`Output::Tell`]. `None`: the connection has ended.
-    pub fn heard(&mut self, id: u64, answer: Option<&ControlResponse>) -> Result<(), String> {
+    pub fn heard(&mut self, id: u64, response: Option<&ControlResponse>) -> Result<(), String> {
         let now = self.clock.now_ms();
         let Some(sender) = self.senders.values_mut().find(|sender| sender.sent == Some(id)) else {
             return Ok(());
         };
         sender.sent = None;
-        match answer {
+        match response {
             None => {
-                sender.queue.is_lost();
+                sender.queue.on_connection_lost();
                 sender.due = now + RETRY_BACKOFF_MS;
             }
-            Some(answer) => match sender.queue.take(answer) {
+            Some(response) => match sender.queue.take(response) {
                 Ok(report) => {
-                    // The store lives as long as this.
+                    // The store lives as long as `self`, so sending cannot fail.
                     report.into_iter().for_each(|report| drop(self.links.reports.send(report)));
-                    sender.due = if answer.is_accepted() { now } else { now + RETRY_BACKOFF_MS };
+                    sender.due = if response.is_accepted() { now } else { now + RETRY_BACKOFF_MS };
                 }
                 Err(_) => sender.is_replaced = true,
             },
@@ -238,7 +238,7 @@ impl Candidate {
         self.publisher.image()
     }
 
-    /// The id of the controller, while this node waits for its end.
+    /// The broker id of the active controller, while this node is on standby.
     pub fn waits_for(&self) -> Option<i32> {
         self.keeper.rules.waits_for()
     }
@@ -258,7 +258,7 @@ impl Candidate {
         self.settle()
     }
 
-    /// Lets everybody work until nothing is left to do now.
+    /// Runs the controller, the keeper and the senders until none has any work left.
     fn settle(&mut self) -> Result<(), String> {
         loop {
             self.controller.store.flush();
@@ -266,16 +266,16 @@ impl Candidate {
                 self.controller.on_store_event(event)?;
                 self.controller.store.flush();
             }
-            // The task that talks to ZooKeeper takes what the store wants.
+            // The keeper picks up the store's commands.
             self.keeper.step(Input::Tick, self.clock.now_ms());
-            if !self.tell()? {
+            if !self.run_senders()? {
                 return Ok(());
             }
         }
     }
 
-    /// Runs a sender for every registration. Returns whether the loop has got signs of life.
-    fn tell(&mut self) -> Result<bool, String> {
+    /// Runs a sender for every registration. Returns whether any heartbeats were passed to the loop.
+    fn run_senders(&mut self) -> Result<bool, String> {
         let leads = self.leads();
         if self.epoch != leads {
             self.epoch = leads;
@@ -283,13 +283,15 @@ impl Candidate {
             self.registered = self.publisher.subscribe();
         }
         let Some(epoch) = leads else { return Ok(false) };
+
+        // Start and stop senders as brokers register and leave.
         while let Some(delta) = next_of(&mut self.registered, epoch) {
             let brokers = &delta.after().cluster.brokers;
             let is_registered = |(id, epoch): &(i32, i64)| brokers.get(id).is_some_and(|b| b.epoch == *epoch);
             self.leaving.lock().retain(is_registered);
             self.senders.retain(|registration, _| is_registered(registration));
             for broker in brokers.values() {
-                let pair = ControlRoute {
+                let route = ControlRoute {
                     controller_id: self.node_id,
                     controller_epoch: epoch,
                     listener: self.listener.clone(),
@@ -297,7 +299,7 @@ impl Candidate {
                     broker_epoch: broker.epoch,
                 };
                 self.senders.entry((broker.id, broker.epoch)).or_insert_with(|| Sender {
-                    queue: ControlQueue::new(pair, self.links.deletions.clone()),
+                    queue: ControlQueue::new(route, self.links.deletions.clone()),
                     committed: self.publisher.subscribe(),
                     sent: None,
                     due: i64::MIN,
@@ -306,30 +308,34 @@ impl Candidate {
                 });
             }
         }
-        let mut alive = Vec::new();
+
+        // Give each idle sender its next delta, and report the brokers that have made progress.
+        let mut heartbeats = Vec::new();
         for (registration, sender) in &mut self.senders {
             while sender.sent.is_none() && !sender.is_replaced && sender.queue.next().is_none() {
                 let Some(delta) = next_of(&mut sender.committed, epoch) else { break };
                 sender.queue.begin(&delta);
             }
-            let sign = sender.queue.heartbeat();
-            if sender.reported != sign.current_metadata_offset && !self.leaving.lock().contains(registration)
+            let heartbeat = sender.queue.heartbeat();
+            if sender.reported != heartbeat.current_metadata_offset
+                && !self.leaving.lock().contains(registration)
             {
-                sender.reported = sign.current_metadata_offset;
-                alive.push(sign);
+                sender.reported = heartbeat.current_metadata_offset;
+                heartbeats.push(heartbeat);
             }
         }
-        let has_news = !alive.is_empty();
-        for heartbeat in alive {
+
+        let has_heartbeats = !heartbeats.is_empty();
+        for heartbeat in heartbeats {
             // Nobody reads the response.
             let (reply, _) = oneshot::channel();
             self.controller.on_commands(Command { version: 0, request: heartbeat.into(), reply })?;
         }
-        Ok(has_news)
+        Ok(has_heartbeats)
     }
 }
 
-/// The next delta of this controller's time. What was committed before its election is older than its metadata.
+/// The next delta of this controller epoch. Earlier deltas are superseded by the metadata loaded at the election.
 fn next_of(committed: &mut Subscription, epoch: i32) -> Option<Arc<metadata::MetadataDelta>> {
     loop {
         let delta = committed.try_next()?;

@@ -15,7 +15,7 @@ pub(crate) fn topics(ids: std::ops::Range<u128>) -> Vec<Record> {
     ids.map(|id| Record::Topic(topic(id))).collect()
 }
 
-/// The next event that `wanted` recognizes.
+/// Waits for the first event for which `wanted` returns a value.
 pub(crate) async fn wait_for<S: MetadataStore, T>(
     store: &mut S,
     mut wanted: impl FnMut(StoreEvent) -> Option<T>,
@@ -48,7 +48,7 @@ pub(crate) async fn until_it_leads<S: MetadataStore>(store: &mut S) -> Vec<Vec<R
     observed
 }
 
-/// An empty store takes records in order, each batch whole, and commits them after a flush.
+/// An empty store appends batches in order, and commits them after a flush.
 pub(crate) async fn appends_in_order<S: MetadataStore>(store: &mut S) {
     until_it_leads(store).await;
     let first = store.end_offset().expect("it leads");
@@ -61,7 +61,7 @@ pub(crate) async fn appends_in_order<S: MetadataStore>(store: &mut S) {
     wait_for(store, is_committed).await;
 }
 
-/// A batch that is too large is refused, and nothing of it is written.
+/// An append with an oversized batch is rejected, and writes nothing.
 pub(crate) async fn refuses_what_does_not_fit<S: MetadataStore>(store: &mut S) {
     let first = store.end_offset().expect("it leads");
     let name = "x".repeat(9 << 20);
@@ -70,8 +70,7 @@ pub(crate) async fn refuses_what_does_not_fit<S: MetadataStore>(store: &mut S) {
     assert_eq!(store.end_offset(), Some(first));
 }
 
-/// A store that was stopped reports everything again at its next start, before it leads. Returns how many topics each batch
-/// has.
+/// A restarted store reports all its records before it leads. Returns the number of topics in each batch.
 pub(crate) async fn reports_everything_before_it_leads<S: MetadataStore>(store: &mut S) -> Vec<usize> {
     let mut observed = until_it_leads(store).await;
     observed.iter_mut().for_each(|batch| batch.retain(|record| matches!(record, Record::Topic(_))));
@@ -79,7 +78,7 @@ pub(crate) async fn reports_everything_before_it_leads<S: MetadataStore>(store: 
     observed.iter().map(Vec::len).filter(|len| *len > 0).collect()
 }
 
-/// An orderly stop ends with an event.
+/// A graceful shutdown ends with [`StoreEvent::Stopped`].
 pub(crate) async fn stops_in_order<S: MetadataStore>(store: &mut S) {
     store.shutdown();
     wait_for(store, |event| matches!(event, StoreEvent::Stopped).then_some(())).await;

@@ -1,14 +1,14 @@
-//! The store of KRaft mode: connects the controller's loop to this node's Raft node.
+//! The KRaft store, which connects the controller's loop to this node's Raft node.
 //!
 //! ```text
-//!   Raft thread: requests, responses, timers ─▶ Quorum (Raft node, log, election state) ─▶ news
+//!   Raft thread: requests, responses, timers ─▶ Quorum (Raft node, log, election state) ─▶ events
 //!                                                ▲  one lock, held for one step          │
 //!   controller's thread: decide, replay ─────────┴── append, flush ◀── read, decode ◀────┘
 //! ```
 //!
-//! Invariant: a thread holds the lock for one step of the Raft node, or to read or write a bounded piece. Work that
-//! grows with the metadata (decoding, snapshots, decisions) happens without the lock. So the Raft thread never
-//! waits for the controller.
+//! Invariant: a thread holds the lock only for one step of the Raft node, or for a read or write of bounded size. Work
+//! that grows with the metadata (decoding, snapshots, decisions) is done without the lock, so it never blocks the Raft
+//! thread.
 
 pub(crate) mod driver;
 mod leaderless;
@@ -36,11 +36,11 @@ use super::{AppendError, CommittedBatch, KraftQuorum, MetadataStore, StoreEvent,
 /// Bytes that are read from the log or from a snapshot at once.
 const READ_BYTES: usize = 1 << 20;
 
-/// The most bytes that a record needs besides its value, and a batch besides its records.
+/// The maximum size of a record apart from its value, and the size of a batch header.
 const RECORD_OVERHEAD_MAX: usize = 24;
 const BATCH_OVERHEAD: usize = 61;
 
-/// Requests of other tasks to the Raft node.
+/// Requests from other tasks to the Raft node.
 #[derive(Debug)]
 pub(crate) enum RaftCommand {
     /// A request of the Raft protocol.
@@ -49,17 +49,17 @@ pub(crate) enum RaftCommand {
         listener: String,
         /// The request.
         request: raft::message::Request,
-        /// Takes the response.
+        /// The channel for the response.
         reply: oneshot::Sender<raft::message::Response>,
     },
-    /// Asks for the state of the quorum. A node that does not lead answers `None`.
+    /// Asks for the state of the quorum. The response is `None` unless this node is the leader.
     Describe(oneshot::Sender<Option<raft::QuorumDescription>>),
 }
 
 /// Writes the bytes of a snapshot to a file next to the log.
 pub type SnapshotWriter = Box<dyn FnOnce(&[u8]) -> io::Result<()> + Send>;
 
-/// A metadata log: `raft::Log`, and what the store needs besides.
+/// A metadata log: `raft::Log`, plus the operations that the store needs.
 pub trait MetadataLog: raft::Log {
     /// The election state that was written last.
     ///
@@ -85,8 +85,8 @@ pub trait MetadataLog: raft::Log {
     /// Records that were not durable may be lost.
     fn close(&mut self) -> Result<(), StorageError>;
 
-    /// Returns a function that writes a snapshot durably while the log stays in use. The snapshot counts after
-    /// [`MetadataLog::adopt_snapshot`].
+    /// Returns a function that writes a snapshot durably, without blocking the log. The snapshot is not used until
+    /// [`MetadataLog::adopt_snapshot`] is called.
     fn snapshot_writer(&self, id: OffsetAndEpoch) -> SnapshotWriter;
 
     /// Adds the snapshot `id`, whose `bytes` were written before.
@@ -136,7 +136,7 @@ impl<L: MetadataLog, P: Peers> Access for Arc<Mutex<Quorum<L, P>>> {
 pub(crate) struct KraftStore<A> {
     quorum: A,
     wake: Arc<Notify>,
-    /// The loop has the records below this offset.
+    /// The loop has received all records below this offset.
     observed: i64,
     /// The epoch in which the loop is the active controller.
     leading: Option<i32>,
@@ -146,7 +146,7 @@ pub(crate) struct KraftStore<A> {
 impl<A: Access> KraftStore<A> {
     /// A store for a loop that has no records yet.
     pub(crate) fn new(quorum: A) -> Self {
-        let wake = quorum.read().news_wake();
+        let wake = quorum.read().event_wake();
         Self { quorum, wake, observed: 0, leading: None, bytes_written: 0 }
     }
 
@@ -165,8 +165,9 @@ impl<A: Access> KraftStore<A> {
     /// The next event, if there is one.
     pub(crate) fn pop(&mut self) -> Option<StoreEvent> {
         loop {
-            let news = self.quorum.write().next_news(self.observed, READ_BYTES)?;
-            match self.take_up(news) {
+            // The lock is released before the event is handled, since decoding can take a long time.
+            let event = self.quorum.write().next_event(self.observed, READ_BYTES)?;
+            match self.handle_event(event) {
                 Ok(Some(event)) => return Some(event),
                 Ok(None) => {}
                 Err(reason) => self.quorum.write().fail(reason),
@@ -174,8 +175,9 @@ impl<A: Access> KraftStore<A> {
         }
     }
 
-    fn take_up(&mut self, news: QuorumEvent) -> Result<Option<StoreEvent>, String> {
-        Ok(Some(match news {
+    /// Translates an event of the quorum. Returns `None` if there is nothing to report to the loop.
+    fn handle_event(&mut self, event: QuorumEvent) -> Result<Option<StoreEvent>, String> {
+        Ok(Some(match event {
             QuorumEvent::Records { bytes, end } => match self.observe(&bytes, end)? {
                 batches if batches.is_empty() => return Ok(None),
                 batches => StoreEvent::Observed(batches),
@@ -215,16 +217,19 @@ impl<A: Access> KraftStore<A> {
             self.bytes_written += batch.bytes().len() as u64;
             batches.push(committed_batch(&batch)?);
         }
+
+        // Without progress, the caller would read the same bytes forever.
         if self.observed == before {
             return Err(format!("no batch at offset {before} of the metadata log"));
         }
         Ok(batches)
     }
 
-    /// Reads a snapshot piece by piece. `None` if a newer one has replaced it.
+    /// Loads a snapshot. Returns `None` if a newer snapshot has replaced it in the meantime.
     fn load_snapshot(&mut self, id: OffsetAndEpoch) -> Result<Option<StoreEvent>, String> {
         let name = raft::snapshot::file_name(id);
         let mut bytes = Vec::new();
+        // Read in chunks, and release the lock after each one.
         loop {
             let quorum = self.quorum.read();
             let chunk = quorum.log().read_snapshot(id, bytes.len() as u64, READ_BYTES);
@@ -235,9 +240,11 @@ impl<A: Access> KraftStore<A> {
                 None => return Err(format!("{name} is missing")),
             }
         }
+
         let mut image = MetadataDelta::new(MetadataImage::empty());
         let last_timestamp_ms = snapshot_file::decode_each(&bytes, |records| Ok(image.replay_all(&records)?))
             .map_err(|error| format!("{name}: {error}"))?;
+
         self.observed = id.offset;
         image.set_provenance(id.offset - 1, id.epoch, last_timestamp_ms);
         Ok(Some(StoreEvent::Snapshot(Box::new(image.after().clone()))))
@@ -253,6 +260,7 @@ fn committed_batch(batch: &raft::batch::Batch<'_>) -> Result<CommittedBatch, Str
             records.push(record.map_err(|error| format!("offset {offset}: {error}"))?);
         }
     }
+
     Ok(CommittedBatch {
         base_offset: batch.base_offset(),
         last_offset: batch.next_offset() - 1,
@@ -287,6 +295,7 @@ impl<A: Access> MetadataStore for KraftStore<A> {
         let epoch = self.leading.ok_or(AppendError::Fenced)?;
         let encoded = encode(batches, metadata_version)?;
         let bytes: usize = encoded.iter().flatten().map(Bytes::len).sum();
+
         self.quorum.write().queue(epoch, first_offset, encoded)?;
         self.bytes_written += bytes as u64;
         Ok(())
@@ -306,13 +315,19 @@ impl<A: Access> MetadataStore for KraftStore<A> {
     }
 
     fn write_snapshot(&mut self, image: &MetadataImage) {
-        let (end_offset, last_timestamp_ms) = (image.next_offset(), image.provenance.last_timestamp_ms);
-        let (id, timestamp_ms, (kraft_version, voters), write) = {
-            let quorum = self.quorum.read();
-            let id = OffsetAndEpoch { offset: end_offset, epoch: quorum.node().epoch_before(end_offset) };
-            let (kraft_version, voters) = quorum.node().membership_before(end_offset);
-            (id, quorum.now_ms(), (kraft_version, voters.cloned()), quorum.log().snapshot_writer(id))
-        };
+        let end_offset = image.next_offset();
+        let last_timestamp_ms = image.provenance.last_timestamp_ms;
+
+        // Hold the lock only to collect what the header needs.
+        let quorum = self.quorum.read();
+        let id = OffsetAndEpoch { offset: end_offset, epoch: quorum.node().epoch_before(end_offset) };
+        let (kraft_version, voters) = quorum.node().membership_before(end_offset);
+        let timestamp_ms = quorum.now_ms();
+        let voters = voters.cloned();
+        let write = quorum.log().snapshot_writer(id);
+        drop(quorum);
+
+        // Encode and write the snapshot without the lock.
         let header = Header {
             epoch: id.epoch,
             timestamp_ms,
@@ -327,6 +342,7 @@ impl<A: Access> MetadataStore for KraftStore<A> {
         )
         .map_err(io::Error::other)
         .and_then(|bytes| write(&bytes).map(|()| bytes));
+
         let adopted =
             written.and_then(|bytes| self.quorum.write().adopt_snapshot(id, &bytes, last_timestamp_ms));
         if let Err(error) = adopted {
@@ -426,7 +442,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_keeps_the_rules_of_stores() {
+    async fn kraft_store_passes_the_conformance_tests() {
         let dir = tempfile::tempdir().unwrap();
         let mut first = store(dir.path());
         appends_in_order(&mut first).await;

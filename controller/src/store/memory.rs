@@ -1,4 +1,4 @@
-//! A store in memory, for tests. Each flush commits everything.
+//! An in-memory store for tests. Each flush commits everything.
 
 use std::collections::VecDeque;
 
@@ -14,8 +14,8 @@ pub(crate) struct MemoryStore {
     next_offset: i64,
     flushed: i64,
     events: VecDeque<StoreEvent>,
-    /// What somebody else writes.
-    foreign: Option<mpsc::UnboundedReceiver<Vec<Record>>>,
+    /// Records from an external writer.
+    external: Option<mpsc::UnboundedReceiver<Vec<Record>>>,
 }
 
 impl MemoryStore {
@@ -24,10 +24,10 @@ impl MemoryStore {
         Self { events: VecDeque::from([StoreEvent::Leading { epoch: 1 }]), ..Self::default() }
     }
 
-    /// The same, with somebody else who can write to it.
+    /// The same, with a channel for an external writer.
     pub(crate) fn shared() -> (Self, mpsc::UnboundedSender<Vec<Record>>) {
-        let (writer, foreign) = mpsc::unbounded_channel();
-        (Self { foreign: Some(foreign), ..Self::new() }, writer)
+        let (writer, external) = mpsc::unbounded_channel();
+        (Self { external: Some(external), ..Self::new() }, writer)
     }
 
     fn push(&mut self, records: Vec<Record>) -> CommittedBatch {
@@ -65,8 +65,8 @@ impl MetadataStore for MemoryStore {
         if let Some(event) = self.events.pop_front() {
             return event;
         }
-        let Some(foreign) = &mut self.foreign else { return std::future::pending().await };
-        let Some(records) = foreign.recv().await else { return std::future::pending().await };
+        let Some(external) = &mut self.external else { return std::future::pending().await };
+        let Some(records) = external.recv().await else { return std::future::pending().await };
         let batch = self.push(records);
         self.flush();
         StoreEvent::Observed(vec![batch])
@@ -91,7 +91,7 @@ mod tests {
     use crate::store::conformance::{appends_in_order, stops_in_order};
 
     #[tokio::test]
-    async fn it_keeps_the_rules_of_stores() {
+    async fn memory_store_passes_the_conformance_tests() {
         let mut store = MemoryStore::new();
         appends_in_order(&mut store).await;
         stops_in_order(&mut store).await;

@@ -1,21 +1,22 @@
-//! The store of ZooKeeper mode: the controller's records become the znodes of Apache Kafka 3.9.
+//! The ZooKeeper store, which writes the controller's records as the znodes of Apache Kafka 3.9.
 //!
 //! ```text
-//!   controller's loop ──append──▶ records ──ops──▶ multis ──Command──▶ Keeper ──▶ ZooKeeper
-//!                     ◀──next──── records ◀─diff── znodes ◀───QuorumEvent───  (a task)  ◀── watches
+//!   controller's loop ──append──▶ records ──ops──▶ multis ───Command────▶ Keeper ──▶ ZooKeeper
+//!                     ◀──next──── records ◀─diff── znodes ◀─KeeperEvent── (a task) ◀── watches
 //! ```
 //!
 //! Invariants:
 //!
-//! - The [`Keeper`] does one thing after the other. So a znode is read before a write, or after it, never during it.
-//! - Every write checks the version of `/controller_epoch`. A controller that was replaced cannot write.
-//! - If ZooKeeper refuses a write, or its outcome is unknown, this node is no longer the active controller. It can be
-//!   elected again, and then reads everything again.
+//! - The [`Keeper`] sends one request at a time, so a read never overlaps a write.
+//! - Every write checks the version of `/controller_epoch`, so a controller that has been replaced cannot write.
+//! - If a write is rejected, or its outcome is unknown, this node steps down. It can be elected again, and then reloads
+//!   all metadata.
 //!
 //! Pending reads are batched and deduplicated, because a tool can change thousands of znodes at once, and decisions wait
 //! behind the reads.
 //!
-//! ZooKeeper has no offsets. The store counts the records of this process. A new election counts as one record.
+//! ZooKeeper has no offsets, so the store numbers the records that this process has seen. Each election uses up one
+//! offset.
 //!
 //! Changes that tools or brokers make in ZooKeeper arrive through watches, and reach the controller's loop as
 //! externally written records. A znode under `/admin` is translated into the equivalent admin request. The controller
@@ -58,21 +59,21 @@ use super::{AppendError, CommittedBatch, MetadataStore, StoreEvent};
 use crate::entropy::Entropy;
 use crate::event::Event;
 
-/// The level of `metadata.version` in ZooKeeper mode: 3.7-IV2. ZooKeeper has no place for directories of replicas. But the
-/// controller must remember which replicas are in a failed one.
+/// The `metadata.version` of ZooKeeper mode: 3.7-IV2. ZooKeeper does not store the log directories of replicas, but the
+/// controller needs them in its image to remember which replicas are offline.
 pub(crate) const LEVEL: MetadataVersion = MetadataVersion(17);
 
-/// The folder of the topics.
+/// The parent znode of all topics.
 const TOPICS: &str = "/brokers/topics";
 
-/// How often each broker has lost a log directory.
+/// The number of log directory failures that each broker has reported.
 type FailedDirs = BTreeMap<i32, u32>;
 
-/// How this node reaches ZooKeeper, and who it is.
+/// The identity of this node, its connection to ZooKeeper, and the store's ends of the [`Links`].
 #[derive(Debug)]
 pub struct Settings {
     candidate: Candidate,
-    /// Gets the controller epoch while this node is the active controller.
+    /// Publishes the controller epoch while this node is the active controller.
     leads: watch::Sender<Option<i32>>,
     deletions: Deletions,
     replicas_gone: mpsc::UnboundedReceiver<String>,
@@ -87,9 +88,9 @@ pub(crate) struct Links {
     pub(crate) leading: watch::Receiver<Option<i32>>,
     /// Deleted topics that still have replicas.
     pub(crate) deletions: Deletions,
-    /// Takes what brokers say of their replicas.
+    /// For the events that result from the brokers' responses to control requests.
     pub(crate) reports: mpsc::UnboundedSender<Event>,
-    /// How often each broker has lost a log directory.
+    /// The number of log directory failures that each broker has reported.
     pub(crate) failed_dirs: watch::Receiver<FailedDirs>,
 }
 
@@ -105,6 +106,7 @@ impl Settings {
         let (reporter, reports) = mpsc::unbounded_channel();
         let (failed_dirs, failures) = watch::channel(FailedDirs::new());
         let links = Links { leading, deletions: deletions.clone(), reports: reporter, failed_dirs: failures };
+
         let (listener, limits) = Default::default();
         let candidate = Candidate { sessions, broker_id, broker_epoch, listener, limits };
         (Self { candidate, leads, deletions, replicas_gone, reports, failed_dirs }, links)
@@ -119,60 +121,61 @@ impl Settings {
 /// The store that the controller's loop uses.
 pub struct ZooKeeperStore {
     entropy: Entropy,
-    /// Everything that was appended or observed.
+    /// The image with all records that were appended or observed.
     tip: Loader,
-    /// Writes the multis while this node leads.
+    /// Builds the multis. `None` unless this node is the active controller.
     multi_builder: Option<MultiBuilder>,
     notifications: Notifications,
     age: NotificationAges,
-    /// Writes that ZooKeeper has not confirmed, in their order.
-    unfinished: VecDeque<Write>,
+    /// Writes that ZooKeeper has not confirmed yet, oldest first.
+    pending_writes: VecDeque<Write>,
     /// Commands that wait for the next flush.
     outbox: Vec<Command>,
-    /// Reads that have no response yet.
-    awaited: BTreeSet<Target>,
-    /// What to delete at the next flush: old notifications and admin znodes. The loop decides on an admin znode first, so
-    /// the resulting records are written before its deletion.
-    done: Vec<String>,
+    /// Reads that are queued or in flight.
+    pending_reads: BTreeSet<Target>,
+    /// The znodes to delete at the next flush: expired notifications and admin znodes. The loop decides on an admin
+    /// znode before that flush, so the resulting records are written before it is deleted.
+    to_delete: Vec<String>,
     events: VecDeque<StoreEvent>,
-    /// Commands with the epoch that they belong to.
+    /// Commands for the keeper, each with its controller epoch.
     commands: mpsc::UnboundedSender<(i32, Command)>,
-    news: mpsc::UnboundedReceiver<KeeperEvent>,
+    keeper_events: mpsc::UnboundedReceiver<KeeperEvent>,
     leads: watch::Sender<Option<i32>>,
-    /// The epoch of a new controller that sends no control requests yet. It first corrects the metadata that it has loaded.
-    begins: Option<i32>,
+    /// The epoch of a newly elected controller that is still correcting the metadata that it loaded. It sends no
+    /// control requests yet.
+    starting_epoch: Option<i32>,
     deletions: Deletions,
     /// The names of topics whose replicas are all gone.
     replicas_gone: mpsc::UnboundedReceiver<String>,
-    /// What brokers have answered to control requests.
+    /// Events that result from the brokers' responses to control requests.
     reports: mpsc::UnboundedReceiver<Event>,
-    /// Gets the id of a broker that has lost a log directory.
+    /// Counts the log directory failures of each broker.
     failed_dirs: watch::Sender<FailedDirs>,
     stop: CancellationToken,
     /// Ends the task when the store is dropped.
     _guard: DropGuard,
 }
 
-/// What follows from znodes that were read together.
+/// The effects of one batch of reads.
 #[derive(Default)]
 struct ReadEffects {
     observed: Vec<CommittedBatch>,
-    /// These write the ids that topic znodes lack.
+    /// Operations that add missing ids to topic znodes.
     ids: Vec<Op>,
-    /// What to read next.
+    /// The znodes to read next.
     read: Vec<Target>,
 }
 
-/// An append that is not confirmed.
+/// A write that ZooKeeper has not confirmed yet.
 struct Write {
     first_offset: i64,
-    /// The topics whose deletion begins.
+    /// The topics that this write marks for deletion.
     deletes: Vec<String>,
     multis: Arc<[Vec<Op>]>,
 }
 
 impl ZooKeeperStore {
-    /// Connects, and takes part in the election. The caller runs a tokio runtime.
+    /// Connects to ZooKeeper and joins the controller election. Must be called inside a tokio runtime.
     pub fn start(settings: Settings, entropy: Entropy) -> Self {
         let candidate = settings.candidate.clone();
         let (store, keeper) = Self::with_keeper(settings, entropy, steady_ms().unsigned_abs());
@@ -180,19 +183,19 @@ impl ZooKeeperStore {
         store
     }
 
-    /// The same without a task: the caller drives the keeper.
+    /// Like [`ZooKeeperStore::start`], but the caller drives the keeper.
     pub(crate) fn with_keeper(settings: Settings, entropy: Entropy, seed: u64) -> (Self, Keeper) {
-        let (commands, orders) = mpsc::unbounded_channel();
-        let (reporter, news) = mpsc::unbounded_channel();
-        let keeper = Keeper::new(settings.candidate.broker_id, orders, reporter, seed);
-        (Self::new(settings, entropy, commands, news), keeper)
+        let (commands, command_receiver) = mpsc::unbounded_channel();
+        let (reporter, keeper_events) = mpsc::unbounded_channel();
+        let keeper = Keeper::new(settings.candidate.broker_id, command_receiver, reporter, seed);
+        (Self::new(settings, entropy, commands, keeper_events), keeper)
     }
 
     fn new(
         settings: Settings,
         entropy: Entropy,
         commands: mpsc::UnboundedSender<(i32, Command)>,
-        news: mpsc::UnboundedReceiver<KeeperEvent>,
+        keeper_events: mpsc::UnboundedReceiver<KeeperEvent>,
     ) -> Self {
         let Settings { leads, deletions, replicas_gone, reports, failed_dirs, .. } = settings;
         let stop = CancellationToken::new();
@@ -202,15 +205,15 @@ impl ZooKeeperStore {
             multi_builder: None,
             notifications: Notifications::default(),
             age: NotificationAges::default(),
-            unfinished: VecDeque::new(),
+            pending_writes: VecDeque::new(),
             outbox: Vec::new(),
-            awaited: BTreeSet::new(),
-            done: Vec::new(),
+            pending_reads: BTreeSet::new(),
+            to_delete: Vec::new(),
             events: VecDeque::new(),
             commands,
-            news,
+            keeper_events,
             leads,
-            begins: None,
+            starting_epoch: None,
             deletions,
             replicas_gone,
             reports,
@@ -227,47 +230,48 @@ impl ZooKeeperStore {
             if let Some(event) = self.events.pop_front() {
                 return Some(event);
             }
-            self.settle();
+
+            self.on_idle();
             if let Ok(name) = self.replicas_gone.try_recv() {
                 self.finish_deletions(name);
             } else if let Ok(report) = self.reports.try_recv() {
                 return Some(StoreEvent::Asked(report));
             } else {
-                let news = self.news.try_recv().ok()?;
-                self.take_up(news);
+                let event = self.keeper_events.try_recv().ok()?;
+                self.handle_event(event);
             }
         }
     }
 
-    /// Called when the controller has decided on all events. A new one starts sending control requests once its corrections
-    /// are written.
-    fn settle(&mut self) {
+    /// Called when the loop has handled all events. A new controller starts sending control requests once its
+    /// corrections are written.
+    fn on_idle(&mut self) {
         self.flush();
-        if self.unfinished.is_empty()
-            && let Some(epoch) = self.begins.take()
+        if self.pending_writes.is_empty()
+            && let Some(epoch) = self.starting_epoch.take()
         {
             self.leads.send_replace(Some(epoch));
         }
     }
 
-    fn take_up(&mut self, news: KeeperEvent) {
-        match news {
-            KeeperEvent::Elected(elected) => self.begin(*elected),
+    fn handle_event(&mut self, event: KeeperEvent) {
+        match event {
+            KeeperEvent::Elected(elected) => self.on_elected(*elected),
             KeeperEvent::Written => {
-                let deletes = self.unfinished.pop_front().map(|write| write.deletes).unwrap_or_default();
-                deletes.iter().for_each(|name| self.deletions.is_written(name));
+                let deletes = self.pending_writes.pop_front().map(|write| write.deletes).unwrap_or_default();
+                deletes.iter().for_each(|name| self.deletions.mark_durable(name));
                 self.commit();
             }
             KeeperEvent::Found(all) => self.compare_all(&all),
             KeeperEvent::SteppedBack => {
                 self.multi_builder = None;
-                self.begins = None;
+                self.starting_epoch = None;
                 self.leads.send_replace(None);
                 self.deletions.clear();
-                self.unfinished.clear();
+                self.pending_writes.clear();
                 self.outbox.clear();
-                self.awaited.clear();
-                self.done.clear();
+                self.pending_reads.clear();
+                self.to_delete.clear();
                 self.events.push_back(StoreEvent::Fenced);
             }
             KeeperEvent::Stopped => self.events.push_back(StoreEvent::Stopped),
@@ -275,9 +279,11 @@ impl ZooKeeperStore {
         }
     }
 
-    /// This node is the controller: the znodes that it has read are the metadata.
-    fn begin(&mut self, elected: Elected) {
+    /// Makes this node the active controller, with the metadata from the znodes that the keeper has read.
+    fn on_elected(&mut self, elected: Elected) {
         let Elected { multi_builder, tree, notifications } = elected;
+
+        // Build the image from the znodes.
         let mut without_id = Vec::new();
         let loaded = load::load(&tree, &mut |name| {
             without_id.push(TopicZnode::path(name));
@@ -286,6 +292,8 @@ impl ZooKeeperStore {
         for (path, error) in &loaded.unreadable {
             tracing::error!(%error, path, "Ignoring an invalid znode");
         }
+
+        // The election uses up one offset, so that the new image is newer than the previous one.
         let mut image = loaded.image;
         image.features.finalized_metadata_version = Some(LEVEL);
         let epoch = multi_builder.epoch;
@@ -295,53 +303,61 @@ impl ZooKeeperStore {
             last_timestamp_ms: steady_ms(),
         };
         image.provenance = provenance;
+
         let loaded = StoreEvent::Snapshot(Box::new(image.clone()));
         let restarted = restarts::unnoticed(&image, &tree);
         self.tip = Loader::new(image);
         self.notifications = notifications;
         self.multi_builder = Some(multi_builder);
-        self.begins = Some(epoch);
+        self.starting_epoch = Some(epoch);
+
+        // Topics that had no id get the one that was just chosen.
         let ids =
             without_id.iter().filter_map(|path| id_op(self.tip.image(), path, tree.get(path)?)).collect();
         self.write_ids(self.tip.image().next_offset(), ids);
+
+        // Report the image before the leadership. Then look for what happened while there was no controller.
         self.events.push_back(loaded);
         self.events.push_back(StoreEvent::Leading { epoch });
         self.events.extend(restarted.into_iter().map(StoreEvent::Asked));
-        admin_znodes::places().into_iter().for_each(|place| self.read(vec![place]));
+        admin_znodes::initial_reads().into_iter().for_each(|place| self.read(vec![place]));
     }
 
-    /// The id for a topic whose znode has none when this node is elected in `epoch`.
+    /// Chooses the id for a topic whose znode has none, when this node is elected in `epoch`.
     fn missing_id(&mut self, tree: &Tree, name: &str, epoch: i32) -> Uuid {
         let partitions = format!("{}/partitions/", TopicZnode::path(name));
         if !tree.has_prefix(&partitions) {
             // No partition has ever had a leader, so the topic is new.
             return self.entropy.id();
         }
-        // Another controller in between may have recreated the topic.
+
+        // Reuse the id that this node knows, unless another controller was active in between and may have recreated the
+        // topic.
         let previous = Some(self.tip.image()).filter(|image| image.provenance.last_epoch == epoch - 1);
-        // The derived id tells brokers to keep their logs, whatever id those have.
+        // Otherwise derive the id from the name. That tells brokers to keep their logs, whatever id those have.
         previous
             .and_then(|image| image.topics.by_name(name))
             .map_or_else(|| derived_topic_id(name), |topic| topic.id)
     }
 
-    /// Reads again, unless that is about to happen.
+    /// Queues a read of the targets that do not already have one pending.
     fn read(&mut self, mut targets: Vec<Target>) {
-        targets.retain(|target| self.awaited.insert(target.clone()));
+        targets.retain(|target| self.pending_reads.insert(target.clone()));
         if !targets.is_empty() {
             self.outbox.push(Command::Read(targets));
         }
     }
 
-    /// Compares what was read together with the image. An admin znode is always read alone.
+    /// Compares a batch of reads with the image, and reports the differences. An admin znode is always read on its own.
     fn compare_all(&mut self, all: &[(Target, Found)]) {
         let first_offset = self.tip.image().next_offset();
-        let mut consequences = ReadEffects::default();
+        let mut effects = ReadEffects::default();
         for (target, found) in all {
-            self.awaited.remove(target);
-            self.compare(target, found, &mut consequences);
+            self.pending_reads.remove(target);
+            self.compare(target, found, &mut effects);
         }
-        let ReadEffects { observed, ids, read } = consequences;
+
+        let ReadEffects { observed, ids, read } = effects;
         self.write_ids(first_offset, ids);
         if !observed.is_empty() {
             self.events.push_back(StoreEvent::Observed(observed));
@@ -350,23 +366,26 @@ impl ZooKeeperStore {
         self.read(read);
     }
 
-    /// Compares what was read with the image.
-    fn compare(&mut self, target: &Target, found: &Found, consequences: &mut ReadEffects) {
-        // What was read is older than a write that is under way. So it is read again, behind that write.
-        if self.unfinished.iter().any(|write| is_overwritten(target, &write.multis)) {
-            return consequences.read.push(target.clone());
+    /// Compares the result of one read with the image.
+    fn compare(&mut self, target: &Target, found: &Found, effects: &mut ReadEffects) {
+        // A pending write makes this read stale, so read again after that write.
+        if self.pending_writes.iter().any(|write| is_overwritten(target, &write.multis)) {
+            return effects.read.push(target.clone());
         }
-        if let Some(order) = admin_znodes::order(target, found, |name| self.deletions.has(name)) {
-            self.done.extend(order.paths);
-            self.events.push_back(StoreEvent::Asked(order.event));
+
+        // Admin znodes and log directory events are messages to the controller, and are deleted once they are handled.
+        if let Some(request) = admin_znodes::admin_request(target, found, |name| self.deletions.has(name)) {
+            self.to_delete.extend(request.paths);
+            self.events.push_back(StoreEvent::Asked(request.event));
             return;
         }
         if let Some((broker, path)) = admin_znodes::failed_dir(target, found) {
             self.failed_dirs.send_modify(|failures| *failures.entry(broker).or_default() += 1);
-            self.done.push(path);
+            self.to_delete.push(path);
             return;
         }
-        // The deletion of all these topics has begun.
+
+        // Ignore the markers and the znodes of topics that are already being deleted.
         if target.path() == admin_znodes::DELETIONS {
             return;
         }
@@ -375,11 +394,13 @@ impl ZooKeeperStore {
         {
             return;
         }
+
+        // Anything else is metadata. Work out the records that bring the image up to date.
         let image = self.tip.image();
         let difference = match (target, found) {
             (Target::Children(folder), Found::Children(names)) => {
                 if NOTIFICATIONS.contains(&folder.as_str()) {
-                    self.done.extend(self.age.outdated(folder, names, steady_ms()));
+                    self.to_delete.extend(self.age.outdated(folder, names, steady_ms()));
                 }
                 let mut unread = self.notifications.unread(folder, names);
                 // The znodes of a deleted topic stay until its replicas are gone.
@@ -394,13 +415,14 @@ impl ZooKeeperStore {
             }
             _ => return,
         };
+
         match difference {
             Ok(difference) => {
-                consequences.observed.extend(self.observe(difference.records));
-                consequences
+                effects.observed.extend(self.observe(difference.records));
+                effects
                     .ids
                     .extend(found.data().and_then(|znode| id_op(self.tip.image(), target.path(), znode)));
-                consequences.read.extend(difference.read.into_iter().map(Target::Data));
+                effects.read.extend(difference.read.into_iter().map(Target::Data));
             }
             Err(error) => {
                 tracing::error!(%error, target = target.path(), "Ignoring an invalid change in ZooKeeper")
@@ -408,15 +430,16 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Puts records of somebody else behind all records so far.
+    /// Replays externally written records on the tip, and returns them as a batch. If one conflicts, all are ignored.
     fn observe(&mut self, records: Vec<Record>) -> Option<CommittedBatch> {
-        let epoch = self
-            .multi_builder
-            .as_ref()
-            .map(|multi_builder| multi_builder.epoch)
-            .filter(|_| !records.is_empty())?;
+        let epoch = self.multi_builder.as_ref()?.epoch;
+        if records.is_empty() {
+            return None;
+        }
+
         let before = self.tip.clone();
-        let (base_offset, timestamp_ms) = (self.tip.image().next_offset(), steady_ms());
+        let base_offset = self.tip.image().next_offset();
+        let timestamp_ms = steady_ms();
         for (offset, record) in (base_offset..).zip(&records) {
             if let Err(error) = self.tip.replay(offset, epoch, timestamp_ms, record) {
                 tracing::error!(%error, "Ignoring a change that conflicts with other znodes");
@@ -424,18 +447,21 @@ impl ZooKeeperStore {
                 return None;
             }
         }
+
         self.tip.publish();
         let last_offset = self.tip.image().next_offset() - 1;
         Some(CommittedBatch { base_offset, last_offset, epoch, timestamp_ms, records })
     }
 
-    /// Reports how far the records are committed: up to the first write that is not confirmed.
+    /// Reports the committed offset, which is that of the first unconfirmed write.
     fn commit(&mut self) {
-        let end = self.unfinished.front().map_or(self.tip.image().next_offset(), |write| write.first_offset);
+        let end =
+            self.pending_writes.front().map_or(self.tip.image().next_offset(), |write| write.first_offset);
         self.events.push_back(StoreEvent::Committed(end));
     }
 
-    /// Writes the ids that topic znodes lack. No broker learns of a newly assigned id before that.
+    /// Writes the missing ids to topic znodes. The records from `first_offset` on stay uncommitted until then, so that
+    /// no broker sees an id that is not durable.
     fn write_ids(&mut self, first_offset: i64, ids: Vec<Op>) {
         if let Some(multi_builder) = self.multi_builder.as_ref().filter(|_| !ids.is_empty()) {
             let multis = multi_builder.multis_of(ids);
@@ -445,11 +471,12 @@ impl ZooKeeperStore {
 
     fn queue(&mut self, first_offset: i64, multis: Vec<Vec<Op>>, deletes: Vec<String>) {
         let multis: Arc<[Vec<Op>]> = multis.into();
-        self.unfinished.push_back(Write { first_offset, deletes, multis: Arc::clone(&multis) });
+        self.pending_writes.push_back(Write { first_offset, deletes, multis: Arc::clone(&multis) });
         self.outbox.push(Command::Write(multis));
     }
 
-    /// All replicas of a deleted topic are gone: its znodes go too, together with those of other such topics.
+    /// Deletes the znodes of the topic `first`, whose replicas are all gone, and of any other topics that are ready
+    /// too.
     fn finish_deletions(&mut self, first: String) {
         let mut names = vec![first];
         names.extend(std::iter::from_fn(|| self.replicas_gone.try_recv().ok()));
@@ -462,13 +489,13 @@ impl ZooKeeperStore {
 
     fn send(&self, command: Command) {
         let Some(multi_builder) = &self.multi_builder else { return };
-        // The task has ended only if it was stopped, or after it has reported a failure.
+        // The keeper's task ends only when it is stopped, or after it has reported a failure.
         let _ = self.commands.send((multi_builder.epoch, command));
     }
 }
 
-/// Writes the id that a topic has in the image into its znode, if that has none. Tools from before Kafka 2.8 create topics
-/// without an id, and drop it when they add partitions (KAFKA-14190).
+/// The operation that writes a topic's id from the image to its znode, if the znode has none. Tools older than Kafka
+/// 2.8 create topics without an id, and drop it when they add partitions (KAFKA-14190).
 fn id_op(image: &MetadataImage, path: &str, znode: &Znode) -> Option<Op> {
     let ZnodeKind::Topic(name) = ZnodeKind::of(path) else { return None };
     let mut topic = TopicZnode::decode(&znode.data).ok().filter(|topic| topic.topic_id.is_none())?;
@@ -487,6 +514,8 @@ impl MetadataStore for ZooKeeperStore {
         if first_offset != self.tip.image().next_offset() {
             return Err(AppendError::Overtaken);
         }
+
+        // Work on copies of the tip and the builder, so that a failed append changes nothing.
         let mut tip = self.tip.clone();
         let timestamp_ms = steady_ms();
         for batch in batches {
@@ -497,10 +526,13 @@ impl MetadataStore for ZooKeeperStore {
                 },
             )?;
         }
+
         let deltas = tip.publish();
         let mut multis = multi_builder.multis(&deltas)?;
-        // The loop is deciding on these admin znodes.
-        op::expect(&self.done.iter().map(String::as_str).collect(), &mut multis);
+        // The loop is still deciding on these admin znodes, so they exist, and must be overwritten instead of created.
+        op::expect(&self.to_delete.iter().map(String::as_str).collect(), &mut multis);
+
+        // Nothing can fail from here on.
         self.tip = tip;
         self.multi_builder = Some(multi_builder);
         let deleted = deltas.iter().flat_map(|delta| delta.changes.topics_deleted.values());
@@ -510,6 +542,7 @@ impl MetadataStore for ZooKeeperStore {
         });
         let deleted = deleted.collect();
         self.queue(first_offset, multis, deleted);
+
         // Reading a new topic sets the watch on its znode.
         let created = deltas.iter().flat_map(|delta| &delta.changes.topics_created);
         let created = created.filter_map(|id| self.tip.image().topics.by_id(*id));
@@ -519,14 +552,16 @@ impl MetadataStore for ZooKeeperStore {
     }
 
     fn flush(&mut self) {
-        let mut done = std::mem::take(&mut self.done);
+        let mut to_delete = std::mem::take(&mut self.to_delete);
         // A topic's deletion marker stays until its replicas are gone.
-        done.retain(|path| !admin_znodes::deleted_topic(path).is_some_and(|name| self.deletions.has(name)));
-        if let Some(multi_builder) = self.multi_builder.as_ref().filter(|_| !done.is_empty()) {
+        to_delete
+            .retain(|path| !admin_znodes::deleted_topic(path).is_some_and(|name| self.deletions.has(name)));
+        if let Some(multi_builder) = self.multi_builder.as_ref().filter(|_| !to_delete.is_empty()) {
             let delete = |path| Op::Delete { path, version: None };
-            let multis = multi_builder.multis_of(done.into_iter().map(delete).collect());
+            let multis = multi_builder.multis_of(to_delete.into_iter().map(delete).collect());
             self.queue(self.tip.image().next_offset(), multis, Vec::new());
         }
+
         std::mem::take(&mut self.outbox).into_iter().for_each(|command| self.send(command));
     }
 
@@ -535,12 +570,13 @@ impl MetadataStore for ZooKeeperStore {
             if let Some(event) = self.events.pop_front() {
                 return event;
             }
-            self.settle();
+
+            self.on_idle();
             tokio::select! {
                 Some(name) = self.replicas_gone.recv() => self.finish_deletions(name),
                 Some(report) = self.reports.recv() => return StoreEvent::Asked(report),
-                news = self.news.recv() => match news {
-                    Some(news) => self.take_up(news),
+                event = self.keeper_events.recv() => match event {
+                    Some(event) => self.handle_event(event),
                     None => {
                         return StoreEvent::Failed("the ZooKeeper client task has stopped".to_owned());
                     }

@@ -1,4 +1,4 @@
-//! This broker in ZooKeeper: its registration, and what it reads there.
+//! A broker's own ZooKeeper session: its registration, and the znodes that it reads.
 //!
 //! ```text
 //!   connect ─▶ cluster id, broker id ─▶ is another process this broker? ─▶ follow the configurations ─▶ register
@@ -7,8 +7,8 @@
 //! Three tasks run until shutdown. One maintains the session, one follows configuration changes, and one watches the
 //! registration and recreates it if it disappears.
 //!
-//! The epoch of the broker is the czxid of `/brokers/ids/N`. The session of a candidate for the controller is another one
-//! ([`crate::store::zookeeper`]): a broker can lose either without the other.
+//! The broker epoch is the czxid of `/brokers/ids/N`. The controller candidate has a separate session
+//! ([`crate::store::zookeeper`]), so a node can lose either one without the other.
 
 mod configs;
 mod registration;
@@ -38,13 +38,13 @@ use crate::store::zookeeper::session::{Ensemble, RETRY_BACKOFF, Sessions, close,
 
 pub use self::registration::RegistrationError;
 
-/// Znodes by their paths, as they are now. `None`: the znode does not exist.
+/// The current state of some znodes, by path. `None` means that the znode does not exist.
 pub type Znodes = Vec<(String, Option<Znode>)>;
 
-/// Takes the znodes that have changed. Returns the offset of the change in the broker's metadata.
+/// A callback for changed znodes. Returns the offset of the change in the broker's metadata.
 pub type Observer = Arc<dyn Fn(Znodes) -> i64 + Send + Sync>;
 
-/// The metadata that a broker knows.
+/// A callback that returns the broker's current metadata.
 pub type Known = Arc<dyn Fn() -> MetadataImage + Send + Sync>;
 
 /// ZooKeeper does not respond.
@@ -66,23 +66,23 @@ pub struct ZkBroker {
 
 struct Shared {
     sessions: Sessions,
-    /// `None` after the end.
+    /// `None` after [`ZkBroker::close`].
     client: watch::Sender<Option<Client>>,
     health: Arc<SessionHealth>,
-    /// The epoch of a registration whose process is known to have ended.
+    /// The epoch of a previous registration whose process is known to be dead.
     ended: OnceLock<i64>,
-    /// What is registered as long as this process lives.
+    /// The registration that this process maintains.
     registered: OnceLock<Registered>,
     /// The epoch of the newest registration; -1 before the first.
     epoch: watch::Sender<i64>,
     /// The offset up to which this broker has applied the metadata of this node's controller.
-    told: watch::Sender<i64>,
+    applied_offset: watch::Sender<i64>,
     settings: OnceLock<Settings>,
     tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
 }
 
 impl ZkBroker {
-    /// Connects within the given timeout. The caller runs a tokio runtime.
+    /// Connects within the given timeout. Must be called inside a tokio runtime.
     ///
     /// # Errors
     /// No server responds.
@@ -90,6 +90,7 @@ impl ZkBroker {
         let sessions = Sessions::new(ensemble.clone());
         let connected = tokio::time::timeout(timeout, sessions.connect(&mut None)).await;
         let client = connected.map_err(|_| Unreachable { connect: ensemble.connect, timeout })?;
+
         let shared = Shared {
             sessions,
             health: Arc::new(SessionHealth::new(client.session().timeout)),
@@ -97,16 +98,17 @@ impl ZkBroker {
             ended: OnceLock::new(),
             registered: OnceLock::new(),
             epoch: watch::Sender::new(-1),
-            told: watch::Sender::new(-1),
+            applied_offset: watch::Sender::new(-1),
             settings: OnceLock::new(),
             tasks: Mutex::default(),
         };
+
         let member = Self { shared: Arc::new(shared) };
         member.spawn(member.clone().keep_session(client));
         Ok(member)
     }
 
-    /// Opens more sessions with the ZooKeeper of this cluster.
+    /// The factory for further sessions with this cluster's ZooKeeper.
     pub(crate) fn sessions(&self) -> Sessions {
         self.shared.sessions.clone()
     }
@@ -117,33 +119,34 @@ impl ZkBroker {
     }
 
     /// The offset up to which this broker has applied the metadata of this node's controller.
-    pub(crate) fn told(&self) -> watch::Sender<i64> {
-        self.shared.told.clone()
+    pub(crate) fn applied_offset(&self) -> watch::Sender<i64> {
+        self.shared.applied_offset.clone()
     }
 
-    /// The id of the cluster. The first broker ever writes `proposal`. Every later session must find the same id.
+    /// The cluster id. The first broker to start writes `proposal`, and every later session must find the same id.
     pub async fn cluster_id(&self, proposal: &str) -> String {
         let first = &ClusterIdZnode(proposal.to_owned()).encode();
-        let data = self.ask(|client| async move {
+        let data = self.retry(|client| async move {
             if client.exists(ClusterIdZnode::PATH).await?.is_none() {
                 create(&client, "/cluster", b"").await?;
                 create(&client, ClusterIdZnode::PATH, first).await?;
             }
             client.get_data(ClusterIdZnode::PATH).await
         });
+
         let (data, _) = data.await;
         let id = ClusterIdZnode::decode(&data).map_or_else(|_| proposal.to_owned(), |ClusterIdZnode(id)| id);
         self.shared.sessions.belong_to(id).to_owned()
     }
 
-    /// A number that no other broker gets. The first is 1.
+    /// The next number of the sequence for generated broker ids, starting at 1.
     pub async fn next_number(&self) -> i32 {
-        self.ask(|client| async move { client.set_data("/brokers/seqid", b"", None).await }).await.version
+        self.retry(|client| async move { client.set_data("/brokers/seqid", b"", None).await }).await.version
     }
 
     /// Reads znodes. This waits until ZooKeeper responds.
     pub async fn read(&self, paths: Vec<String>) -> Znodes {
-        self.ask(|client| configs::read_newest(client, paths.clone())).await
+        self.retry(|client| configs::read_newest(client, paths.clone())).await
     }
 
     /// Sets the data of a znode, and creates it and its parents if they are missing. This tries only once.
@@ -156,21 +159,23 @@ impl ZkBroker {
             Err(Error::NoNode) => {}
             set => return set.map(drop),
         }
+
         for (end, _) in path.match_indices('/').skip(1) {
             create(&client, &path[..end], b"").await?;
         }
+        // Another writer may have created the znode in the meantime.
         match client.create(path, data, CreateMode::Persistent).await {
             Err(Error::NodeExists) => client.set_data(path, data, None).await.map(drop),
             created => created.map(drop),
         }
     }
 
-    /// Finds out whether the process that is registered with this id lives. This process must not listen yet.
+    /// Checks whether the process that is registered with this id is alive. This process must not be listening yet.
     ///
     /// # Errors
-    /// It lives.
+    /// The other process is alive.
     pub(crate) async fn check_predecessor(&self, id: i32) -> Result<(), RegistrationError> {
-        let ended = self.ask(|client| async move { check_predecessor(&client, id).await }).await?;
+        let ended = self.retry(|client| async move { check_predecessor(&client, id).await }).await?;
         if let Some(epoch) = ended {
             self.shared.ended.get_or_init(|| epoch);
         }
@@ -184,7 +189,8 @@ impl ZkBroker {
     pub async fn register(&self, id: i32, znode: BrokerZnode) -> Result<i64, RegistrationError> {
         let own = Registered { id, znode };
         let epoch = register(&self.client_now()?, &own, self.shared.ended.get().copied()).await?;
-        self.is_registered(epoch);
+
+        self.on_registered(epoch);
         if self.shared.registered.set(own.clone()).is_ok() {
             self.spawn(self.clone().keep_registered(own));
         }
@@ -194,12 +200,13 @@ impl ZkBroker {
     /// Registers this broker with a new epoch, as if its process had restarted.
     pub(crate) async fn register_anew(&self) -> Result<(), Error> {
         let Some(own) = self.shared.registered.get() else { return Ok(()) };
-        let (id, epoch) = (own.id, replace(&self.client_now()?, own).await?);
+        let id = own.id;
+        let epoch = replace(&self.client_now()?, own).await?;
         tracing::warn!(
             "Broker {id} lacks records that other replicas have, so it is giving up leadership. It has \
              registered again: epoch {epoch}"
         );
-        self.is_registered(epoch);
+        self.on_registered(epoch);
         Ok(())
     }
 
@@ -211,14 +218,15 @@ impl ZkBroker {
     /// Tells the controller that a log directory of this broker has failed.
     pub async fn log_dir_failed(&self, broker: i32) {
         let event = &LogDirEventZnode(broker).encode();
-        self.ask(|client| async move {
+        self.retry(|client| async move {
             client.create(LogDirEventZnode::PATH, event, CreateMode::PersistentSequential).await
         })
         .await;
     }
 
-    /// Decides on a change that a broker may make itself, writes and observes it. Returns the response, and the offset of
-    /// the change in the broker's metadata. Retries until ZooKeeper has accepted the change, or rejected it permanently.
+    /// Decides a change that brokers write themselves, writes it, and applies it to this broker. Returns the response,
+    /// and the offset of the change in the broker's metadata. Retries until ZooKeeper accepts the change or rejects it
+    /// permanently.
     pub(crate) async fn change<T>(
         &self,
         known: &Known,
@@ -228,10 +236,10 @@ impl ZkBroker {
         loop {
             let changed = writer::change(&self.client().await, known(), paths, &decide).await;
             match changed {
-                Ok((answer, paths)) => return Ok((answer, self.refresh(&paths).await)),
+                Ok((response, paths)) => return Ok((response, self.refresh(&paths).await)),
                 Err(WriteError::Client(error)) if error.is_permanent() => return Err(error),
                 Err(WriteError::Refused { error: OpError::NotEmpty, .. }) => return Err(Error::NotEmpty),
-                // Somebody else was faster.
+                // Another writer changed a znode first, so decide again.
                 Err(WriteError::Refused { .. }) => continue,
                 Err(error) => tracing::debug!(%error, "Retrying a ZooKeeper request"),
             }
@@ -243,27 +251,30 @@ impl ZkBroker {
     /// change in the broker's metadata. This waits until ZooKeeper responds.
     pub(crate) async fn refresh(&self, paths: &[String]) -> i64 {
         let Some(settings) = self.shared.settings.get() else { return -1 };
-        self.ask(|client| settings.refresh(client, paths.to_vec())).await
+        self.retry(|client| settings.refresh(client, paths.to_vec())).await
     }
 
-    /// Passes all configurations, quotas, credentials and ACLs to `observe`, and then every change of them. Returns after
-    /// the first part. The rest goes on in the background until [`ZkBroker::close`]. `turn` is held from each read until
-    /// `observe` has the result. Whoever else reads for the broker must do the same.
+    /// Passes all configurations, quotas, credentials and ACLs to `observe`, and returns. A background task then passes
+    /// on every change until [`ZkBroker::close`].
+    ///
+    /// The lock `turn` is held from each read until `observe` has the result. Any other code that reads znodes for the
+    /// broker must hold it too.
     pub async fn follow(&self, observe: Observer, turn: Arc<tokio::sync::Mutex<()>>) {
         let settings = self.shared.settings.get_or_init(|| Settings::new(observe, turn)).clone();
-        let mut following = self.ask(|client| settings.begin(client)).await;
+        let mut following = self.retry(|client| settings.begin(client)).await;
+
         let member = self.clone();
         self.spawn(async move {
             loop {
                 let Err(error) = settings.follow(following).await;
                 tracing::debug!(%error, "Rereading the configurations from ZooKeeper");
                 tokio::time::sleep(RETRY_BACKOFF).await;
-                following = member.ask(|client| settings.begin(client)).await;
+                following = member.retry(|client| settings.begin(client)).await;
             }
         });
     }
 
-    /// Ends the session: the controller learns at once that this broker is gone.
+    /// Closes the session, so that the controller learns immediately that this broker is gone.
     pub async fn close(&self) {
         self.shared.tasks.lock().clear();
         if let Some(client) = self.shared.client.send_replace(None) {
@@ -275,7 +286,8 @@ impl ZkBroker {
         self.shared.tasks.lock().push(AbortOnDropHandle::new(tokio::spawn(task)));
     }
 
-    /// Notes the state of the connection. If the client gives up its session, another client goes on with it, or with a new one.
+    /// Tracks the connection state for metrics. When a client ends, replaces it with one that resumes the session or
+    /// starts a new one.
     async fn keep_session(self, mut client: Client) {
         let Shared { sessions, health, .. } = &*self.shared;
         loop {
@@ -285,6 +297,7 @@ impl ZkBroker {
             };
             // An error also means that the client has ended.
             let _ = client.state().wait_for(record_until_ended).await;
+
             let next = sessions.connect(&mut Some(client.session().clone())).await;
             if next.session().id != client.session().id {
                 health.has_expired();
@@ -294,14 +307,16 @@ impl ZkBroker {
         }
     }
 
-    /// Watches the registration, and makes it again until that succeeds. It never takes the place of another process.
+    /// Watches the registration, and recreates it whenever it disappears. It never replaces another process's
+    /// registration.
     async fn keep_registered(self, own: Registered) {
-        let (id, warned) = (own.id, LogPause::default());
+        let id = own.id;
+        let warned = LogPause::default();
         loop {
             let client = self.client().await;
             let error = match watch_own(&client, id).await {
                 Ok(Some((epoch, watcher))) => {
-                    self.is_registered(epoch);
+                    self.on_registered(epoch);
                     watcher.changed().await;
                     continue;
                 }
@@ -312,7 +327,7 @@ impl ZkBroker {
                             tracing::warn!(
                                 "The registration of broker {id} in ZooKeeper was gone. It has registered again: epoch {epoch}"
                             );
-                            self.is_registered(epoch);
+                            self.on_registered(epoch);
                             continue;
                         }
                         Err(error) => error,
@@ -320,6 +335,7 @@ impl ZkBroker {
                 }
                 Err(error) => error.to_string(),
             };
+
             if warned.is_over(Instant::now()) {
                 tracing::warn!("Broker {id} may not be registered in ZooKeeper, retrying: {error}");
             }
@@ -327,15 +343,16 @@ impl ZkBroker {
         }
     }
 
-    /// The folder may have gone with the znode. If the id of the cluster has gone too, nothing is written.
+    /// Recreates the registration, and its parent znodes if they are gone too. If the cluster id is gone, nothing is
+    /// written.
     async fn register_again(&self, client: &Client, own: &Registered) -> Result<i64, String> {
         self.shared.sessions.create_folders(client).await.map_err(|error| error.to_string())?;
         register(client, own, None).await.map_err(|error| error.to_string())
     }
 
-    fn is_registered(&self, epoch: i64) {
+    fn on_registered(&self, epoch: i64) {
         self.shared.health.set_registered(true);
-        // Two tasks can bring an epoch at the same time.
+        // Two tasks can report an epoch concurrently, so keep the higher one.
         self.shared.epoch.send_modify(|known| *known = epoch.max(*known));
     }
 
@@ -343,7 +360,7 @@ impl ZkBroker {
         self.shared.client.borrow().clone().ok_or(Error::SessionExpired)
     }
 
-    /// Waits for a client that has not given up its session. After the end there is none.
+    /// Waits for a usable client. After [`ZkBroker::close`], this never completes.
     async fn client(&self) -> Client {
         let mut clients = self.shared.client.subscribe();
         loop {
@@ -357,13 +374,13 @@ impl ZkBroker {
     }
 
     /// Retries a request until it succeeds.
-    async fn ask<T, F>(&self, question: impl Fn(Client) -> F) -> T
+    async fn retry<T, F>(&self, request: impl Fn(Client) -> F) -> T
     where
         F: Future<Output = Result<T, Error>>,
     {
         loop {
-            match question(self.client().await).await {
-                Ok(answer) => return answer,
+            match request(self.client().await).await {
+                Ok(response) => return response,
                 Err(error) => tracing::debug!(%error, "Retrying a ZooKeeper request"),
             }
             tokio::time::sleep(RETRY_BACKOFF).await;

@@ -4,10 +4,10 @@
 //! | request of the broker | becomes |
 //! |---|---|
 //! | BrokerRegistration | the znode `/brokers/ids/N` |
-//! | BrokerHeartbeat | nothing: the session with ZooKeeper shows that the broker lives |
+//! | BrokerHeartbeat | nothing: the ZooKeeper session shows that the broker is alive |
 //! | BrokerHeartbeat that wants a shutdown | ControlledShutdown |
-//! | AssignReplicasToDirs | nothing: there is no place for directories |
-//! | AssignReplicasToDirs that reports a lost replica | a new registration: the broker leaves the in-sync sets |
+//! | AssignReplicasToDirs | nothing: ZooKeeper does not store log directories |
+//! | AssignReplicasToDirs that reports a lost replica | a new registration, which removes the broker from every ISR |
 //! | changes of configurations, quotas and delegation tokens | znodes, which this broker writes |
 //! | all others | the same request, to the controller that UpdateMetadata named |
 //!
@@ -57,8 +57,8 @@ use crate::zookeeper::broker::{Known, RegistrationError, ZkBroker, writer};
 /// The version of ControlledShutdown that brokers of Kafka 3.x send.
 const CONTROLLED_SHUTDOWN_VERSION: i16 = 3;
 
-/// The requests of clients that only the active controller answers. Other brokers answer NOT_CONTROLLER, and the client
-/// goes there.
+/// The client requests that only the active controller handles. Other brokers respond with NOT_CONTROLLER, and the
+/// client retries at the controller.
 const ONLY_CONTROLLER: [i16; 7] = [
     ApiKey::CREATE_TOPICS,
     ApiKey::DELETE_TOPICS,
@@ -69,9 +69,9 @@ const ONLY_CONTROLLER: [i16; 7] = [
     ApiKey::UPDATE_FEATURES,
 ];
 
-/// A change that every broker may make.
+/// A change that any broker may write to ZooKeeper.
 struct Write<'a> {
-    /// What its sender may do.
+    /// The permissions of the request's sender.
     access: Access,
     header: &'a RequestHeader,
     body: Bytes,
@@ -96,14 +96,14 @@ pub struct ZkChannel {
     handle: ControllerHandle,
     active: ActiveController,
     runtime: Handle,
-    /// The epoch in the last heartbeat of the broker.
-    told: Arc<AtomicI64>,
+    /// The broker epoch in the last heartbeat.
+    heartbeat_epoch: Arc<AtomicI64>,
     /// The failed log directories that were reported to the controller.
     reported: Arc<Mutex<BTreeSet<Uuid>>>,
 }
 
 impl ZkChannel {
-    /// Creates the channel. `runtime` does the work; `request_timeout` bounds one attempt.
+    /// Creates the channel. Requests run on `runtime`, and `request_timeout` limits each attempt.
     pub fn new(
         (member, known): (ZkBroker, Known),
         handle: ControllerHandle,
@@ -118,7 +118,7 @@ impl ZkChannel {
             handle,
             active,
             runtime,
-            told: Arc::new(AtomicI64::new(-1)),
+            heartbeat_epoch: Arc::new(AtomicI64::new(-1)),
             reported: Arc::default(),
         }
     }
@@ -126,22 +126,23 @@ impl ZkChannel {
     /// Sends a request of this broker.
     ///
     /// # Errors
-    /// No controller answered within `timeout`, or its response cannot be read.
+    /// No controller responded within `timeout`, or its response cannot be decoded.
     pub async fn call(&self, request: Bytes, timeout: Duration) -> Result<EncodedResponse, Unavailable> {
         let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Refused)?;
         let body = request.slice(header.body_start..);
+
         match header.api_key {
             ApiKey::BROKER_REGISTRATION => {
                 let request = decode(&header, body)?;
-                let answer = self.on_runtime(|this| async move { this.register(request).await }).await?;
+                let response = self.on_runtime(|this| async move { this.register(request).await }).await?;
                 // The first metadata that the controller sends has the offset 0.
-                Ok(EncodedResponse { committed_offset: 0, ..encode(&header, &answer)? })
+                Ok(EncodedResponse { committed_offset: 0, ..encode(&header, &response)? })
             }
             ApiKey::BROKER_HEARTBEAT => {
                 let request = decode(&header, body)?;
-                let answer =
+                let response =
                     self.on_runtime(move |this| async move { this.heartbeat(request, timeout).await });
-                encode(&header, &answer.await?)
+                encode(&header, &response.await?)
             }
             ApiKey::ASSIGN_REPLICAS_TO_DIRS => {
                 let request = decode(&header, body)?;
@@ -152,8 +153,8 @@ impl ZkChannel {
         }
     }
 
-    /// Forwards the request of a client. If only the controller may answer it, and this node is not the controller, the
-    /// answer is NOT_CONTROLLER.
+    /// Forwards a client's request. If only the controller may handle it and this node is not the controller, the
+    /// response is NOT_CONTROLLER.
     ///
     /// # Errors
     /// See [`ZkChannel::call`].
@@ -165,11 +166,12 @@ impl ZkChannel {
     ) -> Result<EncodedResponse, Unavailable> {
         let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Refused)?;
         let body = request.slice(header.body_start..);
+
         match self.route(request, &header, client, timeout).await {
             Err(Unavailable::TimedOut) => {
                 api::failed(&header, body, ErrorCode::REQUEST_TIMED_OUT).map_err(|_| Unavailable::TimedOut)
             }
-            answer => answer,
+            response => response,
         }
     }
 
@@ -181,8 +183,9 @@ impl ZkChannel {
         timeout: Duration,
     ) -> Result<EncodedResponse, Unavailable> {
         if ONLY_CONTROLLER.contains(&header.api_key) {
-            return self.answer_as_controller(request, client, timeout).await;
+            return self.handle_as_controller(request, client, timeout).await;
         }
+
         let body = request.slice(header.body_start..);
         let access = self.access(client.clone(), header.api_key);
         let write = Write { access, header, body, timeout };
@@ -190,15 +193,16 @@ impl ZkChannel {
             ApiKey::ALTER_CONFIGS => self.write::<AlterConfigsRequest>(write).await,
             ApiKey::INCREMENTAL_ALTER_CONFIGS => self.write::<IncrementalAlterConfigsRequest>(write).await,
             ApiKey::ALTER_CLIENT_QUOTAS => self.write::<AlterClientQuotasRequest>(write).await,
-            // Only the controller answers this, too, but it shares the znodes with quotas.
+            // Only the controller accepts this, but it is written like a quota, because credentials and quotas share
+            // znodes.
             ApiKey::ALTER_USER_SCRAM_CREDENTIALS if self.handle.metrics().is_active => {
                 self.write::<AlterUserScramCredentialsRequest>(write).await
             }
-            ApiKey::ALTER_USER_SCRAM_CREDENTIALS => self.answer_as_controller(request, client, timeout).await,
+            ApiKey::ALTER_USER_SCRAM_CREDENTIALS => self.handle_as_controller(request, client, timeout).await,
             ApiKey::CREATE_DELEGATION_TOKEN => self.change_token::<CreateDelegationTokenRequest>(write).await,
             ApiKey::RENEW_DELEGATION_TOKEN => self.change_token::<RenewDelegationTokenRequest>(write).await,
             ApiKey::EXPIRE_DELEGATION_TOKEN => self.change_token::<ExpireDelegationTokenRequest>(write).await,
-            // The controller on another node sees only that this broker asks.
+            // Authorize here, because a controller on another node sees only this broker's principal.
             ApiKey::CREATE_ACLS | ApiKey::DELETE_ACLS
                 if !write.access.may(Operation::Alter, Resource::CLUSTER) =>
             {
@@ -210,7 +214,8 @@ impl ZkChannel {
         }
     }
 
-    /// The controller writes ACLs, and this broker reads them before it answers.
+    /// Forwards an ACL change to the controller, and reads the changed znodes before responding, so that this broker
+    /// enforces it.
     async fn change_acls(
         &self,
         request: Bytes,
@@ -219,38 +224,41 @@ impl ZkChannel {
     ) -> Result<EncodedResponse, Unavailable> {
         let Write { header, body, timeout, .. } = write;
         let deadline = Instant::now() + timeout;
-        let answer = self.forward_to_controller(request, client, timeout).await?;
-        let paths = acls::changed(header, body, &answer.bytes).ok_or(Unavailable::Refused)?;
+        let response = self.forward_to_controller(request, client, timeout).await?;
+
+        let paths = acls::changed(header, body, &response.bytes).ok_or(Unavailable::Refused)?;
         if paths.is_empty() {
-            return Ok(answer);
+            return Ok(response);
         }
+
         let read = self
             .on_runtime(move |this| async move { timeout_at(deadline, this.member.refresh(&paths)).await });
-        Ok(EncodedResponse { committed_offset: read.await?.map_err(|_| Unavailable::TimedOut)?, ..answer })
+        Ok(EncodedResponse { committed_offset: read.await?.map_err(|_| Unavailable::TimedOut)?, ..response })
     }
 
-    /// What a client may do, by the ACLs that this broker has read in ZooKeeper.
+    /// The client's permissions, according to the ACLs that this broker has read from ZooKeeper.
     fn access(&self, client: Requester, api_key: i16) -> Access {
         let authorizer = self.handle.shared().authorizer.as_ref();
         Access::new(authorizer.map(|authorizer| authorizer.at(&(self.known)())), client, api_key)
     }
 
-    /// Answers a request that only the controller may answer. Other nodes return NOT_CONTROLLER.
-    async fn answer_as_controller(
+    /// Handles a request that only the controller may handle. Other nodes return NOT_CONTROLLER.
+    async fn handle_as_controller(
         &self,
         request: Bytes,
         client: Requester,
         timeout: Duration,
     ) -> Result<EncodedResponse, Unavailable> {
         if self.handle.metrics().is_active {
-            return self.answer_locally(request, Some(client), timeout).await;
+            return self.handle_locally(request, Some(client), timeout).await;
         }
+
         let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Refused)?;
         let body = request.slice(header.body_start..);
         api::failed(&header, body, ErrorCode::NOT_CONTROLLER).map_err(|_| Unavailable::Refused)
     }
 
-    /// Decides on a change that every broker may make, and writes it to ZooKeeper.
+    /// Authorizes and decides a change that any broker may make, and writes it to ZooKeeper.
     async fn write<Q>(&self, write: Write<'_>) -> Result<EncodedResponse, Unavailable>
     where
         Q: Guarded + Clone,
@@ -258,6 +266,7 @@ impl ZkChannel {
     {
         let Write { access, header, body, timeout } = write;
         let mut request: Q = decode(header, body.clone())?;
+
         let check = Check {
             access: &access,
             image: &(self.known)(),
@@ -269,11 +278,14 @@ impl ZkChannel {
             Checked::Partly(complete) => Some(complete),
             Checked::Refused(response) => return encode(header, &response),
         };
+
         let (response, committed_offset) =
             match self.decide_and_write(header.api_version, request.into(), timeout).await? {
                 Ok(written) => written,
                 Err(error) => return rejected(header, body, error),
             };
+
+        // Add the errors for the parts of the request that were not authorized.
         let mut response = Q::Response::try_from(response).map_err(|_| Unavailable::Refused)?;
         if let Some(complete) = complete {
             complete(&mut response);
@@ -281,7 +293,7 @@ impl ZkChannel {
         Ok(EncodedResponse { committed_offset, ..encode(header, &response)? })
     }
 
-    /// Changes a delegation token. Every broker may do that.
+    /// Creates, renews or expires a delegation token, which any broker may do.
     async fn change_token<Q>(&self, write: Write<'_>) -> Result<EncodedResponse, Unavailable>
     where
         Q: TokenChange,
@@ -294,6 +306,7 @@ impl ZkChannel {
             Ok(asked) => asked,
             Err(response) => return encode(header, &response),
         };
+
         let (response, committed_offset) = match self.decide_and_write(version, asked.into(), timeout).await?
         {
             Ok(written) => written,
@@ -319,6 +332,7 @@ impl ZkChannel {
             ..Rules::default()
         };
         let rules = rules.in_zookeeper_mode();
+
         let paths = writer::paths(&request);
         let event = Event::Request { version, request };
         let entropy = entropy().map_err(|_| Unavailable::Refused)?;
@@ -332,13 +346,14 @@ impl ZkChannel {
             };
             tokio::time::timeout(timeout, this.member.change(&this.known, &paths, decide)).await
         });
+
         Ok(match changed.await?.map_err(|_| Unavailable::TimedOut)? {
             Ok((reply, committed_offset)) => Ok((reply.ok_or(Unavailable::Refused)?, committed_offset)),
             Err(error) => Err(error),
         })
     }
 
-    /// Sends a request to the controller on behalf of a client that did not ask for it itself.
+    /// Sends a request to the controller on a client's behalf, such as the automatic creation of a topic.
     ///
     /// # Errors
     /// See [`ZkChannel::call`].
@@ -351,8 +366,8 @@ impl ZkChannel {
         self.active.forward(request, client, timeout).await
     }
 
-    /// Passes a request to the controller in this process, which may not be the active one. While ZooKeeper is down, the
-    /// controller cannot answer changes. After `timeout`, the response is REQUEST_TIMED_OUT.
+    /// Passes a request to the controller in this process, which may not be the active one. It cannot commit changes
+    /// while ZooKeeper is down, so the response is REQUEST_TIMED_OUT after `timeout`.
     ///
     /// # Errors
     /// The controller has stopped, or does not know the request.
@@ -361,10 +376,10 @@ impl ZkChannel {
         request: Bytes,
         timeout: Duration,
     ) -> Result<EncodedResponse, Unavailable> {
-        self.answer_locally(request, None, timeout).await
+        self.handle_locally(request, None, timeout).await
     }
 
-    async fn answer_locally(
+    async fn handle_locally(
         &self,
         request: Bytes,
         client: Option<Requester>,
@@ -372,36 +387,41 @@ impl ZkChannel {
     ) -> Result<EncodedResponse, Unavailable> {
         let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Refused)?;
         let body = request.slice(header.body_start..);
-        // Only clients wait for this broker's metadata. A broker acts on the response itself.
+
+        // Only a client needs this broker to have the new metadata first. A broker acts on the response itself.
         let is_awaited = client.is_some() && header.api_key != ApiKey::LIST_PARTITION_REASSIGNMENTS;
-        let answer = async {
-            let answer = self.handle.handle_local(client, &header, body.clone()).await?;
+        let response = async {
+            let response = self.handle.handle_local(client, &header, body.clone()).await?;
             if is_awaited {
-                self.is_told(answer.committed_offset).await;
+                self.wait_until_applied(response.committed_offset).await;
             }
-            Ok(answer)
+            Ok(response)
         };
-        let answer = tokio::time::timeout(timeout, answer).await;
-        let answer = answer.unwrap_or_else(|_| api::failed(&header, body, ErrorCode::REQUEST_TIMED_OUT));
-        let answer = answer.inspect_err(|error| tracing::warn!("The controller refused a request: {error}"));
-        // The offsets of the controller are not those of the broker's metadata.
-        answer
-            .map(|answer| EncodedResponse { committed_offset: -1, ..answer })
+
+        let response = tokio::time::timeout(timeout, response).await;
+        let response = response.unwrap_or_else(|_| api::failed(&header, body, ErrorCode::REQUEST_TIMED_OUT));
+        let response =
+            response.inspect_err(|error| tracing::warn!("The controller refused a request: {error}"));
+
+        // The controller's offsets mean nothing in the broker's metadata.
+        response
+            .map(|response| EncodedResponse { committed_offset: -1, ..response })
             .map_err(|_| Unavailable::Refused)
     }
 
-    /// Completes when this broker has applied what the controller of this node has committed up to `offset`.
-    async fn is_told(&self, offset: i64) {
+    /// Waits until this broker has applied the local controller's records up to `offset`.
+    async fn wait_until_applied(&self, offset: i64) {
         let offset = offset.min(self.handle.image().provenance.last_offset);
         // The sender lives as long as `self`.
-        let _ = self.member.told().subscribe().wait_for(|told| *told >= offset).await;
+        let _ = self.member.applied_offset().subscribe().wait_for(|applied| *applied >= offset).await;
     }
 
-    /// Completes when the broker epoch differs from that of the last heartbeat: the broker has had to register again.
+    /// Completes when the broker epoch differs from that of the last heartbeat, which means that the broker has
+    /// registered again.
     pub async fn lost_touch(&self) {
         let mut epoch = self.member.epoch();
-        let told = || self.told.load(Ordering::Relaxed);
-        if epoch.wait_for(|epoch| *epoch >= 0 && *epoch != told()).await.is_err() {
+        let is_new = |epoch: &i64| *epoch >= 0 && *epoch != self.heartbeat_epoch.load(Ordering::Relaxed);
+        if epoch.wait_for(is_new).await.is_err() {
             std::future::pending::<()>().await;
         }
     }
@@ -427,15 +447,16 @@ impl ZkChannel {
             jmx_port: -1,
             timestamp_ms: steady_ms(),
         };
+
         let id = request.broker_id.0;
-        // After an expired session, the broker is registered again already.
+        // After a session expiry, a background task has already registered the broker again.
         let known = *self.member.epoch().borrow();
         let registered = if known >= 0 { Ok(known) } else { self.member.register(id, znode).await };
         match registered {
             Ok(epoch) => BrokerRegistrationResponse::default().with_broker_epoch(epoch),
             Err(error) => {
                 let code = match error {
-                    // The broker gives up.
+                    // This error code makes the broker give up. The one below makes it retry.
                     RegistrationError::IdTaken { .. } | RegistrationError::AddressTaken { .. } => {
                         tracing::error!("Broker {id} cannot register: {error}");
                         ErrorCode::INVALID_REQUEST
@@ -450,14 +471,14 @@ impl ZkChannel {
         }
     }
 
-    /// A replica that lacks records must leave the in-sync set. The controller takes a broker out of all of them when it
-    /// registers anew, and lets other replicas lead.
+    /// Handles a report of a replica that has lost records, which must leave the ISR. The broker registers again, which
+    /// makes the controller remove it from every ISR and elect other leaders.
     async fn assign(self, request: &AssignReplicasToDirsRequest) -> ErrorCode {
         if !request.directories.iter().any(|directory| directory.id == LOST) {
             return ErrorCode::UNSUPPORTED_VERSION;
         }
         if request.broker_epoch < *self.member.epoch().borrow() {
-            // The broker has registered since, and that was enough for all its replicas.
+            // The broker has registered again since the report, which covered all its replicas.
             return ErrorCode::NONE;
         }
         match self.member.register_anew().await {
@@ -470,11 +491,13 @@ impl ZkChannel {
     }
 
     async fn heartbeat(self, request: BrokerHeartbeatRequest, timeout: Duration) -> BrokerHeartbeatResponse {
-        self.told.store(request.broker_epoch, Ordering::Relaxed);
+        self.heartbeat_epoch.store(request.broker_epoch, Ordering::Relaxed);
         if request.broker_epoch != *self.member.epoch().borrow() {
             let code = ErrorCode::STALE_BROKER_EPOCH.code();
             return BrokerHeartbeatResponse::default().with_error_code(code);
         }
+
+        // Report newly failed log directories. If that times out, the next heartbeat tries again.
         let offline: BTreeSet<Uuid> = request.offline_log_dirs.iter().copied().collect();
         let is_new = !offline.is_subset(&self.reported.lock());
         if is_new {
@@ -483,6 +506,7 @@ impl ZkChannel {
                 *self.reported.lock() = offline;
             }
         }
+
         let may_stop = request.want_shut_down && self.may_shut_down(&request, timeout).await;
         BrokerHeartbeatResponse::default()
             .with_is_caught_up(true)
@@ -490,10 +514,12 @@ impl ZkChannel {
             .with_should_shut_down(may_stop)
     }
 
-    /// Asks the controller to take the leaderships of this broker away. True if none are left.
+    /// Asks the controller to move this broker's leaderships. Returns true if none remain.
     async fn may_shut_down(&self, heartbeat: &BrokerHeartbeatRequest, timeout: Duration) -> bool {
-        let (broker_id, broker_epoch) = (heartbeat.broker_id.0, heartbeat.broker_epoch);
-        let request = ControlledShutdownRequest { broker_id, broker_epoch };
+        let request = ControlledShutdownRequest {
+            broker_id: heartbeat.broker_id.0,
+            broker_epoch: heartbeat.broker_epoch,
+        };
         let response = self.active.request(CONTROLLED_SHUTDOWN_VERSION, &request, timeout).await;
         response.is_ok_and(|response| response.error_code == 0 && response.remaining_partitions.is_empty())
     }

@@ -1,16 +1,17 @@
-//! The active controller of ZooKeeper mode sends the metadata to the brokers: LeaderAndIsr, UpdateMetadata, StopReplica.
+//! In ZooKeeper mode, the active controller pushes metadata to the brokers with LeaderAndIsr, UpdateMetadata and
+//! StopReplica.
 //!
 //! ```text
 //!   committed deltas ──▶ a sender for each registration ──plan──▶ requests, one after the other ──▶ broker
 //!                             │
-//!                             └─ the broker has answered: a heartbeat for the controller's loop
+//!                             └─ the broker has responded: a heartbeat for the controller's loop
 //! ```
 //!
-//! - The first delta of a sender begins at the empty image. So a broker that has registered, and every broker after an
-//!   election, gets the full metadata.
-//! - A request is repeated until the broker responds, or has no registration with this epoch any more.
-//! - Roles that a broker refuses come again with new leader epochs ([`queue`]).
-//! - A response counts as a heartbeat with the broker's offset. So the decision core sees the same as in KRaft mode.
+//! - A sender's first delta starts from the empty image, so a broker gets the full metadata after it registers and
+//!   after every controller election.
+//! - A request is retried until the broker responds, or its registration is gone.
+//! - If a broker rejects a LeaderAndIsr request, its partitions are sent again with new leader epochs ([`queue`]).
+//! - A response is passed on as a heartbeat with the broker's offset, so decisions get the same input as in KRaft mode.
 //!
 //! A broker ignores a LeaderAndIsr request with a leader epoch that it already knows, and an Apache Kafka leader
 //! otherwise learns of changes only from the responses to its own AlterPartition requests. In this mode, every other
@@ -42,22 +43,22 @@ use crate::liveness::probe::{BrokerConnection, BrokerConnections};
 use crate::publisher::{Publisher, Subscription};
 use crate::store::zookeeper::Links;
 
-/// The pause before a request is repeated (Kafka's `RequestSendThread` waits as long).
+/// The retry backoff, which is the same as in Kafka's `RequestSendThread`.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The parts of the controller that all senders use.
 pub(crate) struct Brokers {
     /// The id of this broker.
     pub(crate) node_id: i32,
-    /// The name of the listener between brokers.
+    /// The name of the inter-broker listener.
     pub(crate) listener: String,
     pub(crate) limits: Arc<ClientLimits>,
-    /// Gets the offset up to which the broker of this node has applied the metadata.
+    /// Publishes the offset up to which this node's broker has applied the metadata.
     pub(crate) own_applied_offset: watch::Sender<i64>,
     pub(crate) publisher: Arc<Publisher>,
     pub(crate) commands: mpsc::Sender<Command>,
     pub(crate) connections: Arc<BrokerConnections>,
-    /// What the store shares.
+    /// The state shared with the store.
     pub(crate) links: Links,
     /// Brokers in a controlled shutdown. Their responses do not count as heartbeats.
     pub(crate) leaving: Leaving,
@@ -74,12 +75,14 @@ pub(crate) async fn run(brokers: Brokers) {
             () = run_senders(&brokers, epoch) => return,
             _ = leading.wait_for(|now| *now != Some(epoch)) => {}
         }
-        // The next controller sends the rest at an unknown time, so requests on this node must not wait for that.
+
+        // It is unknown when the next controller will send the remaining metadata, so release the local requests that
+        // wait for it.
         brokers.own_applied_offset.send_replace(brokers.publisher.image().provenance.last_offset);
     }
 }
 
-/// Runs a sender for every registration. Dropping this ends them.
+/// Runs one sender for each broker registration. Dropping the future stops them all.
 async fn run_senders(brokers: &Arc<Brokers>, epoch: i32) {
     let mut senders: BTreeMap<(i32, i64), AbortOnDropHandle<()>> = BTreeMap::new();
     let mut committed = brokers.publisher.subscribe();
@@ -88,9 +91,10 @@ async fn run_senders(brokers: &Arc<Brokers>, epoch: i32) {
         let is_registered = |(id, epoch): &(i32, i64)| registered.get(id).is_some_and(|b| b.epoch == *epoch);
         brokers.leaving.lock().retain(is_registered);
         senders.retain(|registration, _| is_registered(registration));
+
         for broker in registered.values() {
             senders.entry((broker.id, broker.epoch)).or_insert_with(|| {
-                let pair = ControlRoute {
+                let route = ControlRoute {
                     controller_id: brokers.node_id,
                     controller_epoch: epoch,
                     listener: brokers.listener.clone(),
@@ -102,7 +106,7 @@ async fn run_senders(brokers: &Arc<Brokers>, epoch: i32) {
                     controller_epoch: epoch,
                     id: broker.id,
                     epoch: broker.epoch,
-                    queue: ControlQueue::new(pair, brokers.links.deletions.clone()),
+                    queue: ControlQueue::new(route, brokers.links.deletions.clone()),
                     link: None,
                     warned: LogPause::default(),
                 };
@@ -112,7 +116,7 @@ async fn run_senders(brokers: &Arc<Brokers>, epoch: i32) {
     }
 }
 
-/// The next delta of this controller epoch. Earlier ones are older than the metadata that it loaded at its election.
+/// The next delta of this controller epoch. Earlier deltas are superseded by the metadata loaded at the election.
 async fn next_of(committed: &mut Subscription, epoch: i32) -> Option<Arc<MetadataDelta>> {
     loop {
         let delta = committed.next().await?;
@@ -152,9 +156,10 @@ impl BrokerSender {
     async fn run(mut self) {
         let mut committed = self.brokers.publisher.subscribe();
         let mut failed_dirs = self.brokers.links.failed_dirs.clone();
-        let (id, mut failures) = (self.id, self.failures());
+        let id = self.id;
+        let mut failures = self.failures();
         loop {
-            let news = tokio::select! {
+            let event = tokio::select! {
                 delta = next_of(&mut committed, self.controller_epoch) => match delta {
                     Some(delta) => SenderEvent::Delta(delta),
                     None => return,
@@ -162,11 +167,12 @@ impl BrokerSender {
                 _ = failed_dirs.wait_for(|all| all.get(&id) != failures.as_ref()) => SenderEvent::DirFailed,
                 () = self.disconnected() => SenderEvent::Disconnected,
             };
-            match news {
+
+            match event {
                 SenderEvent::Delta(delta) => self.queue.begin(&delta),
                 SenderEvent::DirFailed => {
                     failures = self.failures();
-                    // The response tells which replicas are gone.
+                    // The broker's response to LeaderAndIsr shows which replicas are offline.
                     let image = self.brokers.publisher.image();
                     self.queue.repeat_roles(&image);
                 }
@@ -175,18 +181,20 @@ impl BrokerSender {
                     continue;
                 }
             }
-            if self.tell().await.is_err() {
-                // A new election or a new registration ends this task.
+
+            if self.send_queued().await.is_err() {
+                // The controller or the registration is stale. Wait until the new one cancels this task.
                 std::future::pending::<()>().await;
             }
+
             if id == self.brokers.node_id {
                 self.brokers.own_applied_offset.send_replace(self.queue.heartbeat().current_metadata_offset);
             }
-            self.is_alive().await;
+            self.send_heartbeat().await;
         }
     }
 
-    /// Waits until the connection ends, and connects again: a broker that restarts its network is no dead broker.
+    /// Connects if necessary, and waits until the connection closes. Staying connected shows that the broker is alive.
     async fn disconnected(&mut self) {
         if self.link.is_none() {
             self.connect().await;
@@ -200,10 +208,10 @@ impl BrokerSender {
         self.brokers.links.failed_dirs.borrow().get(&self.id).copied()
     }
 
-    /// Sends all requests that are due, each until the broker has answered it.
-    async fn tell(&mut self) -> Result<(), Replaced> {
+    /// Sends the queued requests in order, and retries each until the broker responds.
+    async fn send_queued(&mut self) -> Result<(), Replaced> {
         while let Some(request) = self.queue.next() {
-            let answer = match &*request {
+            let response = match &*request {
                 ControlRequest::UpdateMetadata(request) => {
                     self.send(request).await.map(ControlResponse::UpdateMetadata)
                 }
@@ -214,37 +222,42 @@ impl BrokerSender {
                     self.send(request).await.map(ControlResponse::StopReplica)
                 }
             };
-            match answer {
-                Ok(answer) => {
-                    if let Some(report) = self.queue.take(&answer)? {
+
+            match response {
+                Ok(response) => {
+                    if let Some(report) = self.queue.take(&response)? {
                         self.report(report);
                     }
-                    if answer.is_accepted() {
+                    if response.is_accepted() {
                         continue;
                     }
                 }
                 Err(error) => {
                     self.warn(&error);
-                    self.queue.is_lost();
+                    self.queue.on_connection_lost();
                 }
             }
+
+            // After an error or a rejection, reconnect and back off.
             self.link = None;
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
         Ok(())
     }
 
-    /// Passes on what the broker has said. The controller ignores it if the broker has registered again in the meantime.
+    /// Passes a broker's report to the controller's loop, which ignores it if the broker has registered again in the
+    /// meantime.
     fn report(&self, report: Event) {
-        let (reports, backoff) = (self.brokers.links.reports.clone(), self.queue.backoff());
+        let reports = self.brokers.links.reports.clone();
+        let backoff = self.queue.backoff();
         // The store is gone only if the controller has ended.
-        let pass_on = move || drop(reports.send(report));
+        let forward = move || drop(reports.send(report));
         if backoff.is_zero() {
-            return pass_on();
+            return forward();
         }
         tokio::spawn(async move {
             tokio::time::sleep(backoff).await;
-            pass_on();
+            forward();
         });
     }
 
@@ -260,12 +273,13 @@ impl BrokerSender {
         }
     }
 
-    /// The open connection. Tries for ever.
+    /// Returns the open connection, or retries connecting forever.
     async fn connect(&mut self) -> Connection {
         loop {
             if let Some(link) = self.link.as_ref().filter(|link| link.connection.is_open()) {
                 return link.connection.clone();
             }
+
             self.link = None;
             if let Some((host, port)) = self.address() {
                 let peer = format!("Broker {}", self.id);
@@ -273,7 +287,7 @@ impl BrokerSender {
                     Ok(connection) => {
                         let known = BrokerConnection::new(&self.brokers.connections, self.id);
                         self.link = Some(Link { connection: connection.clone(), _known: known });
-                        self.is_alive().await;
+                        self.send_heartbeat().await;
                         return connection;
                     }
                     Err(error) => self.warn(&error),
@@ -287,7 +301,8 @@ impl BrokerSender {
 
     /// Warns that a broker is unreachable, unless it is in a controlled shutdown.
     fn warn(&self, reason: &dyn Display) {
-        let (id, Brokers { listener, leaving, .. }) = (self.id, &*self.brokers);
+        let id = self.id;
+        let Brokers { listener, leaving, .. } = &*self.brokers;
         let is_leaving = leaving.lock().contains(&(id, self.epoch));
         if !is_leaving && self.warned.is_over(Instant::now()) {
             let at = self.address().map(|(host, port)| format!(" at {host}:{port}")).unwrap_or_default();
@@ -302,18 +317,19 @@ impl BrokerSender {
     }
 
     /// Sends the controller's loop a heartbeat on behalf of the broker, with the offset that it has reached.
-    async fn is_alive(&self) {
+    async fn send_heartbeat(&self) {
         if self.brokers.leaving.lock().contains(&(self.id, self.epoch)) {
             return;
         }
-        // Nobody reads the response. The loop has ended only if the node stops.
+
+        // The response is not needed, and sending fails only if the node is shutting down.
         let (reply, _) = oneshot::channel();
         let command = Command { version: 0, request: self.queue.heartbeat().into(), reply };
         let _ = self.brokers.commands.send(command).await;
     }
 }
 
-/// The versions of a control request that this controller sends. Brokers since Kafka 3.0 know the oldest.
+/// The versions of each control request that this controller can send. Kafka 3.0 and later support the lowest.
 fn versions(key: i16) -> RangeInclusive<i16> {
     match key {
         ApiKey::LEADER_AND_ISR => 5..=7,

@@ -1,10 +1,11 @@
-//! Reads a cluster's metadata for the migration to KRaft mode, and keeps it from changing in ZooKeeper meanwhile.
+//! Reads a cluster's metadata for the migration to KRaft mode, and freezes it in ZooKeeper in the meantime.
 //!
-//! Each node of the cluster reads ZooKeeper once, at another time. All must read the same. So the first one creates a
-//! persistent `/controller`, as a KRaft controller does in Apache Kafka's migration. Nobody can be the controller of ZooKeeper
-//! mode then, and only a controller changes the metadata. A broker that starts by mistake serves nothing.
+//! Each node reads ZooKeeper once, at a different time, and all must see the same metadata. The first node therefore
+//! creates a persistent `/controller`, as a KRaft controller does in Apache Kafka's migration. No broker can then
+//! become the controller, so the metadata cannot change, and a broker that is started by mistake serves nothing.
 //!
-//! Each converted node has a znode below `/controller`, which therefore stays until the last node is converted back.
+//! Each converted node has a znode under `/controller`, which keeps `/controller` in place until the last node is
+//! converted back.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -18,12 +19,12 @@ use crate::store::zookeeper::session::reader::Reader;
 use crate::store::zookeeper::session::survey::Survey;
 use crate::store::zookeeper::session::{Ensemble, close};
 
-/// Apache Kafka's own migration keeps its progress there.
+/// The znode in which Apache Kafka's own migration keeps its progress.
 const KAFKAS_MIGRATION: &str = "/migration";
 const BROKERS: &str = "/brokers/ids";
 const DELETIONS: &str = "/admin/delete_topics";
 
-/// Why a cluster cannot leave ZooKeeper, or cannot return.
+/// Why a migration, or its rollback, has failed.
 #[derive(Debug, thiserror::Error)]
 pub enum MigrationError {
     /// ZooKeeper does not respond, or refuses a request.
@@ -40,12 +41,12 @@ pub enum MigrationError {
          killed, wait until its session has expired (zookeeper.session.timeout.ms)"
     )]
     Running(String),
-    /// Apache Kafka migrates the cluster, or has done so.
+    /// Apache Kafka is migrating the cluster, or has already done so.
     #[error(
         "Apache Kafka has begun to migrate this cluster to KRaft mode. Finish that migration with Apache Kafka 3.9"
     )]
     Elsewhere,
-    /// Two nodes would each be a cluster.
+    /// Another node was converted with different voters, which would split the cluster.
     #[error(
         "Node {0} was converted with the voters {1}. Specify the same voters, or use --no-initial-controllers"
     )]
@@ -55,12 +56,12 @@ pub enum MigrationError {
     Unreadable(Vec<(String, ZnodeError)>),
 }
 
-/// The cluster that leaves ZooKeeper.
+/// The state of a cluster that is being migrated.
 #[derive(Clone, Debug)]
 pub struct Departure {
     /// The id of the cluster.
     pub cluster_id: String,
-    /// When the first node has begun, in ms since 1970. It is the same for all nodes.
+    /// When the first node began the migration, in ms since 1970. It is the same for all nodes.
     pub since_ms: i64,
     /// Whether no node has migrated before this one.
     pub is_first: bool,
@@ -68,10 +69,11 @@ pub struct Departure {
     pub migrated: Migrated,
 }
 
-/// Reads the metadata of a stopped cluster, and keeps it from changing until [`undo`]. `node_id` is the node that migrates.
+/// Reads the metadata of a stopped cluster, and freezes it until [`undo`]. `node_id` is the node that is being
+/// migrated.
 ///
 /// # Errors
-/// See [`MigrationError`]. If this call has changed something in ZooKeeper, it has taken that back.
+/// See [`MigrationError`]. A failed call rolls back its own changes in ZooKeeper.
 pub async fn begin(ensemble: &Ensemble, node_id: i32) -> Result<Departure, MigrationError> {
     let session = MigrationSession::new(ensemble).await?;
     let departure = session.depart(node_id).await;
@@ -79,7 +81,8 @@ pub async fn begin(ensemble: &Ensemble, node_id: i32) -> Result<Departure, Migra
     departure
 }
 
-/// Notes that a node is converted from now on. `voters` has the sorted ids of the new quorum, if the node knows them.
+/// Records that a node is converted. `voters` has the sorted ids of the new quorum, or is empty if the node does not
+/// know them.
 ///
 /// # Errors
 /// ZooKeeper does not respond, or another node has other voters.
@@ -90,13 +93,14 @@ pub async fn enrol(ensemble: &Ensemble, node_id: i32, voters: &[i32]) -> Result<
     enrolled
 }
 
-/// Notes that a node is converted back. Returns the nodes that are not. Without any, brokers in ZooKeeper mode work again.
+/// Records that a node is converted back, and returns the nodes that are still converted. Once there are none, brokers
+/// can run in ZooKeeper mode again.
 ///
 /// # Errors
 /// ZooKeeper does not respond, or there is no such cluster.
 pub async fn undo(ensemble: &Ensemble, node_id: i32) -> Result<Vec<String>, MigrationError> {
     let session = MigrationSession::new(ensemble).await?;
-    let undone = session.give_back(node_id).await;
+    let undone = session.roll_back(node_id).await;
     close(session.client).await;
     undone
 }
@@ -111,7 +115,7 @@ pub async fn cluster_id(ensemble: &Ensemble) -> Result<String, MigrationError> {
     Ok(cluster_id)
 }
 
-/// A short session that creates nothing by itself.
+/// A short-lived session that does not create the usual parent znodes.
 struct MigrationSession {
     client: Client,
     connect: String,
@@ -124,6 +128,7 @@ impl MigrationSession {
         let failed = |error| MigrationError::Client(connect.clone(), error);
         let client =
             Client::open_without_retries(Servers::new(&connect, session_timeout)).await.map_err(failed)?;
+
         match client.get_data(ClusterIdZnode::PATH).await {
             Ok((data, _)) => {
                 let ClusterIdZnode(cluster_id) = ClusterIdZnode::decode(&data).map_err(|error| {
@@ -142,10 +147,12 @@ impl MigrationSession {
 
     async fn depart(&self, node_id: i32) -> Result<Departure, MigrationError> {
         self.require_stopped().await?;
-        let (since_ms, is_first) = self.hold(node_id).await?;
+        let (since_ms, is_first) = self.freeze(node_id).await?;
+
+        // If the read fails, undo the freeze, unless other nodes depend on it.
         let migrated = self.read().await;
         if migrated.is_err() && is_first {
-            self.give_back(node_id).await?;
+            self.roll_back(node_id).await?;
         }
         Ok(Departure { cluster_id: self.cluster_id.clone(), since_ms, is_first, migrated: migrated? })
     }
@@ -153,6 +160,7 @@ impl MigrationSession {
     async fn read(&self) -> Result<Migrated, MigrationError> {
         // A broker may have started since the last check.
         self.require_stopped().await?;
+
         let failed = |error| self.failed(error);
         let (mut tree, _) =
             Reader::new(self.client.clone()).survey(Survey::of_everything()).await.map_err(failed)?;
@@ -174,37 +182,40 @@ impl MigrationSession {
         }
     }
 
-    /// Refuses a cluster that is not stopped.
+    /// Fails if any broker is registered.
     async fn require_stopped(&self) -> Result<(), MigrationError> {
         let mut brokers = self.children(BROKERS).await.map_err(|error| self.failed(error))?;
         brokers.sort();
         if brokers.is_empty() { Ok(()) } else { Err(MigrationError::Running(brokers.join(", "))) }
     }
 
-    /// Makes sure that `/controller` is persistent. Returns when that was done, and whether this call has done it.
-    async fn hold(&self, node_id: i32) -> Result<(i64, bool), MigrationError> {
-        if let Some(held) = self.held().await? {
-            return Ok((held.timestamp_ms, false));
+    /// Freezes the metadata with a persistent `/controller`. Returns when it was created, and whether this call created
+    /// it.
+    async fn freeze(&self, node_id: i32) -> Result<(i64, bool), MigrationError> {
+        if let Some(frozen) = self.frozen().await? {
+            return Ok((frozen.timestamp_ms, false));
         }
+
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let timestamp_ms = i64::try_from(now.as_millis()).unwrap_or(0);
-        let held = ControllerZnode { broker_id: node_id, timestamp_ms, kraft_epoch: FIRST_EPOCH };
-        match self.client.create(ControllerZnode::PATH, &held.encode(), CreateMode::Persistent).await {
+        let frozen = ControllerZnode { broker_id: node_id, timestamp_ms, kraft_epoch: FIRST_EPOCH };
+        match self.client.create(ControllerZnode::PATH, &frozen.encode(), CreateMode::Persistent).await {
             Ok(_) => Ok((timestamp_ms, true)),
             Err(Error::NodeExists) => Err(MigrationError::Running("that have just started".to_owned())),
             Err(error) => Err(self.failed(error)),
         }
     }
 
-    /// The `/controller` that another node has left when it migrated.
-    async fn held(&self) -> Result<Option<ControllerZnode>, MigrationError> {
+    /// The persistent `/controller` from an earlier migration step, if there is one.
+    async fn frozen(&self) -> Result<Option<ControllerZnode>, MigrationError> {
         let failed = |error| self.failed(error);
         if self.client.exists(KAFKAS_MIGRATION).await.map_err(failed)?.is_some() {
             return Err(MigrationError::Elsewhere);
         }
+
         let (data, stat) = match self.client.get_data(ControllerZnode::PATH).await {
             Err(Error::NoNode) => return Ok(None),
-            answer => answer.map_err(failed)?,
+            response => response.map_err(failed)?,
         };
         let controller = ControllerZnode::decode(&data)
             .map_err(|error| MigrationError::Unreadable(vec![(ControllerZnode::PATH.to_owned(), error)]))?;
@@ -216,6 +227,7 @@ impl MigrationSession {
 
     async fn enrol(&self, node_id: i32, voters: &[i32]) -> Result<(), MigrationError> {
         let failed = |error| self.failed(error);
+        // All nodes that know the voters must agree on them.
         let own = if voters.is_empty() { String::new() } else { format!("{voters:?}") };
         for other in self.children(ControllerZnode::PATH).await.map_err(failed)? {
             let (data, _) = self.client.get_data(&converted(&other)).await.map_err(failed)?;
@@ -224,18 +236,20 @@ impl MigrationSession {
                 return Err(MigrationError::OtherQuorum(other, theirs));
             }
         }
+
         let path = converted(node_id);
         self.delete(&path).await?;
         self.client.create(&path, own.as_bytes(), CreateMode::Persistent).await.map(drop).map_err(failed)
     }
 
-    async fn give_back(&self, node_id: i32) -> Result<Vec<String>, MigrationError> {
-        match self.held().await {
+    async fn roll_back(&self, node_id: i32) -> Result<Vec<String>, MigrationError> {
+        match self.frozen().await {
             Ok(Some(_)) => {}
-            // All nodes were converted back before, and may work already.
+            // All nodes have already been converted back, and may be running.
             Ok(None) | Err(MigrationError::Running(_)) => return Ok(Vec::new()),
             Err(error) => return Err(error),
         }
+
         self.delete(&converted(node_id)).await?;
         let others = self.children(ControllerZnode::PATH).await.map_err(|error| self.failed(error))?;
         if others.is_empty() {
@@ -290,7 +304,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_nodes_read_the_same_until_it_is_undone() {
+    async fn all_nodes_read_the_same_metadata_until_the_migration_is_undone() {
         let (_server, ensemble, tool) = cluster().await;
         let first = begin(&ensemble, 1).await.unwrap();
         assert_eq!((first.cluster_id.as_str(), first.is_first), ("cluster", true));
@@ -313,7 +327,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_cluster_that_works_stays_as_it_is() {
+    async fn failed_migration_leaves_zookeeper_unchanged() {
         let (server, ensemble, tool) = cluster().await;
         let refused = async || begin(&ensemble, 1).await.unwrap_err();
         let ephemeral = CreateMode::Ephemeral;

@@ -1,4 +1,4 @@
-//! Starts the controller of ZooKeeper mode. Every broker of this mode is a candidate for the controller.
+//! Starts the controller in ZooKeeper mode, where every broker is a candidate in the controller election.
 //!
 //! ```text
 //!   Joining::connect ─▶ cluster id, broker id ─▶ (the node opens its directories) ─▶ Joining::start
@@ -27,7 +27,7 @@ use crate::store::zookeeper::{Settings, ZooKeeperStore};
 use crate::zookeeper::broker::{RegistrationError, Unreachable, ZkBroker};
 use crate::zookeeper::control_requests::{self, Brokers};
 
-/// The largest response to a control request.
+/// The maximum size of a response to a control request.
 const RESPONSE_BYTES: usize = 100 * 1024 * 1024;
 
 /// The arguments of [`Joining::start`].
@@ -49,8 +49,8 @@ pub struct ZooKeeperArgs<'a> {
     pub leniency: net::Leniency,
 }
 
-/// A node that has a session with ZooKeeper and no controller yet. Its runtime is the one of [`crate::start()`]: nothing that
-/// serves clients blocks it.
+/// A node that has a ZooKeeper session, but has not started its controller yet. As in [`crate::start()`], it has its
+/// own runtime, so serving clients cannot block it.
 pub struct Joining {
     runtime: OwnRuntime,
     member: ZkBroker,
@@ -60,7 +60,7 @@ impl Joining {
     /// Connects to ZooKeeper within the given timeout. This blocks.
     ///
     /// # Errors
-    /// No server responds, or there is no thread.
+    /// No server responds, or a thread cannot be started.
     pub fn connect(ensemble: Ensemble, timeout: Duration) -> Result<Self, JoinError> {
         let runtime =
             process::runtime(Builder::new_multi_thread().worker_threads(1).thread_name("zookeeper"))?;
@@ -69,32 +69,32 @@ impl Joining {
         Ok(Self { runtime, member })
     }
 
-    /// The id of the cluster; the first broker ever writes `proposal`. This blocks until ZooKeeper responds.
+    /// The cluster id. The first broker to start writes `proposal`. This blocks until ZooKeeper responds.
     ///
     /// # Errors
     /// The node is killed meanwhile.
     pub fn cluster_id(&self, proposal: &str) -> Result<String, JoinError> {
-        self.ask(self.member.cluster_id(proposal))
+        self.block_on(self.member.cluster_id(proposal))
     }
 
-    /// A broker id above `reserved` (`reserved.broker.max.id`) that no other broker gets. This blocks until ZooKeeper
-    /// answers.
+    /// Generates a unique broker id above `reserved` (`reserved.broker.max.id`). This blocks until ZooKeeper responds.
     ///
     /// # Errors
     /// The node is killed meanwhile.
     pub fn generate_broker_id(&self, reserved: i32) -> Result<i32, JoinError> {
-        Ok(self.ask(self.member.next_number())?.saturating_add(reserved))
+        Ok(self.block_on(self.member.next_number())?.saturating_add(reserved))
     }
 
-    /// Checks that no other process is broker `id`. The node does not listen yet. This blocks until ZooKeeper responds.
+    /// Checks that no other live process has broker id `id`. The node must not be listening yet. This blocks until
+    /// ZooKeeper responds.
     ///
     /// # Errors
-    /// Such a process lives.
+    /// Another process with this id is alive.
     pub fn check_broker_id(&self, id: i32) -> Result<(), JoinError> {
-        Ok(self.ask(self.member.check_predecessor(id))??)
+        Ok(self.block_on(self.member.check_predecessor(id))??)
     }
 
-    fn ask<F: Future>(&self, request: F) -> Result<F::Output, JoinError> {
+    fn block_on<F: Future>(&self, request: F) -> Result<F::Output, JoinError> {
         self.runtime.run(request).ok_or(JoinError::Killed)
     }
 
@@ -107,26 +107,31 @@ impl Joining {
         let config = BrokerConfig::of(&Layers::of(&args.node.properties));
         let node = args.node;
         let node_id = node.node_id;
+
         let rules = rules(node, args.cluster_id, &config).in_zookeeper_mode().with_floors(&args.reset_epochs);
         let (mut setup, senders) = Setup::new(rules, periods(node, &config), entropy()?);
         setup.leniency = args.leniency.clone();
         setup.metrics = Arc::new(Metrics::with_session(member.health()));
         let (shared, ended) =
             Shared::new(node, &config, &setup, senders, args.security.clone(), args.leader.clone());
+
+        // The store and the senders of control requests share their links, and connect to brokers in the same way.
         let (settings, links) = Settings::new(member.sessions(), node_id, member.epoch());
-        let (listener, limits) = (args.zookeeper.control_listener_name.clone(), Arc::new(limits(args)));
+        let listener = args.zookeeper.control_listener_name.clone();
+        let limits = Arc::new(limits(args));
         let settings = settings.reaching(listener.clone(), Arc::clone(&limits));
         let brokers = Brokers {
             node_id,
             listener,
             limits,
-            own_applied_offset: member.told(),
+            own_applied_offset: member.applied_offset(),
             publisher: Arc::clone(&shared.publisher),
             commands: shared.commands.clone(),
             connections: Arc::clone(&shared.brokers),
             links,
             leaving: Arc::clone(&shared.leaving),
         };
+
         let control = runtime.handle();
         let broker_epoch = member.epoch();
         let entropy = entropy()?;
@@ -135,6 +140,7 @@ impl Joining {
             setup.rules.reset_epochs.wait_for_all_brokers(broker_epoch).await;
             run(setup, ZooKeeperStore::start(settings, entropy)).await
         };
+
         process::thread("controller", move || {
             let result = runtime
                 .run(work)
@@ -164,13 +170,13 @@ pub enum JoinError {
     /// No server responds.
     #[error(transparent)]
     Unreachable(#[from] Unreachable),
-    /// Another process is this broker.
+    /// Another live process has this broker id.
     #[error(transparent)]
     Registration(#[from] RegistrationError),
     /// A test has killed the node.
     #[error("the node was killed while it waited for ZooKeeper")]
     Killed,
-    /// There is no thread.
+    /// A thread cannot be started.
     #[error(transparent)]
     Io(#[from] std::io::Error),
 }

@@ -10,11 +10,11 @@ use tokio::sync::{mpsc, oneshot};
 use super::quorum::{PeerResponse, Peers, Quorum};
 use super::{MetadataLog, RaftCommand};
 
-/// Drives the Raft node until its log is closed or the process has to end.
+/// Drives the Raft node until its log is closed or it fails.
 pub(crate) async fn drive<L: MetadataLog, P: Peers>(
     quorum: Arc<Mutex<Quorum<L, P>>>,
     mut inbox: mpsc::Receiver<RaftCommand>,
-    mut answers: mpsc::Receiver<PeerResponse>,
+    mut responses: mpsc::Receiver<PeerResponse>,
     mut pings: mpsc::Receiver<oneshot::Sender<()>>,
 ) {
     let woken = quorum.lock().tick_wake();
@@ -23,7 +23,7 @@ pub(crate) async fn drive<L: MetadataLog, P: Peers>(
         let sleep = Duration::from_millis(sleep_ms.unsigned_abs());
         tokio::select! {
             biased;
-            Some((id, result)) = answers.recv() => quorum.lock().step(Input::Response { id, result }),
+            Some((id, result)) = responses.recv() => quorum.lock().step(Input::Response { id, result }),
             Some(command) = inbox.recv() => quorum.lock().on_command(command),
             // The health check may have stopped waiting.
             Some(reply) = pings.recv() => drop(reply.send(())),

@@ -4,39 +4,44 @@ use std::time::Duration;
 
 use raft::{Address, Voter, VoterSet};
 
-/// An election, or the start of the other nodes, may take this long without a word.
+/// How long an election, or the startup of the other nodes, may take before the first warning.
 const WARNING_DELAY: Duration = Duration::from_secs(5);
-/// The time between two lines.
+/// The interval between warnings.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Decides when a line is due.
+/// Decides when a warning is due.
 #[derive(Default)]
 pub(super) struct Reminder {
-    /// How long the node had waited at the last line.
-    told_at: Option<Duration>,
+    /// How long the node had been waiting at the last warning.
+    warned_at: Option<Duration>,
 }
 
 impl Reminder {
-    /// Takes the time without a leader, or `None` if there is one. Returns its seconds if a line is due.
+    /// Takes how long the quorum has been leaderless, or `None` if it has a leader. Returns that time in seconds if a
+    /// warning is due.
     pub(super) fn due(&mut self, waited: Option<Duration>) -> Option<u64> {
         let Some(waited) = waited else {
-            self.told_at = None;
+            self.warned_at = None;
             return None;
         };
-        (waited >= self.told_at.map_or(WARNING_DELAY, |told_at| told_at + WARNING_INTERVAL)).then(|| {
-            self.told_at = Some(waited);
-            waited.as_secs()
-        })
+
+        let due_at = self.warned_at.map_or(WARNING_DELAY, |warned_at| warned_at + WARNING_INTERVAL);
+        if waited < due_at {
+            return None;
+        }
+        self.warned_at = Some(waited);
+        Some(waited.as_secs())
     }
 }
 
-/// What an operator can do, for a node that knows these voters.
+/// Advice for the operator, which depends on the voters that this node knows.
 pub(super) fn remedy(voters: &VoterSet) -> String {
     let name = |voter: &Voter| match voter.endpoints.first().map(|endpoint| endpoint.address()) {
         Some(Address { host, port }) => format!("{}@{host}:{port}", voter.key.id),
         None => voter.key.id.to_string(),
     };
     let names = voters.iter().map(name).collect::<Vec<_>>().join(", ");
+
     match voters.len() {
         0 => "It is still trying to discover the voters through controller.quorum.bootstrap.servers. Start \
              those controllers. The first controllers of a new cluster must be formatted with --standalone \
@@ -56,11 +61,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_time_without_a_leader_is_told_after_some_seconds_and_then_rarely() {
+    fn warning_is_logged_after_five_seconds_without_a_leader_and_then_every_minute() {
         let mut reminder = Reminder::default();
         for _ in 0..2 {
-            let told = (0..130).filter_map(|second| reminder.due(Some(Duration::from_secs(second))));
-            assert_eq!(told.collect::<Vec<_>>(), [5, 65, 125]);
+            let warnings = (0..130).filter_map(|second| reminder.due(Some(Duration::from_secs(second))));
+            assert_eq!(warnings.collect::<Vec<_>>(), [5, 65, 125]);
             assert_eq!(reminder.due(None), None);
         }
     }

@@ -2,8 +2,8 @@
 //!
 //! Invariants:
 //!
-//! - [`MetadataLog::sync`] brings everything that was flushed to the disk. The store calls it before anything that
-//!   depends on the records leaves this node. Several steps without an outside effect share one sync.
+//! - [`MetadataLog::sync`] makes everything durable that was flushed. The store calls it before anything that depends
+//!   on those records leaves this node, so several internal steps can share one sync.
 //! - A snapshot gets its final name only when it is complete and durable.
 //! - The log starts at 0 or at a snapshot.
 //! - A log that ends below its synced end is never opened silently: see [`report_lost_records`].
@@ -38,7 +38,7 @@ pub(crate) struct KraftLog {
     log: storage::Log,
     snapshots: Vec<SnapshotInfo>,
     partial: Option<(OffsetAndEpoch, File)>,
-    /// Some flushed records are not synced yet.
+    /// Whether some flushed records are not synced yet.
     dirty: bool,
     /// `None` for a temporary directory, which is never synced.
     synced_end: Option<SyncedEnd>,
@@ -104,19 +104,24 @@ impl KraftLog {
             max_message_bytes: raft::batch::MAX_BATCH_BYTES as u32,
             ..LogConfig::default()
         };
+
+        // Work out how far the log must reach: up to the offset that was last synced.
         let now_ms = (config.now_ms)();
         let snapshots = find_snapshots(&dir)?;
         let stored_end = SyncedEnd::read(&dir)?;
         let snapshot_end = snapshots.last().map_or(0, |newest| newest.id.offset);
-        // Records that the newest snapshot contains may be missing: the node may have stopped before it restarted the
-        // log at the end of the snapshot.
+        // The log may lack records that the newest snapshot contains, because the node may have stopped before it
+        // restarted the log at the end of that snapshot.
         let required_end = stored_end.filter(|end| *end > snapshot_end).unwrap_or(0);
-        // The clean-shutdown mark of the directory says nothing about this log, so the log is always checked.
+
+        // Open the log. The directory's clean shutdown marker does not cover this log, so it is always validated.
         let args = OpenArgs { clean_shutdown: !existed, ..OpenArgs::new_log(now_ms) };
         let open =
             |end| storage::Log::open(&dir, log_config.clone(), OpenArgs { durable_end: Some(end), ..args });
         let mut result = open(required_end);
-        // Without a synced end, as in a directory of Apache Kafka, nothing is known to be unsynced.
+
+        // If that fails, try a repair. Without a synced end, as in a directory written by Apache Kafka, no record is
+        // known to be unsynced, so nothing may be removed.
         if let (Err(_), Some(stored_end)) = (&result, stored_end)
             && let Some(end) = repair::repair(&dir, snapshot_end, stored_end)?
         {
@@ -133,6 +138,8 @@ impl KraftLog {
             );
         }
         check_last_epoch(&log)?;
+
+        // A log that ends early has lost records that this node may have acknowledged.
         let end = log.log_end_offset().max(snapshot_end);
         if end < required_end {
             let cause = format!(
@@ -141,21 +148,26 @@ impl KraftLog {
             );
             report_lost_records(&dir, &cause)?;
         }
-        // Records beyond the stored end may not be on the disk yet. The first sync brings them there.
+
+        // Records beyond the stored end may not be durable yet. The log starts dirty, so that the first sync covers
+        // them.
         let synced_end = config.durable.then(|| SyncedEnd::open(&dir, stored_end, end)).transpose()?;
-        // Both branches sync the folder: a killed process may have renamed a snapshot or `quorum-state` without doing so.
+
+        // Both branches sync the directory, because a killed process may have renamed a snapshot or `quorum-state`
+        // without syncing it.
         match read_partition_metadata(&dir)? {
             None => write_partition_metadata(&dir, METADATA_TOPIC_ID)?,
             Some(_) => durable::sync_dir(&dir)?,
         }
+
         let now_ms = config.now_ms;
         let mut opened = Self { dir, log, snapshots, partial: None, dirty: true, synced_end, now_ms };
         opened.skip_to_snapshot()?;
         Ok(opened)
     }
 
-    /// Restarts the log at the newest snapshot if that snapshot has a later offset or epoch than the log. This happens when the
-    /// node stopped right after it got the snapshot from the leader (Kafka's `truncateToLatestSnapshot`).
+    /// Restarts the log at the newest snapshot if that snapshot has a later offset or epoch than the log. This happens
+    /// if the node stopped right after it fetched the snapshot from the leader (Kafka's `truncateToLatestSnapshot`).
     fn skip_to_snapshot(&mut self) -> Result<(), OpenError> {
         let Some(id) = self.snapshots.last().map(|newest| newest.id) else { return Ok(()) };
         if id.offset > self.log.log_end_offset()
@@ -167,13 +179,13 @@ impl KraftLog {
         Ok(())
     }
 
-    /// The folder of the log.
+    /// The directory of the log.
     #[cfg(test)]
     pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// The log is about to end at `offset`, which may be before its current end.
+    /// Lowers the synced end before the log is truncated to `offset`.
     fn lower_synced_end(&mut self, offset: i64) -> io::Result<()> {
         self.synced_end.as_mut().map_or(Ok(()), |synced_end| synced_end.lower(offset))
     }
@@ -184,6 +196,7 @@ impl KraftLog {
 
     fn finish_snapshot(&self, id: OffsetAndEpoch, partial: &Path) -> io::Result<()> {
         fs::rename(partial, self.dir.join(file_name(id)))?;
+
         durable::sync_dir(&self.dir).map_err(|error| error.source)
     }
 
@@ -201,8 +214,9 @@ impl KraftLog {
     }
 }
 
-/// Refuses a log whose last batch raises the epoch but is not a control batch, with which every leader begins. An epoch that is too
-/// high would let this node win an election without the newest records. The storage layer ignores such an epoch in an earlier batch.
+/// Rejects a log whose last batch raises the epoch but is not the control batch that starts every epoch. An epoch that
+/// is corrupt and too high could let this node win an election without the newest records. In earlier batches, the
+/// storage layer ignores such an epoch.
 fn check_last_epoch(log: &storage::Log) -> Result<(), OpenError> {
     let header_before = |end: i64| -> io::Result<Option<BatchHeader>> {
         if end <= log.log_start_offset() {
@@ -211,6 +225,7 @@ fn check_last_epoch(log: &storage::Log) -> Result<(), OpenError> {
         let bytes = log.read(end - 1, 1, end, true).map_err(io::Error::other)?.read()?;
         Ok(BatchHeader::parse_current(&bytes).ok())
     };
+
     if let Some(last) = header_before(log.log_end_offset())?.filter(|last| !last.is_control())
         && let Some(previous) = header_before(last.base_offset)?
         && previous.partition_leader_epoch < last.partition_leader_epoch
@@ -242,6 +257,7 @@ fn find_snapshots(dir: &Path) -> io::Result<Vec<SnapshotInfo>> {
             });
         }
     }
+
     snapshots.sort_by_key(|snapshot| snapshot.id);
     Ok(snapshots)
 }
@@ -251,6 +267,7 @@ fn header_timestamp(path: &Path) -> io::Result<Option<i64>> {
     const HEADER_MAX_BYTES: u64 = 64 * 1024;
     let mut start = Vec::new();
     File::open(path)?.take(HEADER_MAX_BYTES).read_to_end(&mut start)?;
+
     let first = raft::batch::batches(&start).next().and_then(Result::ok);
     let records = first.and_then(|batch| raft::control::decode_batch(&batch).ok()).unwrap_or_default();
     Ok(records.into_iter().find_map(|(_, record)| match record {
@@ -259,7 +276,7 @@ fn header_timestamp(path: &Path) -> io::Result<Option<i64>> {
     }))
 }
 
-/// The election state in the folder of a log.
+/// Reads the election state from the directory of a log.
 pub(super) fn read_quorum_state(dir: &Path) -> io::Result<Option<QuorumState>> {
     match fs::read_to_string(dir.join(raft::quorum_state::FILE_NAME)) {
         Ok(text) if text.trim().is_empty() => Ok(None),
@@ -304,6 +321,7 @@ impl raft::Log for KraftLog {
     }
 
     fn truncate_to(&mut self, end_offset: i64) -> Result<(), LogError> {
+        // Lower the synced end first, so that it is never above the log end, even after a crash.
         self.lower_synced_end(end_offset)?;
         self.log.truncate_to(end_offset).map_err(failed)?.remove()?;
         self.dirty = true;
@@ -364,13 +382,18 @@ impl raft::Log for KraftLog {
         let Some((_, file)) = self.partial.take().filter(|(partial, _)| *partial == id) else {
             return Err(io::Error::other(format!("no snapshot {} is being written", file_name(id))).into());
         };
+
+        // Make the snapshot durable before it gets its final name.
         durable::sync_all(&file, &self.dir)?;
         let size = file.metadata()?.len();
         drop(file);
         self.finish_snapshot(id, &self.partial_path(id))?;
+
         let path = self.dir.join(file_name(id));
         let last_contained_log_timestamp_ms = header_timestamp(&path)?;
         self.add_snapshot(SnapshotInfo { id, size, last_contained_log_timestamp_ms });
+
+        // Only now is it safe to discard the log and the older snapshots.
         self.lower_synced_end(id.offset)?;
         self.log.truncate_fully_and_start_at(id.offset).map_err(failed)?.remove()?;
         Ok(self.drop_snapshots_before(id)?)
@@ -396,7 +419,8 @@ impl MetadataLog for KraftLog {
         if self.synced_end.is_some() {
             durable::replace(&path, state.encode().as_bytes()).map_err(|error| error.source)
         } else {
-            // ext4 writes a file to the disk soon after it was emptied, and the next change would wait for that.
+            // A temporary directory needs no atomic replacement. Overwrite the file without truncating it first: ext4
+            // would write a truncated file to disk early, and the next change would wait for that.
             let mut file = File::options().write(true).create(true).truncate(false).open(path)?;
             let text = state.encode();
             file.write_all(text.as_bytes())?;
@@ -408,6 +432,7 @@ impl MetadataLog for KraftLog {
         if std::mem::take(&mut self.dirty)
             && let Some(synced_end) = &mut self.synced_end
         {
+            // Sync the records first, so that the synced end is never too high.
             let end = self.log.log_end_offset();
             self.log.flush(end)?;
             synced_end.set(end).map_err(StorageError::of("write", &self.dir))?;

@@ -2,10 +2,10 @@
 //!
 //! Invariants:
 //!
-//! - The effects of a step are carried out in order, and before the next step.
-//! - The election state and the log are on the disk before anything that depends on them leaves this node: a request,
-//!   a response, or committed records.
-//! - The records that the controller queued enter the log before any record that the Raft node writes itself. So every
+//! - The effects of a step are executed in order, and before the next step.
+//! - The election state and the log are durable before anything that depends on them leaves this node: a request, a
+//!   response, or committed records.
+//! - Records that the controller has queued are appended before any record that the Raft node writes itself, so every
 //!   record gets the offset that the controller expects.
 //!
 //! IO: blocking.
@@ -26,7 +26,7 @@ use super::{MetadataLog, RaftCommand};
 use crate::metrics::{Metrics, RaftSnapshot};
 use crate::store::{AppendError, LeaderAndEpoch, UpgradeError};
 
-/// The longest time that a stop waits for the peers to learn of it.
+/// How long a shutdown waits for the peers to acknowledge this node's resignation.
 const RESIGN_TIMEOUT_MS: i64 = 1_000;
 
 /// The id of a request to a peer, and its response or error.
@@ -38,17 +38,17 @@ pub(crate) trait Peers {
     fn send(&mut self, id: u64, to: Peer, address: Address, request: raft::message::Request);
 }
 
-/// QuorumEvent for the controller's loop.
+/// An event for the controller's loop.
 #[derive(Debug)]
 pub(crate) enum QuorumEvent {
     /// Committed records that this node did not write in its current epoch.
     Records {
-        /// Whole batches from the requested offset on. The last ones may lie behind `end`.
+        /// Whole batches, starting at the requested offset. The last ones may extend beyond `end`.
         bytes: Bytes,
         /// Everything below this offset is committed.
         end: i64,
     },
-    /// The committed state starts anew with this snapshot.
+    /// This snapshot replaces the committed state.
     Snapshot(OffsetAndEpoch),
     /// This node is the active controller now.
     Leading {
@@ -57,21 +57,21 @@ pub(crate) enum QuorumEvent {
     },
     /// All appended records below this offset are committed.
     Committed(i64),
-    /// Another node fetched again, after [`Quorum::is_known_to`] was false.
+    /// Another node has fetched since [`Quorum::is_known_to`] returned false.
     Heard,
     /// This node is no longer the active controller.
     Fenced,
     /// The log is closed.
     Stopped,
-    /// The process has to end.
+    /// A fatal error. The process must exit.
     Failed(String),
 }
 
-/// QuorumEvent that waits for the controller's loop. Committed records are read only when the loop asks for them.
+/// An event in the queue for the controller's loop. Committed records are read only when the loop asks for them.
 #[derive(Debug)]
-enum Waiting {
-    /// The log is committed up to this offset.
-    Grown(i64),
+enum QueuedEvent {
+    /// The high watermark has advanced to this offset, past records that the loop has not seen.
+    Observable(i64),
     Other(QuorumEvent),
 }
 
@@ -85,33 +85,36 @@ pub(crate) struct QuorumArgs<L, P> {
     pub(crate) metrics: Arc<Metrics>,
 }
 
-/// The Raft node with its log, its peers and the news for the controller's loop.
+/// The Raft node with its log, its peers, and the queue of events for the controller's loop.
 pub(crate) struct Quorum<L, P> {
     node: Node<L>,
     peers: P,
     leader: watch::Sender<LeaderAndEpoch>,
     clock: Clock,
-    waiting: HashMap<u64, oneshot::Sender<raft::message::Response>>,
+    /// The response channels of the requests that the Raft node has not responded to yet.
+    pending_replies: HashMap<u64, oneshot::Sender<raft::message::Response>>,
     last_id: u64,
+    /// Encoded batches from the controller that are not in the log yet.
     queued: Vec<Vec<Bytes>>,
     /// Offset after the last queued record.
     queued_end: i64,
+    /// The epoch in which this node is the active controller.
     leading: Option<i32>,
-    news: VecDeque<Waiting>,
-    news_wake: Arc<Notify>,
-    /// The loop waits until another node fetches again.
-    is_hearing: bool,
+    events: VecDeque<QueuedEvent>,
+    event_wake: Arc<Notify>,
+    /// Whether the loop wants a [`QuorumEvent::Heard`] for the next fetch.
+    reports_next_fetch: bool,
     metrics: Arc<Metrics>,
-    /// Start of the time without a leader.
+    /// When the quorum became leaderless; `None` while it has a leader.
     leaderless_since: Option<Instant>,
     reminder: Reminder,
     /// Result of the last upgrade of `kraft.version`.
     upgraded: Option<Result<(), UpgradeError>>,
-    /// Nothing happens any more: the log is closed, or a write failed and the process is about to end.
-    is_over: bool,
-    /// Latest end of a stop, even if the peers have not answered.
-    leave_by: Option<i64>,
-    /// When the Raft thread wakes up by itself.
+    /// Whether the node has stopped, because the log is closed or a write has failed.
+    is_stopped: bool,
+    /// The deadline for a shutdown, even if the peers have not responded.
+    shutdown_deadline: Option<i64>,
+    /// When the Raft thread's current sleep ends.
     sleeps_until: i64,
     tick_wake: Arc<Notify>,
 }
@@ -127,40 +130,42 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         let quorum_state = log.read_quorum_state().map_err(|error| error.to_string())?;
         let (node, effects) =
             Node::start(config, log, quorum_state, clock.now_ms()).map_err(|error| error.to_string())?;
+
         let mut quorum = Self {
             node,
             peers,
             leader,
             clock,
-            waiting: HashMap::new(),
+            pending_replies: HashMap::new(),
             last_id: 0,
             queued: Vec::new(),
             queued_end: 0,
             leading: None,
-            news: VecDeque::new(),
-            news_wake: Arc::default(),
-            is_hearing: false,
+            events: VecDeque::new(),
+            event_wake: Arc::default(),
+            reports_next_fetch: false,
             metrics,
             leaderless_since,
             reminder: Reminder::default(),
             upgraded: None,
-            is_over: false,
-            leave_by: None,
+            is_stopped: false,
+            shutdown_deadline: None,
             sleeps_until: i64::MAX,
             tick_wake: Arc::default(),
         };
+
         quorum.perform(effects);
         Ok(quorum)
     }
 
-    /// Gives the Raft node one input, after the queued records, and carries out the effects.
+    /// Appends the queued records, then passes one input to the Raft node and executes the effects.
     pub(crate) fn step(&mut self, input: Input) {
         self.append_queued();
         self.step_once(input);
     }
 
     fn step_once(&mut self, input: Input) {
-        if self.is_over {
+        if self.is_stopped {
             return;
         }
         let effects = self.node.step(input, self.clock.now_ms());
@@ -175,34 +180,35 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         }
     }
 
-    /// Carries out the effects in order.
+    /// Executes the effects in order, and stops at the first one that fails.
     fn perform(&mut self, effects: Vec<Effect>) {
-        let mut left = VecDeque::from(effects);
-        while let Some(effect) = left.pop_front() {
-            if let Err(reason) = self.perform_one(effect, &left) {
+        let mut remaining = VecDeque::from(effects);
+        while let Some(effect) = remaining.pop_front() {
+            if let Err(reason) = self.perform_one(effect, &remaining) {
                 self.fail(reason);
                 if planted::is(planted::Bug::FailedWriteForgotten) {
-                    self.is_over = false;
+                    self.is_stopped = false;
                     continue;
                 }
                 return;
             }
         }
-        self.tell_leader();
-        self.show();
+
+        self.publish_leader();
+        self.update_metrics();
     }
 
-    /// Stops everything after a failed write. Nothing may leave this node any more: the records that it depends
-    /// on may not be on the disk.
+    /// Stops the node after a failed write. It must not send anything further, because the records that it would depend
+    /// on may not be durable.
     pub(super) fn fail(&mut self, reason: String) {
-        self.is_over = true;
-        self.news.clear();
-        self.tell(QuorumEvent::Failed(reason));
+        self.is_stopped = true;
+        self.events.clear();
+        self.emit(QuorumEvent::Failed(reason));
         self.reschedule();
     }
 
-    /// Updates the metrics with the state of the Raft node and the length of a finished election. Says if one takes long.
-    fn show(&mut self) {
+    /// Updates the Raft metrics, and warns if the quorum has been leaderless for a long time.
+    fn update_metrics(&mut self) {
         let raft = RaftSnapshot::of(&self.node);
         match (raft.leader_id, self.leaderless_since) {
             (None, None) => self.leaderless_since = Some(Instant::now()),
@@ -213,6 +219,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
             _ => {}
         }
         self.metrics.set_raft(raft);
+
         let waited = self.leaderless_since.map(|since| since.elapsed());
         if let Some(seconds) = self.reminder.due(waited) {
             let remedy = leaderless::remedy(self.node.voters());
@@ -220,23 +227,25 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         }
     }
 
-    fn perform_one(&mut self, effect: Effect, left: &VecDeque<Effect>) -> Result<(), String> {
+    fn perform_one(&mut self, effect: Effect, remaining: &VecDeque<Effect>) -> Result<(), String> {
         match effect {
-            Effect::PersistQuorumState(_) if is_superseded(left) => {}
+            Effect::PersistQuorumState(_) if is_superseded(remaining) => {}
             Effect::PersistQuorumState(state) => {
                 self.node.log_mut().write_quorum_state(&state).map_err(|error| error.to_string())?;
             }
+            // A message may acknowledge records, so they must be durable first.
             Effect::Send { id, to, address, request } => {
                 self.sync()?;
                 self.peers.send(id, to, address, request);
             }
             Effect::Reply { id, response } => {
                 self.sync()?;
-                if let Some(reply) = self.waiting.remove(&id) {
+                if let Some(reply) = self.pending_replies.remove(&id) {
                     // The caller may have stopped waiting.
                     let _ = reply.send(response);
                 }
             }
+            // The controller has already replayed these records at the offsets that it expected.
             Effect::Appended { result: Ok(last), .. } if last + 1 == self.queued_end => {}
             Effect::Appended { result: Ok(last), .. } => {
                 return Err(format!("appended up to {last} where {} was expected", self.queued_end - 1));
@@ -251,20 +260,21 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
                     self.stop_leading();
                 }
             }
+            // The active controller already has its own records. Any other node must read them from the log.
             Effect::HighWatermark(offset) if self.leading.is_some() => {
-                self.tell(QuorumEvent::Committed(offset))
+                self.emit(QuorumEvent::Committed(offset))
             }
-            Effect::HighWatermark(offset) => self.grown(offset),
+            Effect::HighWatermark(offset) => self.emit_observable(offset),
             Effect::Leading { epoch } => {
                 self.leading = Some(epoch);
                 self.queued_end = self.node.log().log_end_offset();
-                self.tell(QuorumEvent::Leading { epoch });
+                self.emit(QuorumEvent::Leading { epoch });
             }
             Effect::LoadSnapshot(id) => {
-                // All waiting news is about a log that no longer exists.
-                self.news.clear();
-                self.tell(QuorumEvent::Fenced);
-                self.tell(QuorumEvent::Snapshot(id));
+                // The queued events refer to a log that no longer exists.
+                self.events.clear();
+                self.emit(QuorumEvent::Fenced);
+                self.emit(QuorumEvent::Snapshot(id));
             }
             Effect::VoteWithheld { candidate_id } => tracing::warn!(
                 candidate_id,
@@ -272,7 +282,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
                  committed records. If no leader is elected, start the controllers that are down. If a controller has \
                  lost its disk, start it with an empty one"
             ),
-            Effect::ShutdownComplete => self.leave(),
+            Effect::ShutdownComplete => self.close_log(),
             Effect::Upgraded { result, .. } => self.upgraded = Some(result.map(|_| ())),
             Effect::Fault(fault) => return Err(fault.to_string()),
         }
@@ -280,15 +290,15 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
     }
 
     /// Publishes the leader and its address, if one of them changed.
-    fn tell_leader(&mut self) {
+    fn publish_leader(&mut self) {
         let (leader_id, endpoint) = match self.node.leader() {
             Some((id, endpoint)) => (Some(id), endpoint.map(|endpoint| endpoint.address())),
             None => (None, None),
         };
-        let news = LeaderAndEpoch { leader_id, epoch: self.node.epoch(), address: endpoint };
+        let current = LeaderAndEpoch { leader_id, epoch: self.node.epoch(), address: endpoint };
         self.leader.send_if_modified(|known| {
-            let changed = *known != news;
-            *known = news;
+            let changed = *known != current;
+            *known = current;
             changed
         });
     }
@@ -300,56 +310,61 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         self.node.log_mut().sync().map_err(|error| error.to_string())
     }
 
-    fn leave(&mut self) {
-        self.is_over = true;
-        let left = match self.node.log_mut().close() {
+    fn close_log(&mut self) {
+        self.is_stopped = true;
+        let event = match self.node.log_mut().close() {
             Ok(()) => QuorumEvent::Stopped,
             Err(error) => QuorumEvent::Failed(error.to_string()),
         };
-        self.tell(left);
+        self.emit(event);
         self.reschedule();
     }
 
     fn stop_leading(&mut self) {
         self.queued.clear();
         if self.leading.take().is_some() {
-            self.tell(QuorumEvent::Fenced);
+            self.emit(QuorumEvent::Fenced);
         }
     }
 
-    fn tell(&mut self, news: QuorumEvent) {
-        self.news.push_back(Waiting::Other(news));
-        self.news_wake.notify_one();
+    fn emit(&mut self, event: QuorumEvent) {
+        self.events.push_back(QueuedEvent::Other(event));
+        self.event_wake.notify_one();
     }
 
-    /// The log is committed up to `offset`, with records that other nodes wrote.
-    fn grown(&mut self, offset: i64) {
-        match self.news.back_mut() {
-            Some(Waiting::Grown(end)) => *end = offset,
-            _ => self.news.push_back(Waiting::Grown(offset)),
+    /// Reports that records from other leaders are committed up to `offset`. Consecutive reports are merged.
+    fn emit_observable(&mut self, offset: i64) {
+        match self.events.back_mut() {
+            Some(QueuedEvent::Observable(end)) => *end = offset,
+            _ => self.events.push_back(QueuedEvent::Observable(offset)),
         }
-        self.news_wake.notify_one();
+        self.event_wake.notify_one();
     }
 
-    /// The next news. Committed records come from the offset `observed` on, at most `max_bytes` or one batch.
-    pub(super) fn next_news(&mut self, observed: i64, max_bytes: usize) -> Option<QuorumEvent> {
+    /// The next event for the loop. Committed records start at offset `observed`, and are limited to `max_bytes` or one
+    /// batch.
+    pub(super) fn next_event(&mut self, observed: i64, max_bytes: usize) -> Option<QuorumEvent> {
         loop {
-            let news = match self.news.front()? {
-                Waiting::Grown(end) if observed < *end => self.read_committed(observed, *end, max_bytes),
-                Waiting::Grown(_) => {
-                    self.news.pop_front();
+            // An `Observable` entry stays at the front of the queue until the loop has read all its records.
+            let records = match self.events.front()? {
+                QueuedEvent::Observable(end) if observed < *end => {
+                    self.read_committed(observed, *end, max_bytes)
+                }
+                QueuedEvent::Observable(_) => {
+                    self.events.pop_front();
                     continue;
                 }
-                // The controller acts on this news, so its records must be on the disk.
-                Waiting::Other(QuorumEvent::Committed(_)) => self.sync().map(|()| None),
-                Waiting::Other(_) => Ok(None),
+                // The controller publishes these records next, so they must be durable.
+                QueuedEvent::Other(QuorumEvent::Committed(_)) => self.sync().map(|()| None),
+                QueuedEvent::Other(_) => Ok(None),
             };
-            match news {
-                Ok(Some(news)) => return Some(news),
+
+            match records {
+                Ok(Some(records)) => return Some(records),
                 Err(reason) => self.fail(reason),
-                Ok(None) => match self.news.pop_front()? {
-                    Waiting::Other(news) => return Some(news),
-                    Waiting::Grown(_) => {}
+                Ok(None) => match self.events.pop_front()? {
+                    QueuedEvent::Other(event) => return Some(event),
+                    QueuedEvent::Observable(_) => {}
                 },
             }
         }
@@ -362,6 +377,8 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         max_bytes: usize,
     ) -> Result<Option<QuorumEvent>, String> {
         let bytes = self.node.log().read(from, max_bytes).map_err(|error| error.to_string())?;
+
+        // Metadata must be durable before the loop publishes it. Control batches contain none, so they need no sync.
         let has_records = raft::batch::batches(&bytes).flatten().any(|batch| !batch.is_control());
         if has_records {
             self.sync()?;
@@ -374,11 +391,12 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         match command {
             RaftCommand::Request { listener, request, reply } => {
                 self.last_id += 1;
-                self.waiting.insert(self.last_id, reply);
+                self.pending_replies.insert(self.last_id, reply);
                 let is_fetch = matches!(request, raft::message::Request::Fetch(_));
                 self.step(Input::Request { id: self.last_id, listener, request });
-                if is_fetch && std::mem::take(&mut self.is_hearing) {
-                    self.tell(QuorumEvent::Heard);
+
+                if is_fetch && std::mem::take(&mut self.reports_next_fetch) {
+                    self.emit(QuorumEvent::Heard);
                 }
             }
             RaftCommand::Describe(reply) => {
@@ -388,8 +406,8 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         }
     }
 
-    /// Queues batches of the epoch behind all records that were appended before. The first record must get
-    /// `first_offset`, which its decision expects.
+    /// Queues batches after all earlier records, if this node still leads in `epoch` and the first record would get
+    /// `first_offset`.
     pub(super) fn queue(
         &mut self,
         epoch: i32,
@@ -402,16 +420,18 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         if self.end_offset(epoch) != Some(first_offset) {
             return Err(AppendError::Overtaken);
         }
+
         self.queued_end = first_offset + batches.iter().map(|values| values.len() as i64).sum::<i64>();
         self.queued.extend(batches);
         Ok(())
     }
 
-    /// Offset after all records in the log and in the queue; `None` if the epoch is over.
+    /// The offset after all records in the log and the queue; `None` if this node no longer leads in `epoch`.
     pub(super) fn end_offset(&self, epoch: i32) -> Option<i64> {
-        let is_queue_empty = self.queued.is_empty();
-        let end = if is_queue_empty { self.node.log().log_end_offset() } else { self.queued_end };
-        (self.leading == Some(epoch)).then_some(end)
+        if self.leading != Some(epoch) {
+            return None;
+        }
+        Some(if self.queued.is_empty() { self.node.log().log_end_offset() } else { self.queued_end })
     }
 
     /// Moves the queued records into the log.
@@ -429,28 +449,30 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         bytes: &[u8],
         last_time_ms: i64,
     ) -> io::Result<()> {
-        if self.is_over || self.node.log().snapshots().last().is_some_and(|known| known.id >= id) {
-            // A newer snapshot came from the leader meanwhile. The next start deletes this one.
+        if self.is_stopped || self.node.log().snapshots().last().is_some_and(|known| known.id >= id) {
+            // A newer snapshot has arrived from the leader in the meantime. The next startup deletes the unused file.
             return Ok(());
         }
+
         self.node.log_mut().adopt_snapshot(id, bytes, last_time_ms)?;
         self.step(Input::SnapshotWritten(id));
         self.reschedule();
         Ok(())
     }
 
-    /// Whether another snapshot is waiting for the loop.
+    /// Whether a snapshot other than `id` is queued for the loop.
     pub(super) fn has_other_snapshot(&self, id: OffsetAndEpoch) -> bool {
-        let is_other =
-            |news: &Waiting| matches!(news, Waiting::Other(QuorumEvent::Snapshot(other)) if *other != id);
-        self.news.iter().any(is_other)
+        self.events.iter().any(|event| match event {
+            QueuedEvent::Other(QuorumEvent::Snapshot(other)) => *other != id,
+            _ => false,
+        })
     }
 
-    /// Whether `node_id` has told that it knows everything below `offset` to be committed. If not, the next Fetch of
-    /// any node gives [`QuorumEvent::Heard`].
+    /// Whether `node_id` has reported a high watermark of at least `offset`. If not, the next Fetch from any node
+    /// triggers [`QuorumEvent::Heard`].
     pub(super) fn is_known_to(&mut self, node_id: i32, offset: i64) -> bool {
         let is_known = self.node.high_watermark_known_to(node_id).is_some_and(|known| known >= offset);
-        self.is_hearing |= !is_known;
+        self.reports_next_fetch |= !is_known;
         is_known
     }
 
@@ -463,23 +485,25 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         if self.leading != Some(epoch) {
             return Err(UpgradeError::Fenced);
         }
+
         self.last_id += 1;
         self.step(Input::UpgradeKRaftVersion { id: self.last_id, epoch, level, validate_only });
         self.reschedule();
+
         // The step above has set the result.
         self.upgraded.take().unwrap_or(Err(UpgradeError::Fenced))
     }
 
-    /// Starts an orderly stop, which ends with [`QuorumEvent::Stopped`].
+    /// Starts a graceful shutdown, which ends with [`QuorumEvent::Stopped`].
     pub(super) fn shutdown(&mut self) {
-        self.leave_by = Some(self.clock.now_ms() + RESIGN_TIMEOUT_MS);
+        self.shutdown_deadline = Some(self.clock.now_ms() + RESIGN_TIMEOUT_MS);
         self.step(Input::Shutdown);
         self.reschedule();
     }
 
-    /// Ends at once, without any further write.
+    /// Stops immediately, without any further write.
     pub(crate) fn end(&mut self) {
-        self.is_over = true;
+        self.is_stopped = true;
         self.reschedule();
     }
 
@@ -510,46 +534,50 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         self.clock.now_ms()
     }
 
-    /// Is notified when there is news.
-    pub(super) fn news_wake(&self) -> Arc<Notify> {
-        Arc::clone(&self.news_wake)
+    /// Notified when an event is queued.
+    pub(super) fn event_wake(&self) -> Arc<Notify> {
+        Arc::clone(&self.event_wake)
     }
 
-    /// Is notified when the Raft thread has to wake up earlier than [`Quorum::sleep`] said.
+    /// Notified when the Raft thread must wake up earlier than [`Quorum::sleep`] returned.
     pub(super) fn tick_wake(&self) -> Arc<Notify> {
         Arc::clone(&self.tick_wake)
     }
 
-    /// How many milliseconds the Raft thread may sleep; `None` if there is no work left.
+    /// How many milliseconds the Raft thread may sleep; `None` if the node has stopped.
     pub(super) fn sleep(&mut self) -> Option<i64> {
         self.sleeps_until = self.next_deadline();
-        (!self.is_over).then(|| self.sleeps_until.saturating_sub(self.now_ms()).max(0))
+        if self.is_stopped {
+            return None;
+        }
+        Some(self.sleeps_until.saturating_sub(self.now_ms()).max(0))
     }
 
     /// Does the work that is due.
     pub(super) fn tick(&mut self) {
-        if self.leave_by.take_if(|at| *at <= self.clock.now_ms()).is_some() {
-            self.leave();
+        if self.shutdown_deadline.take_if(|at| *at <= self.clock.now_ms()).is_some() {
+            self.close_log();
         } else {
             self.step(Input::Tick);
         }
     }
 
     fn next_deadline(&self) -> i64 {
-        self.node.next_deadline().into_iter().chain(self.leave_by).min().unwrap_or(i64::MAX)
+        self.node.next_deadline().into_iter().chain(self.shutdown_deadline).min().unwrap_or(i64::MAX)
     }
 
     /// Wakes the Raft thread if it would sleep for too long.
     fn reschedule(&mut self) {
-        if self.is_over || self.next_deadline() < self.sleeps_until {
+        if self.is_stopped || self.next_deadline() < self.sleeps_until {
             self.tick_wake.notify_one();
         }
     }
 }
 
-/// True if a later effect replaces the election state before anything leaves this node. Then this write can be skipped.
-fn is_superseded(left: &VecDeque<Effect>) -> bool {
-    let decisive = left.iter().find(|effect| {
+/// Whether a later effect overwrites the election state before any message is sent. If so, the current write can be
+/// skipped.
+fn is_superseded(remaining: &VecDeque<Effect>) -> bool {
+    let decisive = remaining.iter().find(|effect| {
         matches!(effect, Effect::PersistQuorumState(_) | Effect::Send { .. } | Effect::Reply { .. })
     });
     matches!(decisive, Some(Effect::PersistQuorumState(_)))

@@ -25,7 +25,7 @@ pub(crate) struct Header<'a> {
     pub(crate) last_contained_log_timestamp_ms: i64,
     /// Finalized `kraft.version`.
     pub(crate) kraft_version: i16,
-    /// The voters. Snapshots have them since `kraft.version` 1.
+    /// The voters, which snapshots include since `kraft.version` 1.
     pub(crate) voters: Option<&'a VoterSet>,
 }
 
@@ -49,8 +49,8 @@ pub enum SnapshotError {
     Incomplete(&'static str),
 }
 
-/// The version in which the controller writes `record`. For a change of a registration it is the lowest version that
-/// can hold the change, like in Kafka. For other records it follows from `metadata_version`.
+/// The version in which the controller writes `record`. As in Kafka, a registration change uses the lowest version that
+/// can represent it. Other versions follow from `metadata_version`.
 pub(crate) fn record_version(record: &Record, metadata_version: i16) -> i16 {
     match record {
         Record::BrokerRegistrationChange(change) if change.cordoned_log_dirs.is_some() => 3,
@@ -65,12 +65,15 @@ pub(crate) fn encode_records(
     records: impl IntoIterator<Item = impl Borrow<Record>>,
     metadata_version: i16,
 ) -> Result<Vec<Bytes>, protocol::wire::EncodeError> {
-    let (mut all, mut ranges) = (BytesMut::new(), Vec::new());
+    let mut all = BytesMut::new();
+    let mut ranges = Vec::new();
     for record in records {
-        let (record, start) = (record.borrow(), all.len());
+        let record = record.borrow();
+        let start = all.len();
         record.encode(record_version(record, metadata_version), &mut all)?;
         ranges.push(start..all.len());
     }
+
     let all = all.freeze();
     Ok(ranges.into_iter().map(|range| all.slice(range)).collect())
 }
@@ -96,6 +99,7 @@ pub(crate) fn encode(
     );
     let mut offset = batch::batches(&first).flatten().map(|batch| batch.next_offset()).last().unwrap_or(1);
     let mut out = first.to_vec();
+
     let mut records = records.into_iter().peekable();
     while records.peek().is_some() {
         let values = encode_records(records.by_ref().take(RECORDS_PER_BATCH), metadata_version)?;
@@ -103,6 +107,7 @@ pub(crate) fn encode(
         out.extend_from_slice(&batch::encode(offset, epoch, timestamp_ms, false, &values));
         offset += values.len() as i64;
     }
+
     out.extend_from_slice(&control::snapshot_footer_batch(offset, epoch, timestamp_ms));
     Ok(out)
 }
@@ -117,12 +122,14 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<(Vec<Record>, i64), SnapshotError> 
     Ok((all, last_timestamp_ms))
 }
 
-/// Like [`decode`], but gives the records to `take` batch by batch. They count only if the result is no error.
+/// Like [`decode`], but passes the records to `take` batch by batch. The caller must discard them if this returns an
+/// error.
 pub(crate) fn decode_each(
     bytes: &[u8],
     mut take: impl FnMut(Vec<Record>) -> Result<(), SnapshotError>,
 ) -> Result<i64, SnapshotError> {
-    let (mut header, mut complete) = (None, false);
+    let mut header = None;
+    let mut complete = false;
     for batch in batch::batches(bytes) {
         let batch = batch?;
         if batch.is_control() {
@@ -136,18 +143,16 @@ pub(crate) fn decode_each(
                 }
             }
         } else if header.is_some() {
-            take(
-                batch
-                    .records()?
-                    .into_iter()
-                    .map(|(_, value)| decode_record(value))
-                    .collect::<Result<_, _>>()?,
-            )?;
+            let records = batch.records()?.into_iter().map(|(_, value)| decode_record(value));
+            take(records.collect::<Result<_, _>>()?)?;
         }
+
+        // The header must be in the first batch.
         if header.is_none() {
             return Err(SnapshotError::Incomplete("header"));
         }
     }
+
     let header = header.ok_or(SnapshotError::Incomplete("header"))?;
     if complete { Ok(header) } else { Err(SnapshotError::Incomplete("footer")) }
 }

@@ -1,4 +1,5 @@
-//! Read-only access to the files of a log that is not open. Opening it would repair and clean up its directory.
+//! Read-only access to the files of a metadata log, without opening it. Opening would repair and clean up the
+//! directory.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
@@ -17,7 +18,7 @@ use super::MetadataLog as _;
 use super::log::{KraftLog, KraftLogConfig};
 use super::snapshot_file::{self, SnapshotError};
 
-/// The folder of a log.
+/// The files in the directory of a metadata log.
 #[derive(Debug)]
 pub struct StoredLog {
     folder: PathBuf,
@@ -27,17 +28,17 @@ pub struct StoredLog {
     snapshots: Vec<OffsetAndEpoch>,
 }
 
-/// Why there are no more batches.
+/// Why [`StoredLog::each`] stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StoredEnd {
-    /// The log ends, or its bytes are damaged from here on, or the caller has seen enough.
+    /// The log ended, the next batch is corrupt, or the visitor stopped.
     Done,
-    /// The next batch is in a format that does not exist in this release.
+    /// The next batch has this magic byte, which this release does not know.
     Format(i8),
 }
 
 impl StoredLog {
-    /// Lists a folder. A missing folder is an empty log.
+    /// Lists the files in a directory. A missing directory is an empty log.
     ///
     /// # Errors
     /// The folder cannot be read.
@@ -47,6 +48,7 @@ impl StoredLog {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(log),
             entries => entries?,
         };
+
         for entry in entries {
             let name = entry?.file_name();
             let name = name.to_string_lossy();
@@ -55,17 +57,18 @@ impl StoredLog {
             }
             log.snapshots.extend(parse_file_name(&name).filter(|id| *id != BOOTSTRAP_ID));
         }
+
         log.segments.sort_unstable();
         log.snapshots.sort_unstable();
         Ok(log)
     }
 
-    /// The folder.
+    /// The directory of the log.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// The newest snapshot that has no record from `end` on.
+    /// The newest snapshot that contains only records below `end`.
     pub fn snapshot_before(&self, end: i64) -> Option<OffsetAndEpoch> {
         self.snapshots.iter().copied().rfind(|id| id.offset <= end)
     }
@@ -103,6 +106,7 @@ impl StoredLog {
         for base_offset in &self.segments[first..] {
             let mut file = BufReader::new(File::open(self.folder.join(FileKind::Log.name(*base_offset)))?);
             loop {
+                // Read only the prefix of the batch, which has its offset and size.
                 bytes.clear();
                 if file.by_ref().take(PREFIX_SIZE as u64).read_to_end(&mut bytes)? == 0 {
                     break;
@@ -110,12 +114,14 @@ impl StoredLog {
                 let offset = bytes.first_chunk().map_or(-1, |offset| i64::from_be_bytes(*offset));
                 let rest = match batch_size(&bytes) {
                     Ok(Some(size)) if size <= MAX_BATCH_BYTES => size - PREFIX_SIZE,
-                    // Random bytes after a crash do not begin with an offset of this segment.
+                    // Tell an unknown format from garbage after a crash, which is unlikely to start with an offset in
+                    // this segment's range.
                     Err(BatchError::Magic(magic)) if offset.abs_diff(*base_offset) < 1 << 31 && magic > 0 => {
                         return Ok(StoredEnd::Format(magic));
                     }
                     _ => return Ok(StoredEnd::Done),
                 };
+
                 if offset < from {
                     file.seek_relative(rest as i64)?;
                     continue;
@@ -138,10 +144,13 @@ impl StoredLog {
     pub fn copy(&self, end: i64, state: &QuorumState, metadata_log_dir: &Path) -> io::Result<()> {
         let folder = metadata_log_dir.join(CLUSTER_METADATA_DIR);
         durable::create_dir_all(&folder)?;
+
+        // Copy the snapshot first, so that the new log opens at its end.
         if let Some(name) = self.snapshot_before(end).map(file_name) {
             let snapshot = fs::read(self.folder.join(&name))?;
             durable::replace(&folder.join(name), &snapshot).map_err(io::Error::other)?;
         }
+
         let config = KraftLogConfig {
             segment_bytes: 1 << 30,
             segment_ms: i64::MAX,
@@ -149,6 +158,8 @@ impl StoredLog {
             now_ms: net::steady_ms,
         };
         let mut log = KraftLog::open(metadata_log_dir, config).map_err(io::Error::other)?;
+
+        // Append the batches between the snapshot and `end`.
         let mut appended = Ok(());
         self.each(log.log_end_offset(), |batch| {
             if batch.next_offset() > end || batch.base_offset() != log.log_end_offset() {
@@ -158,10 +169,13 @@ impl StoredLog {
             if appended.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         appended.map_err(io::Error::other)?;
+
         if log.log_end_offset() != end {
-            let (folder, missing) = (self.folder.display(), log.log_end_offset());
+            let folder = self.folder.display();
+            let missing = log.log_end_offset();
             return Err(io::Error::other(format!("{folder} lacks the record at offset {missing}")));
         }
+
         log.write_quorum_state(state)?;
         log.sync().and_then(|()| log.close()).map_err(io::Error::other)
     }

@@ -1,7 +1,8 @@
-//! Admin znodes: requests to the controller under `/admin`. Tools before Kafka 2.4 write them, and brokers mark deleted
-//! topics there.
+//! Admin znodes are requests to the controller under `/admin`. Tools older than Kafka 2.4 write them, and brokers mark
+//! topics for deletion there.
 //!
-//! Each becomes the request that a newer tool would send. The controller deletes the znode after it has decided.
+//! Each one is translated into the request that a newer tool would send. The controller deletes the znode after its
+//! decision.
 
 use metadata::zookeeper::znode::{
     LogDirEventZnode, PartitionsZnode, ReassignPartitionsZnode, TopicPartition, ZnodeError, ZnodeKind,
@@ -16,22 +17,22 @@ use protocol::messages::{
 use crate::event::{Event, Request};
 use crate::store::zookeeper::session::watcher::{Found, Target};
 
-/// The folder with the names of topics to delete.
+/// The parent znode of the topic deletion markers.
 pub(super) const DELETIONS: &str = "/admin/delete_topics";
 
 /// The request that admin znodes stand for.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct AdminRequest {
-    /// What the controller decides on.
+    /// The event for the controller's loop.
     pub(super) event: Event,
     /// The znodes to delete afterwards.
     pub(super) paths: Vec<String>,
 }
 
-/// The folder with the failures of log directories.
+/// The parent znode of the notifications about failed log directories.
 const LOG_DIR_EVENTS: &str = "/log_dir_event_notification";
 
-/// The broker that has lost a log directory, and the path that says so.
+/// If the read found a log directory event, returns its broker id and its path.
 pub(super) fn failed_dir(target: &Target, found: &Found) -> Option<(i32, String)> {
     let path = target.path();
     let znode = found.data().filter(|_| ZnodeKind::of(path) == ZnodeKind::LogDirEvent)?;
@@ -44,8 +45,8 @@ pub(super) fn failed_dir(target: &Target, found: &Found) -> Option<(i32, String)
     }
 }
 
-/// What the controller reads after its election: these znodes may have been written while there was no controller.
-pub(super) fn places() -> [Target; 4] {
+/// The znodes that a new controller reads first, because they may have been written while there was no controller.
+pub(super) fn initial_reads() -> [Target; 4] {
     [
         Target::Children(LOG_DIR_EVENTS.to_owned()),
         Target::Children(DELETIONS.to_owned()),
@@ -59,14 +60,20 @@ pub(super) fn deleted_topic(path: &str) -> Option<&str> {
     path.strip_prefix(DELETIONS)?.strip_prefix('/')
 }
 
-/// The request in what was read, if any. `is_known` is true for topics whose deletion has already begun.
-pub(super) fn order(target: &Target, found: &Found, is_known: impl Fn(&str) -> bool) -> Option<AdminRequest> {
+/// Translates a read into an admin request, if it contains one. `is_known` is true for topics that are already being
+/// deleted.
+pub(super) fn admin_request(
+    target: &Target,
+    found: &Found,
+    is_known: impl Fn(&str) -> bool,
+) -> Option<AdminRequest> {
     match (target, found) {
         (Target::Children(folder), Found::Children(names)) if folder == DELETIONS => {
             let names: Vec<&String> = names.iter().filter(|name| !is_known(name)).collect();
             if names.is_empty() {
                 return None;
             }
+
             let topic_names = names.iter().map(|name| topic_name(name)).collect();
             let request = DeleteTopicsRequest::default().with_topic_names(topic_names);
             let paths = names.iter().map(|name| format!("{folder}/{name}")).collect();
@@ -78,6 +85,7 @@ pub(super) fn order(target: &Target, found: &Found, is_known: impl Fn(&str) -> b
                 ZnodeKind::PreferredElection => Ok(election(&znode.data)),
                 _ => return None,
             };
+
             match request {
                 Ok(request) => Some(AdminRequest { event: event(request), paths: vec![path.clone()] }),
                 Err(error) => {
@@ -90,7 +98,7 @@ pub(super) fn order(target: &Target, found: &Found, is_known: impl Fn(&str) -> b
     }
 }
 
-/// Topics are named by their names, as in version 5 of DeleteTopics. The other requests are the same in all versions.
+/// Uses version 5, in which DeleteTopics takes topic names. The version does not matter for the other requests.
 fn event(request: impl Into<Request>) -> Event {
     Event::Request { version: 5, request: request.into() }
 }
@@ -110,7 +118,7 @@ fn reassignment(data: &[u8]) -> Result<Request, ZnodeError> {
     Ok(AlterPartitionReassignmentsRequest::default().with_topics(topics.collect()).into())
 }
 
-/// An invalid znode elects nobody, and is deleted like any other. Otherwise no tool could write the next one.
+/// An invalid znode becomes an empty election, so that it is deleted too. Otherwise no tool could write the next one.
 fn election(data: &[u8]) -> Request {
     let partitions = PartitionsZnode::decode(data).unwrap_or_else(|error| {
         tracing::error!(%error, "Deleting an invalid preferred replica election request");
@@ -128,14 +136,14 @@ mod tests {
 
     use super::*;
 
-    /// A tool writes its znode only if there is none. So one that cannot be read must not stay.
+    /// A tool writes this znode only if it does not exist, so an unreadable one must not stay.
     #[test]
-    fn a_broken_order_to_elect_is_deleted() {
+    fn invalid_preferred_election_znode_is_deleted() {
         let path = PartitionsZnode::PREFERRED_ELECTION;
         let found = Found::Data(Some(Znode { data: b"{broken".as_slice().into(), ..Znode::default() }));
-        let order = order(&Target::Data(path.to_owned()), &found, |_| false).unwrap();
-        assert_eq!(order.paths, [path]);
+        let request = admin_request(&Target::Data(path.to_owned()), &found, |_| false).unwrap();
+        assert_eq!(request.paths, [path]);
         let nobody = ElectLeadersRequest::default().with_topic_partitions(Some(Vec::new()));
-        assert_eq!(order.event, event(nobody));
+        assert_eq!(request.event, event(nobody));
     }
 }

@@ -1,15 +1,15 @@
-//! A candidate probes the controller's process. ZooKeeper deletes `/controller` only when the session of a dead process
-//! ends, which takes 18 s by default.
+//! Lets a candidate detect a dead controller quickly. ZooKeeper itself deletes `/controller` only when the controller's
+//! session expires, which takes 18 s by default.
 //!
 //! ```text
 //!   connected to the controller's broker ─▶ the connection ends, or is silent ─▶ a probe fails ─▶ delete /controller
 //! ```
 //!
-//! The candidate does so only if it was connected. An address that it never reached says nothing about the process. If the
-//! process lives all the same, no harm is done: the epoch fences it, and it can be elected again.
+//! A candidate deletes `/controller` only if it had been connected, since an address that it never reached says nothing
+//! about the process. A wrong guess is harmless: the new epoch fences the old controller, which can be elected again.
 //!
-//! If `/controller` names the candidate's own broker, an earlier process has left it. That process is gone when the broker is
-//! registered again.
+//! If `/controller` names the candidate's own broker, an earlier process left it behind. That process is known to be
+//! gone once this broker has registered.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,12 +24,12 @@ use zookeeper::client::{Client, Error};
 use crate::liveness::probe::{ProbeResult, probe_all};
 use crate::store::zookeeper::session::{RETRY_BACKOFF, Sessions};
 
-/// The pause before the next attempt to reach a controller that was never reached.
+/// The backoff after a failed attempt to connect to the controller.
 const UNREACHABLE_BACKOFF: Duration = Duration::from_secs(1);
 /// How often a candidate sends ApiVersions to the controller's broker, and the timeout of that request.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A node that stands for election.
+/// A node that takes part in the controller election.
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
     /// Opens sessions with ZooKeeper.
@@ -38,16 +38,16 @@ pub(super) struct Candidate {
     pub(super) broker_id: i32,
     /// The epoch of its broker; -1 until it is registered.
     pub(super) broker_epoch: watch::Receiver<i64>,
-    /// The listener by which a controller reaches brokers.
+    /// The listener that a controller uses to reach brokers.
     pub(super) listener: String,
-    /// The limits and the security of such connections.
+    /// The limits and security settings for those connections.
     pub(super) limits: Arc<ClientLimits>,
 }
 
-/// Completes when the process of this controller looks dead. If that cannot be found out, this never completes.
+/// Completes when the controller's process looks dead. Never completes if that cannot be determined.
 pub(super) async fn until_dead(client: &Client, candidate: &Candidate, controller: Option<i32>) {
     if let Some(controller) = controller {
-        match watch_over(client, candidate, controller).await {
+        match monitor(client, candidate, controller).await {
             Ok(()) => return tracing::info!(controller, "The controller looks dead: its process has ended"),
             Err(error) => {
                 tracing::debug!(%error, "Waiting for the current controller's ZooKeeper session to expire")
@@ -57,19 +57,22 @@ pub(super) async fn until_dead(client: &Client, candidate: &Candidate, controlle
     std::future::pending().await
 }
 
-async fn watch_over(client: &Client, candidate: &Candidate, controller: i32) -> Result<(), Error> {
+async fn monitor(client: &Client, candidate: &Candidate, controller: i32) -> Result<(), Error> {
     loop {
         if controller == candidate.broker_id {
-            // The node ends if the other end is gone.
+            // This fails only if the sender is gone, in which case the node is shutting down.
             let _ = candidate.broker_epoch.clone().wait_for(|epoch| *epoch >= 0).await;
             break;
         }
+
         let listeners = listeners(client, controller).await?;
         let Some(connection) = connect(candidate, &listeners).await else {
             tokio::time::sleep(UNREACHABLE_BACKOFF).await;
             continue;
         };
-        end_of(&connection).await;
+
+        // A lost connection alone is not enough. Confirm it with a probe of all listeners.
+        until_disconnected(&connection).await;
         if probe_all(&listeners).await != ProbeResult::Alive {
             break;
         }
@@ -79,7 +82,7 @@ async fn watch_over(client: &Client, candidate: &Candidate, controller: i32) -> 
 }
 
 /// Completes when the connection ends, or when the broker does not respond on it any more.
-async fn end_of(connection: &Connection) {
+async fn until_disconnected(connection: &Connection) {
     loop {
         tokio::select! {
             () = connection.closed() => return,
@@ -110,7 +113,7 @@ async fn listeners(client: &Client, broker: i32) -> Result<Vec<Endpoint>, Error>
     }
 }
 
-/// A connection like those of a controller, with their TLS and their login.
+/// Connects like a controller does, with the same TLS and SASL settings.
 async fn connect(candidate: &Candidate, listeners: &[Endpoint]) -> Option<Connection> {
     let listener = listeners.iter().find(|listener| listener.name == candidate.listener)?;
     Connection::open(&listener.host, listener.port, Arc::clone(&candidate.limits)).await.ok()

@@ -1,12 +1,12 @@
-//! Deleted topics of ZooKeeper mode whose replicas are not all gone yet.
+//! Tracks deleted topics in ZooKeeper mode until all their replicas are gone.
 //!
 //! ```text
 //!   the controller deletes a topic ─▶ /admin/delete_topics/T is durable ─▶ StopReplica to every broker with a replica
-//!        ─▶ all have answered ─▶ the znodes of the topic go
+//!        ─▶ all have responded ─▶ the topic's znodes are deleted
 //! ```
 //!
-//! A broker that is down answers when it comes back. Until then, nobody can create a topic of this name: the broker would
-//! take the old log for its replica.
+//! A broker that is down responds when it comes back. Until then the name cannot be reused, because the broker would
+//! mistake its old log for a replica of the new topic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,31 +15,32 @@ use metadata::image::TopicImage;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-/// The deletions, by the names of the topics. Clones share them.
+/// The ongoing deletions by topic name. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(crate) struct Deletions {
     topics: Arc<Mutex<BTreeMap<String, Deletion>>>,
-    /// Gets the name of a topic whose replicas are all gone.
+    /// Receives the name of each topic whose replicas are all gone.
     done: mpsc::UnboundedSender<String>,
 }
 
 #[derive(Debug)]
 struct Deletion {
     topic: Arc<TopicImage>,
-    /// The brokers that have a replica.
+    /// The brokers that still have a replica.
     waits_for: BTreeSet<i32>,
-    /// Before that, a new controller could still find the topic alive.
+    /// Whether the deletion marker is written. Until then, a new controller could still see the topic as live.
     is_durable: bool,
 }
 
 impl Deletions {
-    /// Starts without any. The receiver gets the names of topics whose znodes can go.
+    /// Starts without deletions. The receiver gets the names of topics whose znodes can be deleted.
     pub(crate) fn new() -> (Self, mpsc::UnboundedReceiver<String>) {
         let (done, finished) = mpsc::unbounded_channel();
         (Self { topics: Arc::default(), done }, finished)
     }
 
-    /// Notes a deletion that is being written. A partition without a state has no replicas yet.
+    /// Starts tracking a deletion whose marker is being written. A partition without a state znode has no replicas on
+    /// disk yet.
     pub(crate) fn begin(&self, topic: &Arc<TopicImage>) {
         let begun = topic.partitions.values().filter(|partition| partition.partition_epoch >= 0);
         let waits_for = begun.flat_map(|partition| partition.replicas.iter().copied()).collect();
@@ -47,8 +48,8 @@ impl Deletions {
         self.topics.lock().insert(topic.name.to_string(), deletion);
     }
 
-    /// The deletion of this topic is written. From now on brokers hear of it.
-    pub(crate) fn is_written(&self, name: &str) {
+    /// Records that the topic's deletion marker is durable. From now on, brokers are told to delete their replicas.
+    pub(crate) fn mark_durable(&self, name: &str) {
         let mut topics = self.topics.lock();
         let Some(deletion) = topics.get_mut(name) else { return };
         deletion.is_durable = true;
@@ -72,13 +73,14 @@ impl Deletions {
         durable.map(|deletion| Arc::clone(&deletion.topic)).collect()
     }
 
-    /// `broker` has deleted its replicas of the topic.
+    /// Records that `broker` has deleted its replicas of the topic.
     pub(crate) fn confirm(&self, topic: &TopicImage, broker: i32) {
         let mut topics = self.topics.lock();
         let Some(deletion) = topics.get_mut(topic.name.as_str()).filter(|known| known.topic.id == topic.id)
         else {
             return;
         };
+
         if deletion.waits_for.remove(&broker) && deletion.waits_for.is_empty() {
             self.finish(&topic.name);
         }
@@ -104,7 +106,7 @@ impl Deletions {
         self.topics.lock().remove(name).map(|deletion| deletion.topic)
     }
 
-    /// Forgets all, because another node is the controller now.
+    /// Forgets all deletions when this node steps down.
     pub(crate) fn clear(&self) {
         self.topics.lock().clear();
     }
@@ -125,12 +127,12 @@ mod tests {
     }
 
     #[test]
-    fn the_znodes_go_when_every_replica_is_gone() {
+    fn deletion_finishes_when_every_broker_has_confirmed() {
         let (deletions, mut finished) = Deletions::new();
         let topic = topic(&[1, 2], 0);
         deletions.begin(&topic);
         assert!(deletions.of(1).is_empty(), "it is not durable");
-        deletions.is_written("t");
+        deletions.mark_durable("t");
         assert_eq!(deletions.of(2), [Arc::clone(&topic)]);
         deletions.confirm(&topic, 2);
         assert!(deletions.of(2).is_empty() && finished.try_recv().is_err());
@@ -141,10 +143,10 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_without_replicas_goes_at_once() {
+    fn deletion_of_a_topic_without_replicas_finishes_immediately() {
         let (deletions, mut finished) = Deletions::new();
         deletions.begin(&topic(&[1], -1));
-        deletions.is_written("t");
+        deletions.mark_durable("t");
         assert_eq!(finished.try_recv().unwrap(), "t");
     }
 }

@@ -1,4 +1,5 @@
-//! The task that talks to ZooKeeper: it keeps the session, stands for election, and writes and reads for the controller.
+//! The keeper is the task that talks to ZooKeeper. It maintains the session, takes part in the controller election, and
+//! reads and writes for the controller.
 //!
 //! ```text
 //!   connect ──▶ candidate ──claims /controller──▶ reads everything ──▶ controller: writes, reads, watches
@@ -23,11 +24,11 @@ use super::session::close;
 use super::session::reader::Reader;
 use super::session::writer::write_as_candidate;
 
-/// The rules, with their channels to the store.
+/// The keeper's state machine, with its channels to the store.
 pub(crate) struct Keeper {
     pub(crate) rules: KeeperRules,
     commands: mpsc::UnboundedReceiver<(i32, Command)>,
-    news: mpsc::UnboundedSender<KeeperEvent>,
+    events: mpsc::UnboundedSender<KeeperEvent>,
     /// Whether this node can never be the controller.
     has_failed: bool,
 }
@@ -36,29 +37,33 @@ impl Keeper {
     pub(super) fn new(
         broker_id: i32,
         commands: mpsc::UnboundedReceiver<(i32, Command)>,
-        news: mpsc::UnboundedSender<KeeperEvent>,
+        events: mpsc::UnboundedSender<KeeperEvent>,
         seed: u64,
     ) -> Self {
-        Self { rules: KeeperRules::new(broker_id, seed), commands, news, has_failed: false }
+        Self { rules: KeeperRules::new(broker_id, seed), commands, events, has_failed: false }
     }
 
-    /// Passes on an input and the commands that wait, and begins what is due.
+    /// Passes an input and all queued commands to the state machine, starts any due work, and forwards the events to
+    /// the store.
     pub(crate) fn step(&mut self, input: Input, now: i64) {
         self.rules.step(input, now);
         while let Ok((epoch, command)) = self.commands.try_recv() {
             self.rules.step(Input::Command(epoch, command), now);
         }
         self.rules.step(Input::Tick, now);
-        for news in self.rules.news.drain(..) {
-            self.has_failed |= matches!(news, KeeperEvent::Failed(_));
-            // The store was dropped, and this task ends soon.
-            let _ = self.news.send(news);
+
+        for event in self.rules.events.drain(..) {
+            self.has_failed |= matches!(event, KeeperEvent::Failed(_));
+            // This fails only if the store was dropped, which also ends this task.
+            let _ = self.events.send(event);
         }
     }
 
     /// Runs until `stop`, or until this node can never be the controller.
     pub(super) async fn run(mut self, candidate: Candidate, stop: CancellationToken) {
-        let (mut session, mut last, warned) = (None, None, LogPause::default());
+        let mut session = None;
+        let mut last = None;
+        let warned = LogPause::default();
         let work = async {
             while !self.has_failed {
                 let client = last.insert(candidate.sessions.connect(&mut session).await);
@@ -66,20 +71,24 @@ impl Keeper {
             }
         };
         stop.run_until_cancelled(work).await;
+
+        // Closing the session deletes `/controller`, so another node can take over immediately.
         if let Some(client) = last {
             close(client).await;
         }
-        let _ = self.news.send(KeeperEvent::Stopped);
+        let _ = self.events.send(KeeperEvent::Stopped);
     }
 
-    /// Asks what the rules want to know, until the client has ended.
+    /// Sends the state machine's requests with this client, until the client ends.
     async fn use_client(&mut self, client: &Client, candidate: &Candidate, warned: &LogPause) {
         let mut reader = Reader::new(client.clone());
         self.rules.step(Input::Connected(client.session().id), steady_ms());
         loop {
             let has_ended = client.has_ended();
             self.step(if has_ended { Input::Disconnected } else { Input::Tick }, steady_ms());
-            if let Some(reason) = self.rules.setback.take() {
+
+            // The state machine forgets its watches when it restarts the election, so the reader must too.
+            if let Some(reason) = self.rules.restart_reason.take() {
                 if warned.is_over(tokio::time::Instant::now()) {
                     tracing::warn!(%reason, "This broker lost the controller role in ZooKeeper, or was not elected");
                 }
@@ -88,24 +97,27 @@ impl Keeper {
             if has_ended || self.has_failed {
                 return;
             }
+
             let input = match self.rules.ask() {
-                Some(request) => ask(client, &mut reader, request).await,
+                Some(request) => send_request(client, &mut reader, request).await,
                 None => self.wait(client, &mut reader, candidate).await,
             };
-            // A reply comes first: it says which watches are set.
+
+            // Deliver the reply before any watch events, because it determines which watches are set.
             self.rules.step(input, steady_ms());
-            reader
-                .fired_so_far()
-                .into_iter()
-                .for_each(|target| self.rules.step(Input::Fired(target), steady_ms()));
+            for target in reader.fired_so_far() {
+                self.rules.step(Input::Fired(target), steady_ms());
+            }
         }
     }
 
+    /// Waits for the next input while no request is in flight.
     async fn wait(&mut self, client: &Client, reader: &mut Reader, candidate: &Candidate) -> Input {
         if let Some(until) = self.rules.next_deadline() {
             tokio::time::sleep(Duration::from_millis((until - steady_ms()).max(0).unsigned_abs())).await;
             return Input::Tick;
         }
+
         let controller = self.rules.waits_for();
         tokio::select! {
             biased;
@@ -116,14 +128,14 @@ impl Keeper {
     }
 }
 
-async fn ask(client: &Client, reader: &mut Reader, request: KeeperRequest) -> Input {
+async fn send_request(client: &Client, reader: &mut Reader, request: KeeperRequest) -> Input {
     let reply = match request {
         KeeperRequest::Read(looks) => reader.look(&looks).await.map(Reply::Read),
         KeeperRequest::Write(multi) => write_as_candidate(client, &multi).await.map(Reply::Written),
     };
     match reply {
         Ok(reply) => Input::Replied(reply),
-        // The client sends the next question when it is connected.
+        // The client reconnects by itself, and sends the next request once it has.
         Err(Error::ConnectionLoss) => Input::ConnectionLost,
         Err(error) => Input::Failed(error.to_string()),
     }

@@ -1,4 +1,4 @@
-//! Turns decisions into the multis of one controller epoch.
+//! Translates metadata changes into ZooKeeper multi requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,37 +10,37 @@ use metadata::zookeeper::{Op, Tree, Znode, ops};
 
 use crate::store::AppendError;
 
-/// The most bytes of one operation. ZooKeeper closes the connection at 1 MiB (`jute.maxbuffer`).
+/// The maximum size of one operation. ZooKeeper closes the connection at 1 MiB (`jute.maxbuffer`).
 const MAX_OP_BYTES: usize = 1_000_000;
 
-/// The controller of one epoch, as the writer of znodes.
+/// Builds the multis for one controller epoch.
 #[derive(Clone, Debug)]
 pub(super) struct MultiBuilder {
     pub(super) broker_id: i32,
     /// The controller epoch.
     pub(super) epoch: i32,
-    /// The version of `/controller_epoch`. It rises with the next controller.
+    /// The version of `/controller_epoch`, which every multi checks. The next election increments it.
     pub(super) epoch_version: i32,
     /// The versions of znodes that brokers write too.
     versions: Arc<BTreeMap<String, i32>>,
 }
 
 impl MultiBuilder {
-    /// The controller that has won an election, and has read `tree`.
+    /// Creates the builder for a controller that has won an election and read `tree`.
     pub(super) fn new(broker_id: i32, epoch: i32, epoch_version: i32, tree: &Tree) -> Self {
         let shared = tree.iter().filter(|(path, _)| is_shared(path));
         let versions = shared.map(|(path, znode)| (path.to_owned(), znode.version)).collect();
         Self { broker_id, epoch, epoch_version, versions: Arc::new(versions) }
     }
 
-    /// Notes a znode that was read.
+    /// Records the version of a znode that was read.
     pub(super) fn note(&mut self, path: &str, znode: Option<&Znode>) {
         if is_shared(path) {
             self.set_version(path, znode.map(|znode| znode.version));
         }
     }
 
-    /// The multis that write `deltas`. Afterwards the versions are those that ZooKeeper will have.
+    /// Builds the multis that write `deltas`, and advances the known versions as if they had succeeded.
     pub(super) fn multis(&mut self, deltas: &[MetadataDelta]) -> Result<Vec<Vec<Op>>, AppendError> {
         let mut multis = Vec::new();
         for delta in deltas {
@@ -51,13 +51,14 @@ impl MultiBuilder {
             if new.iter().flatten().any(|op| op.size() > MAX_OP_BYTES) {
                 return Err(AppendError::TooLarge);
             }
+
             new.iter().flatten().for_each(|op| self.note_write(op));
             multis.extend(new);
         }
         Ok(multis)
     }
 
-    /// The multis that write single operations.
+    /// Packs independent operations into multis.
     pub(super) fn multis_of(&self, list: Vec<Op>) -> Vec<Vec<Op>> {
         ops::multis(list, &self.writer())
     }
@@ -93,6 +94,7 @@ impl MultiBuilder {
         if self.versions.get(path).copied() == version {
             return;
         }
+
         let versions = Arc::make_mut(&mut self.versions);
         match version {
             Some(version) => drop(versions.insert(path.to_owned(), version)),

@@ -1,8 +1,8 @@
 //! Finds brokers that have restarted while there was no active controller.
 //!
-//! A broker that restarts replaces its registration at once. The active controller takes it out of the ISRs then, because a loss
-//! of power may have cost it acknowledged records. A controller that is elected later sees only the new registration. But that
-//! is younger than the states that still count the broker as in sync.
+//! A restarted broker may have lost acknowledged records, so the active controller removes it from the ISRs when it
+//! sees the new registration. A controller that is elected later does not see that change. It detects the restart
+//! because the registration is newer than a partition state that lists the broker as in sync.
 
 use std::collections::BTreeMap;
 
@@ -13,26 +13,32 @@ use uuid::Uuid;
 
 use crate::event::Event;
 
-/// One event for each such broker. If all members of an ISR have restarted, one of them stays in it, the last leader if possible.
-/// Before it leads, it finds out who has the most records.
+/// Returns an event for each such broker. If all live members of an ISR have restarted, one stays in it, preferably the
+/// last leader. That replica checks which one has the most records before it leads.
 pub(super) fn unnoticed(image: &MetadataImage, tree: &Tree) -> Vec<Event> {
     let mut restarted: BTreeMap<i32, Vec<(Uuid, i32)>> = BTreeMap::new();
     for topic in image.topics.iter() {
         for (id, partition) in &topic.partitions {
             let Some(state) = tree.get(&PartitionStateZnode::path(&topic.name, *id)) else { continue };
-            let is_younger = |member: &&i32| {
-                image.cluster.broker(**member).is_some_and(|broker| broker.epoch > state.mzxid)
-            };
-            let (younger, older): (Vec<i32>, Vec<i32>) =
-                partition.isr.iter().partition(|member| is_younger(member));
-            let has_better = older.iter().any(|member| image.cluster.broker(*member).is_some());
-            let last = younger.iter().find(|member| **member == partition.leader).or(younger.first());
-            let stays = last.copied().filter(|_| !has_better);
-            younger.iter().filter(|member| Some(**member) != stays).for_each(|member| {
-                restarted.entry(*member).or_default().push((topic.id, *id));
-            });
+
+            // A broker epoch is the zxid of its registration, so it can be compared with the zxid of the state.
+            let has_restarted =
+                |member: &i32| image.cluster.broker(*member).is_some_and(|broker| broker.epoch > state.mzxid);
+            let (newer, older): (Vec<i32>, Vec<i32>) =
+                partition.isr.iter().partition(|member| has_restarted(member));
+
+            // Keep one restarted member, unless a member that has not restarted is alive.
+            let has_intact_member = older.iter().any(|member| image.cluster.broker(*member).is_some());
+            let preferred = newer.iter().find(|member| **member == partition.leader).or(newer.first());
+            let kept = if has_intact_member { None } else { preferred };
+            for member in &newer {
+                if Some(member) != kept {
+                    restarted.entry(*member).or_default().push((topic.id, *id));
+                }
+            }
         }
     }
+
     let event = |(broker, replicas)| Event::RestartedUnnoticed { broker, replicas };
     restarted.into_iter().map(event).collect()
 }
@@ -71,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registration_after_the_last_state_is_a_restart() {
+    fn registration_newer_than_the_partition_state_counts_as_a_restart() {
         assert_eq!(found(&[]), []);
         let who = |after: &[i32]| -> Vec<i32> {
             let found = found(after);

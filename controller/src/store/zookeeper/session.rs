@@ -25,8 +25,8 @@ use net::LogPause;
 use tokio::time::Instant;
 use zookeeper::client::{Client, CreateMode, Error, Servers, Session};
 
-/// The folders that every broker creates at its start. `/latest_producer_id_block` is missing: Apache Kafka cannot read it
-/// while it is empty, and this client cannot write null.
+/// The parent znodes that every broker creates at startup. `/latest_producer_id_block` is left out, because Apache
+/// Kafka cannot read it while it is empty, and this client cannot write null data.
 #[cfg_attr(not(feature = "simulation"), expect(unreachable_pub, reason = "the simulation begins with them"))]
 pub const FOLDERS: [&str; 13] = [
     "/consumers",
@@ -46,9 +46,9 @@ pub const FOLDERS: [&str; 13] = [
 
 /// The pause before a retry.
 pub(crate) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
-/// How long to wait after a session that was of no use.
+/// The backoff after a session was rejected.
 const REJECTION_BACKOFF: Duration = Duration::from_secs(1);
-/// How long a stop waits for the end of the session. Without it, others wait for the session to expire.
+/// How long a shutdown waits for the session to close. If it does not close, the other nodes wait for it to expire.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How this node reaches ZooKeeper.
@@ -60,7 +60,7 @@ pub struct Ensemble {
     pub session_timeout: Duration,
 }
 
-/// Opens the sessions of this node. Clones share what is known of the servers and of the cluster.
+/// Opens this node's sessions. Clones share the state of the servers and the cluster id.
 #[derive(Clone, Debug)]
 pub(crate) struct Sessions {
     pub(crate) ensemble: Ensemble,
@@ -94,12 +94,13 @@ impl Sessions {
         }
     }
 
-    /// All later sessions must find this id of the cluster. Returns the id of the first call.
+    /// Sets the cluster id that all later sessions must find. Only the first call has an effect, and its id is
+    /// returned.
     pub(crate) fn belong_to(&self, cluster_id: String) -> &str {
         self.cluster_id.get_or_init(|| cluster_id)
     }
 
-    /// Goes on with `session`, or begins a new one if that has expired. Tries for ever.
+    /// Resumes `session`, or starts a new one if it has expired. Retries forever.
     pub(crate) async fn connect(&self, session: &mut Option<Session>) -> Client {
         loop {
             match self.open(session.as_ref()).await {
@@ -116,7 +117,7 @@ impl Sessions {
                     tracing::info!("The session with ZooKeeper has expired");
                     *session = None;
                 }
-                // The log has the name of each server that has failed.
+                // The client has already logged each server that failed.
                 Err(NoSession::Client(Error::NoHosts)) => tokio::time::sleep(RETRY_BACKOFF).await,
                 Err(error) => {
                     if self.warned.is_over(Instant::now()) {
@@ -137,10 +138,12 @@ impl Sessions {
         Ok(client)
     }
 
-    /// Creates what is missing of the chroot and the [`FOLDERS`], unless ZooKeeper lacks the id of this cluster.
+    /// Creates the chroot and the [`FOLDERS`] where missing. Fails without creating anything if ZooKeeper has the wrong
+    /// cluster id.
     pub(crate) async fn create_folders(&self, client: &Client) -> Result<(), NoSession> {
         self.check_cluster(client).await?;
-        // One after the other, they would take more than 30 round trips.
+
+        // Create them concurrently. In sequence, they would take more than 30 round trips.
         let creations = try_join_all(FOLDERS.map(|path| self.create_folder(client, path)));
         creations.await.map(drop)
     }
@@ -152,6 +155,7 @@ impl Sessions {
 
     async fn check_cluster(&self, client: &Client) -> Result<(), NoSession> {
         let Some(expected) = self.cluster_id.get() else { return Ok(()) };
+
         let found = match client.get_data(ClusterIdZnode::PATH).await {
             Ok((data, _)) => match ClusterIdZnode::decode(&data) {
                 Ok(ClusterIdZnode(id)) if id == *expected => return Ok(()),
@@ -165,7 +169,7 @@ impl Sessions {
     }
 }
 
-/// Ends the session, so that its ephemeral znodes go at once.
+/// Closes the session, so that its ephemeral znodes are deleted immediately.
 pub(crate) async fn close(client: Client) {
     if tokio::time::timeout(CLOSE_TIMEOUT, client.close()).await.is_err() {
         tracing::warn!("ZooKeeper is not responding. The session will expire after its timeout");

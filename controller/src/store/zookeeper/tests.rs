@@ -37,7 +37,7 @@ fn store(server: &Service, broker_id: i32) -> ZooKeeperStore {
     ZooKeeperStore::start(settings, Entropy::from_seed([broker_id as u8; 32]))
 }
 
-/// Appends a topic and waits until it is durable. False if the store is fenced before.
+/// Appends a topic and waits until it is durable. Returns false if the store is fenced first.
 async fn append(store: &mut ZooKeeperStore, id: u128) -> bool {
     let first = store.end_offset().unwrap();
     store.append(first, &[topics(id..id + 1)], VERSION).unwrap();
@@ -50,7 +50,7 @@ async fn append(store: &mut ZooKeeperStore, id: u128) -> bool {
     .await
 }
 
-/// Deletes `/controller` whenever it names this broker, until somebody else was faster.
+/// Keeps deleting `/controller` while it names this broker, so that another one eventually wins.
 async fn depose(tool: &Client, broker_id: i32) {
     loop {
         let controller = tool.get_data(ControllerZnode::PATH).await;
@@ -72,7 +72,7 @@ async fn topics_at_election(store: &mut ZooKeeperStore) -> Vec<u128> {
 }
 
 #[tokio::test]
-async fn it_keeps_the_rules_of_stores() {
+async fn zookeeper_store_passes_the_conformance_tests() {
     let dir = tempfile::tempdir().unwrap();
     let server = server(&dir, 0).await;
     let mut first = store(&server, 1);
@@ -83,7 +83,7 @@ async fn it_keeps_the_rules_of_stores() {
 }
 
 #[tokio::test]
-async fn one_of_two_leads_and_the_other_cannot_write() {
+async fn only_the_elected_controller_can_write() {
     let dir = tempfile::tempdir().unwrap();
     let server = server(&dir, 0).await;
     let mut old = store(&server, 1);
@@ -109,7 +109,7 @@ async fn one_of_two_leads_and_the_other_cannot_write() {
 }
 
 #[tokio::test]
-async fn zookeeper_refuses_the_writes_of_an_epoch_that_is_over() {
+async fn write_from_a_stale_controller_epoch_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let server = server(&dir, 0).await;
     let mut store = store(&server, 1);
@@ -123,7 +123,7 @@ async fn zookeeper_refuses_the_writes_of_an_epoch_that_is_over() {
 }
 
 #[tokio::test]
-async fn a_change_of_a_tool_is_observed() {
+async fn znodes_written_by_a_tool_are_reported_as_records() {
     let dir = tempfile::tempdir().unwrap();
     let server = server(&dir, 0).await;
     let mut store = store(&server, 1);
@@ -171,7 +171,7 @@ async fn a_change_of_a_tool_is_observed() {
 }
 
 #[tokio::test]
-async fn a_controller_survives_a_long_absence_of_zookeeper() {
+async fn controller_resumes_its_session_after_a_long_zookeeper_outage() {
     let dir = tempfile::tempdir().unwrap();
     let first = server(&dir, 0).await;
     let mut store = store(&first, 1);
@@ -193,7 +193,7 @@ async fn a_controller_survives_a_long_absence_of_zookeeper() {
 }
 
 #[tokio::test]
-async fn a_controller_does_not_notice_a_short_absence_of_zookeeper() {
+async fn controller_stays_active_through_a_short_zookeeper_outage() {
     let dir = tempfile::tempdir().unwrap();
     let first = server(&dir, 0).await;
     let mut store = store(&first, 1);
@@ -214,14 +214,14 @@ async fn a_controller_does_not_notice_a_short_absence_of_zookeeper() {
     assert!(append(&mut store, 2).await);
 }
 
-/// A tool creates many topics while the controller reads them. Each change of the folder names all of them again.
+/// A tool creates many topics while the controller reads them. Each change of the parent znode lists them all again.
 #[tokio::test]
-async fn a_topic_is_read_once_however_often_the_folder_changes() {
+async fn topic_is_read_once_even_if_its_parent_changes_repeatedly() {
     let ensemble = Ensemble { connect: String::new(), session_timeout: Duration::from_secs(1) };
     let (settings, _) = Settings::new(Sessions::new(ensemble), 1, watch::channel(-1).1);
     let (commands, mut commanded) = mpsc::unbounded_channel();
-    let (reporter, news) = mpsc::unbounded_channel();
-    let mut store = ZooKeeperStore::new(settings, Entropy::from_seed([1; 32]), commands, news);
+    let (reporter, events) = mpsc::unbounded_channel();
+    let mut store = ZooKeeperStore::new(settings, Entropy::from_seed([1; 32]), commands, events);
     let (tree, notifications) = Default::default();
     let multi_builder = MultiBuilder::new(1, 1, 0, &tree);
     let _ = reporter.send(KeeperEvent::Elected(Box::new(Elected { multi_builder, tree, notifications })));
@@ -239,5 +239,5 @@ async fn a_topic_is_read_once_however_often_the_folder_changes() {
             Command::Write(_) => {}
         }
     }
-    assert_eq!(read[admin_znodes::places().len()..], [100, 100]);
+    assert_eq!(read[admin_znodes::initial_reads().len()..], [100, 100]);
 }

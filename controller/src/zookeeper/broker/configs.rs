@@ -1,9 +1,9 @@
-//! The configurations, quotas, credentials and ACLs in ZooKeeper, as every broker follows them.
+//! Keeps a broker up to date with the configurations, quotas, credentials and ACLs in ZooKeeper.
 //!
-//! Whoever changes one writes a notification afterwards. A notification only names the znode that must be read again.
+//! Whoever changes one of them writes a notification afterwards, which only names the znode to read again.
 //!
-//! Invariant: the broker gets the states of a znode in their order. A session never reads an older state after a newer one, and
-//! each reader holds the lock `turn` from its read until the broker has the result.
+//! Invariant: the broker sees the versions of a znode in order. A session never reads an older version after a newer
+//! one, and each reader holds the lock `turn` from its read until the broker has the result.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -24,7 +24,7 @@ use crate::store::zookeeper::session::watcher::{Found, Notifications, Target};
 pub(super) struct Settings {
     observer: Observer,
     turn: Arc<tokio::sync::Mutex<()>>,
-    /// The znodes that the observer knows.
+    /// The paths that the observer believes to exist.
     known: Arc<Mutex<BTreeSet<String>>>,
 }
 
@@ -45,6 +45,8 @@ impl Settings {
         client.sync().await?;
         let mut reader = Reader::new(client);
         let (tree, notifications) = reader.survey(Survey::of_settings()).await?;
+
+        // After a reconnect, known znodes that are missing now must be reported as deleted.
         let known = std::mem::take(&mut *self.known.lock());
         let gone = known.into_iter().filter(|path| tree.get(path).is_none()).map(|path| (path, None));
         let found = tree.iter().map(|(path, znode)| (path.to_owned(), Some(znode.clone())));
@@ -52,10 +54,11 @@ impl Settings {
         Ok(Following { reader, notifications })
     }
 
-    /// Waits for notifications, and reads what they name. Ends with the connection.
+    /// Waits for notifications, and reads the znodes that they name. Returns only when a read fails.
     pub(super) async fn follow(&self, following: Following) -> Result<Infallible, Error> {
         let Following { mut reader, mut notifications } = following;
         loop {
+            // Collect the paths from all new notifications, so that each znode is read only once.
             let mut changed = BTreeSet::new();
             let first = reader.fired().await;
             for target in [first].into_iter().chain(reader.fired_so_far()) {
@@ -66,6 +69,7 @@ impl Settings {
                     changed.extend(named(&path, notification.data()));
                 }
             }
+
             if !changed.is_empty() {
                 let paths: Vec<String> = changed.into_iter().collect();
                 let _turn = self.turn.lock().await;
@@ -105,13 +109,13 @@ fn named(path: &str, notification: Option<&Znode>) -> Vec<String> {
     }
 }
 
-/// Syncs, and then reads znodes: the server of this session may lag behind that of the writer.
+/// Reads znodes after a sync, because this session's server may lag behind the writer's.
 pub(super) async fn read_newest(client: Client, paths: Vec<String>) -> Result<Znodes, Error> {
     client.sync().await?;
     read(client, paths).await
 }
 
-/// Reads znodes once.
+/// Reads znodes without setting watches.
 pub(super) async fn read(client: Client, paths: Vec<String>) -> Result<Znodes, Error> {
     let znodes = Reader::without_watches(client).data(&paths).await?;
     Ok(paths.into_iter().zip(znodes).collect())

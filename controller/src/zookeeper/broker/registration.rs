@@ -16,10 +16,10 @@ use zookeeper::client::{Client, CreateMode, Error, MultiError, Operation, Stat, 
 
 use crate::liveness::probe::probe_each;
 
-/// How long the owner of a registration has to respond to a ping. Each start after a kill waits this long.
+/// How long the owner of a registration has to respond to a ping. Every startup after a kill waits this long.
 const PING_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// What this process has registered.
+/// The registration of this process.
 #[derive(Clone, Debug)]
 pub(super) struct Registered {
     pub(super) id: i32,
@@ -29,7 +29,7 @@ pub(super) struct Registered {
 /// Why a broker is not registered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RegistrationError {
-    /// Another process with this id lives.
+    /// Another live process has this id.
     #[error(
         "another broker with the id {id} is running at {address}. Give this one a different broker.id and \
          its own log directories"
@@ -55,8 +55,9 @@ pub enum RegistrationError {
     ZooKeeper(#[from] Error),
 }
 
-/// Finds out whether the process that is registered as broker `id` lives. Returns the epoch of its registration if it has ended,
-/// and `None` if there is none or it hangs. The caller does not listen yet, so whoever is at an address is somebody else.
+/// Checks whether the process that is registered as broker `id` is alive, which is an error. Returns the epoch of its
+/// registration if it is dead, and `None` if there is no registration or the process is hung. The caller is not
+/// listening yet, so anything that responds at the registered addresses is another process.
 pub(super) async fn check_predecessor(
     client: &Client,
     id: i32,
@@ -66,37 +67,45 @@ pub(super) async fn check_predecessor(
         Err(Error::NoNode) => return Ok(Ok(None)),
         found => found?,
     };
+
     let listeners = BrokerZnode::decode(&data).map(|old| old.listeners).unwrap_or_default();
     let reached = probe_each(&listeners).join_all().await;
     if reached.contains(&Reach::Answering) {
         return Ok(Err(taken(id, &data)));
     }
-    match owner_answers(client, &path, &data, &stat).await {
+
+    // The process is dead only if it also ignores the ping. If every listener timed out, it may just be hung.
+    match ping_owner(client, &path, &data, &stat).await {
         Ok(true) => Ok(Err(taken(id, &data))),
-        Ok(false) => Ok(Ok(reached.iter().any(|reach| *reach != Reach::Silent).then_some(stat.czxid))),
+        Ok(false) => {
+            let is_hung = reached.iter().all(|reach| *reach == Reach::Silent);
+            Ok(Ok(if is_hung { None } else { Some(stat.czxid) }))
+        }
         Err(Error::NoNode) => Ok(Ok(None)),
         Err(error) => Err(error),
     }
 }
 
-async fn owner_answers(client: &Client, path: &str, data: &[u8], stat: &Stat) -> Result<bool, Error> {
-    if !is_asked(stat) {
+/// Pings the owner of a registration, and returns whether it responds in time.
+async fn ping_owner(client: &Client, path: &str, data: &[u8], stat: &Stat) -> Result<bool, Error> {
+    if !is_ping_pending(stat) {
         match client.set_data(path, data, Some(stat.version)).await {
-            // A broker of Apache Kafka can protect its znode. It would not respond anyway.
+            // An Apache Kafka broker may protect its znode with an ACL. It would not respond anyway.
             Err(Error::NoAuth) => return Ok(false),
             written => written?,
         };
     }
+
     let (_, now, watcher) = client.watch_data(path).await?;
-    if is_asked(&now) {
+    if is_ping_pending(&now) {
         // The next read decides, whether the watch fires or times out.
         let _ = timeout(PING_TIMEOUT, watcher.changed()).await;
     }
-    Ok(!is_asked(&client.get_data(path).await?.1))
+    Ok(!is_ping_pending(&client.get_data(path).await?.1))
 }
 
 /// Whether a ping is pending. A new registration has the version 1.
-fn is_asked(stat: &Stat) -> bool {
+fn is_ping_pending(stat: &Stat) -> bool {
     stat.version % 2 == 0
 }
 
@@ -108,8 +117,9 @@ fn taken(id: i32, data: &[u8]) -> RegistrationError {
 
 /// Creates the znode, and returns the broker epoch: the czxid.
 ///
-/// The registration with the epoch `ended` is replaced at once if it has the addresses of this broker. For any other, this waits
-/// until its session ends. If that outlasts two timeouts, its process lives.
+/// The registration with the epoch `ended` belongs to a dead process, and is replaced immediately if it has this
+/// broker's addresses. For any other registration, this waits for its session to expire. If that takes more than two
+/// session timeouts, its process is alive.
 pub(super) async fn register(
     client: &Client,
     own: &Registered,
@@ -122,14 +132,18 @@ pub(super) async fn register(
         if let Some(epoch) = create(client, &path, &znode.encode(), None).await? {
             return Ok(epoch);
         }
+
+        // A registration exists. Find out whose it is.
         let (data, stat, watcher) = match client.watch_data(&path).await {
             Err(Error::NoNode) => continue,
             found => found?,
         };
+
         if stat.ephemeral_owner == client.session().id {
             // The response to an earlier attempt was lost.
             return Ok(stat.czxid);
         }
+
         let has_ended = ended == Some(stat.czxid);
         if has_ended && BrokerZnode::decode(&data).is_ok_and(|old| old.listeners == znode.listeners) {
             match client.delete(&path, Some(stat.version)).await {
@@ -138,6 +152,7 @@ pub(super) async fn register(
             }
             continue;
         }
+
         tracing::warn!("Another process is registered as broker {id}. Waiting for its session to expire");
         if timeout(2 * client.session().timeout, watcher.changed()).await.is_err() && !has_ended {
             return Err(taken(*id, &data));
@@ -155,7 +170,8 @@ pub(super) async fn watch_own(client: &Client, id: i32) -> Result<Option<(i64, W
     if stat.ephemeral_owner != client.session().id {
         return Ok(None);
     }
-    if is_asked(&stat) {
+
+    if is_ping_pending(&stat) {
         tracing::warn!(
             "Another process has overwritten the registration of broker {id}. Check for a duplicate broker.id"
         );
@@ -164,16 +180,17 @@ pub(super) async fn watch_own(client: &Client, id: i32) -> Result<Option<(i64, W
     Ok(Some((stat.czxid, watcher)))
 }
 
-/// Replaces the registration of this process in one step, and returns the new broker epoch.
+/// Atomically replaces this process's registration, and returns the new broker epoch.
 pub(super) async fn replace(client: &Client, own: &Registered) -> Result<i64, Error> {
     let path = BrokerZnode::path(own.id);
     let stat = client.exists(&path).await?;
-    // Without a registration of this session, there is a newer one, or there will be one soon.
+    // If this session owns no registration, a newer one exists or is about to be created.
     let stat = stat.filter(|stat| stat.ephemeral_owner == client.session().id).ok_or(Error::NoNode)?;
     create(client, &path, &own.znode.encode(), Some(stat.version)).await?.ok_or(Error::NodeExists)
 }
 
-/// Creates the znode, in place of one with the version `replaced`. Returns its czxid, or `None` if the znode exists.
+/// Creates the znode, after deleting the one with version `replaced` if given. Returns its czxid, or `None` if the
+/// znode exists.
 async fn create(
     client: &Client,
     path: &str,
@@ -182,7 +199,7 @@ async fn create(
 ) -> Result<Option<i64>, Error> {
     let mut multi = Vec::from_iter(replaced.map(|version| Operation::Delete(path, Some(version))));
     multi.push(Operation::Create(path, b"", CreateMode::Ephemeral));
-    // This is a separate operation because only its result has the czxid.
+    // The data is set in a separate operation, because only that operation returns the czxid.
     multi.push(Operation::SetData(path, data, Some(0)));
     match client.multi(&multi).await {
         Ok(stats) => Ok(Some(stats.first().ok_or(Error::Malformed)?.czxid)),
@@ -191,7 +208,7 @@ async fn create(
     }
 }
 
-/// No two brokers may have the same address.
+/// Fails if another broker has registered one of the same addresses.
 async fn check_addresses(client: &Client, id: i32, znode: &BrokerZnode) -> Result<(), RegistrationError> {
     for name in client.get_children("/brokers/ids").await?.0 {
         let Some(broker) = name.parse().ok().filter(|other| *other != id) else { continue };
@@ -200,6 +217,7 @@ async fn check_addresses(client: &Client, id: i32, znode: &BrokerZnode) -> Resul
             found => BrokerZnode::decode(&found?.0),
         };
         let theirs = other.map(|other| other.listeners).unwrap_or_default();
+
         let same = znode
             .listeners
             .iter()

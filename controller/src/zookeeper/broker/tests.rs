@@ -27,9 +27,9 @@ fn znode(listener: &TcpListener) -> BrokerZnode {
     BrokerZnode { listeners, features: Vec::new(), rack: None, jmx_port: -1, timestamp_ms: 0 }
 }
 
-/// As with `localhost` in two containers.
+/// The registered address is unreachable even though its broker is alive, as with `localhost` in two containers.
 #[tokio::test]
-async fn a_live_broker_keeps_its_registration_and_a_dead_one_does_not() {
+async fn registration_is_taken_over_only_from_a_dead_broker() {
     let server = server().await;
     let znode = znode(&TcpListener::bind("127.0.0.1:0").await.unwrap());
     let (first, second) = (member(&server).await, member(&server).await);
@@ -44,7 +44,7 @@ async fn a_live_broker_keeps_its_registration_and_a_dead_one_does_not() {
 }
 
 #[tokio::test]
-async fn a_broker_that_hangs_does_not_count_as_dead() {
+async fn hung_broker_is_not_treated_as_dead() {
     let server = server().await;
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (first, second) = (member(&server).await, member(&server).await);

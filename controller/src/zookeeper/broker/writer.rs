@@ -1,14 +1,15 @@
-//! The changes that a broker of ZooKeeper mode writes itself: configurations, quotas, SCRAM credentials and delegation tokens.
+//! The changes that a broker writes itself in ZooKeeper mode: configurations, quotas, SCRAM credentials and delegation
+//! tokens.
 //!
 //! ```text
 //!   read the znodes ─▶ decide on them ─▶ write them, if nobody has changed them ─▶ the broker observes them
-//!         ▲                                      │ somebody has
+//!         ▲                                      │ conflict
 //!         └──────────────────────────────────────┘
 //! ```
 //!
-//! A znode has all keys of an entity, and brokers learn of changes with a delay. So a decision on a cached copy could
-//! undo the change of another broker. The multi also checks `/controller`, as with Apache Kafka: a KRaft controller that
-//! takes over the cluster must not miss a change.
+//! One znode holds all keys of an entity, and brokers learn of changes with a delay, so a decision based on a cached
+//! copy could undo another broker's change. As in Apache Kafka, the multi also checks `/controller`, so that a KRaft
+//! controller that takes over the cluster misses no change.
 
 use std::collections::BTreeMap;
 
@@ -32,6 +33,7 @@ pub(crate) fn paths(request: &Request) -> Vec<String> {
         |kind: i8, name: &str| ConfigEntity::Resource(ConfigResource { kind, name: name.to_owned() });
     let user =
         |name: &str| ConfigEntity::Client(QuotaEntity::new(vec![("user".to_owned(), Some(name.to_owned()))]));
+
     let entities: Vec<ConfigEntity> = match request {
         Request::AlterConfigs(request) => {
             request.resources.iter().map(|r| resource(r.resource_type, &r.resource_name)).collect()
@@ -51,19 +53,20 @@ pub(crate) fn paths(request: &Request) -> Vec<String> {
     entities.iter().filter_map(ConfigEntity::path).collect()
 }
 
-/// Decides on the newest state of the znodes at `paths`, and writes the records. Returns the response, and the paths of the
-/// znodes that it is about.
+/// Decides on the current state of the znodes at `paths`, and writes the records. Returns the response, and the paths
+/// of the affected znodes.
 ///
 /// # Errors
-/// ZooKeeper does not respond, there is no controller, or somebody else has changed one of the znodes in this moment.
+/// ZooKeeper does not respond, there is no controller, or another writer has changed one of the znodes concurrently.
 pub(super) async fn change<T>(
     client: &Client,
     mut image: MetadataImage,
     paths: &[String],
     decide: impl Fn(&MetadataImage) -> (Vec<Record>, T),
 ) -> Result<(T, Vec<String>), WriteError> {
+    // Bring the broker's image up to date with the znodes that the request may change.
     let read = configs::read(client.clone(), paths.to_vec()).await?;
-    // Control requests do not carry this level.
+    // The broker's image has no metadata version, because control requests do not carry one.
     image.features.finalized_metadata_version = Some(LEVEL);
     let mut delta = MetadataDelta::new(image);
     for (path, znode) in &read {
@@ -73,35 +76,39 @@ pub(super) async fn change<T>(
             tracing::error!(path, "A configuration in ZooKeeper is not valid, and is replaced");
         }
     }
+
     let image = delta.after().clone();
-    let (records, answer) = decide(&image);
+    let (records, response) = decide(&image);
     if records.is_empty() {
-        return Ok((answer, paths.to_vec()));
+        return Ok((response, paths.to_vec()));
     }
+
     let mut delta = MetadataDelta::new(image);
     if let Err(error) = delta.replay_all(&records) {
         tracing::error!(%error, "A change by the controller conflicts with the current metadata");
         return Err(Error::BadArguments("the change conflicts with the current metadata").into());
     }
+
+    // Make every operation conditional on the version that was read.
     let controller = ControllerZnode::PATH.to_owned();
     let version = client.get_data(&controller).await?.1.version;
     let read: BTreeMap<String, Option<Znode>> = read.into_iter().collect();
     let mut paths = paths.to_vec();
     for mut multi in multis(&delta) {
         for op in &mut multi {
-            // Nobody knows the id of a new token before the decision.
+            // The path of a new token is known only after the decision.
             if matches!(ZnodeKind::of(op.path()), ZnodeKind::DelegationToken(_)) {
                 paths.push(op.path().to_owned());
             }
             *op = match std::mem::replace(op, Op::Check { path: controller.clone(), version }) {
-                // Only the controller knows its epoch.
+                // Only the controller can check its epoch, so check the version of `/controller` instead.
                 Op::Check { .. } => Op::Check { path: controller.clone(), version },
-                op => exact(op, &read),
+                op => conditional(op, &read),
             };
         }
         write_unless_changed(client, multi).await?;
     }
-    Ok((answer, paths))
+    Ok((response, paths))
 }
 
 fn multis(delta: &MetadataDelta) -> Vec<Vec<Op>> {
@@ -115,8 +122,8 @@ fn multis(delta: &MetadataDelta) -> Vec<Vec<Op>> {
     ops::ops(delta, &writer)
 }
 
-/// The operation that succeeds only if the znode is as it was read.
-fn exact(op: Op, read: &BTreeMap<String, Option<Znode>>) -> Op {
+/// Makes an operation succeed only if the znode is unchanged since it was read.
+fn conditional(op: Op, read: &BTreeMap<String, Option<Znode>>) -> Op {
     let known = read.get(op.path()).cloned();
     match (op, known) {
         (Op::Create { path, data } | Op::Set { path, data, .. }, Some(Some(znode))) => {
@@ -157,7 +164,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn two_brokers_that_know_nothing_of_each_other_keep_each_others_changes() {
+    async fn concurrent_config_changes_from_two_brokers_are_both_kept() {
         let keys = [("clientPortAddress", "127.0.0.1"), ("clientPort", "0")];
         let keys = keys.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let server = Service::start(Config::new(BTreeMap::from(keys)).unwrap()).await.unwrap();

@@ -1,4 +1,4 @@
-//! The znodes that CreateAcls or DeleteAcls has changed, as the response of the controller shows them.
+//! Finds the znodes that a CreateAcls or DeleteAcls request has changed, from the controller's response.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use protocol::request::{RequestHeader, parse_response_header};
 use protocol::versions::ApiKey;
 use protocol::{Decodable, guard};
 
-/// The paths of the lists of ACLs. `response` has header and body. `None` if a message cannot be read.
+/// The paths of the changed ACL znodes. `response` includes its header. `None` if a message cannot be decoded.
 pub(super) fn changed(header: &RequestHeader, mut request: Bytes, response: &Bytes) -> Option<Vec<String>> {
     let version = header.api_version;
     let (_, start) = parse_response_header(header.api_key, version, response).ok()?;
@@ -17,6 +17,7 @@ pub(super) fn changed(header: &RequestHeader, mut request: Bytes, response: &Byt
     let path = |resource_type, pattern_type, name: &str| {
         ResourcePattern { resource_type, pattern_type, name: name.to_owned() }.path()
     };
+
     let paths: BTreeSet<String> = if header.api_key == ApiKey::CREATE_ACLS {
         let creations = CreateAclsRequest::decode(&mut request, version).ok()?.creations;
         let results = guard::decode_response::<CreateAclsRequest>(version, response).ok()?.results;

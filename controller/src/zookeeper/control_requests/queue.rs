@@ -1,12 +1,12 @@
-//! The control requests for one broker: those of each delta, sent one at a time. The code is pure.
+//! The queue of control requests for one broker, which are sent one at a time. This module does no IO.
 //!
 //! Invariants:
 //!
-//! - A request is repeated until the broker responds. Only then is the next one sent, so a broker never learns of a change
-//!   before an older one.
-//! - A refused LeaderAndIsr is not repeated. A broker of Apache Kafka can fail in the middle of it, for example when its session
-//!   with ZooKeeper expires. It has noted the leader epochs then, and ignores the same roles for ever. So the controller
-//!   gives the roles again, with new epochs.
+//! - A request is retried until the broker responds. Only then is the next one sent, so the broker sees changes in
+//!   order.
+//! - A rejected LeaderAndIsr request is not retried as it is. An Apache Kafka broker can fail halfway through one, for
+//!   example when its ZooKeeper session expires. It has then recorded the leader epochs, and would ignore the same
+//!   request forever. The controller sends the partitions again with new leader epochs instead.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,9 +27,10 @@ use protocol::messages::{
 use crate::event::Event;
 use crate::store::zookeeper::deletions::Deletions;
 
-/// The time after the first refusal of LeaderAndIsr until the broker gets its roles again. It doubles with each refusal.
+/// The backoff after a broker first rejects LeaderAndIsr. It doubles with each rejection, up to [`MAX_DOUBLINGS`]
+/// times.
 const RESEND_BACKOFF: Duration = Duration::from_millis(100);
-const DOUBLED_MAX: u32 = 9;
+const MAX_DOUBLINGS: u32 = 9;
 
 /// The response of a broker to a control request.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,12 +49,12 @@ impl ControlResponse {
         self.error() == ErrorCode::NONE
     }
 
-    /// The error of the whole request.
+    /// The top-level error.
     fn error(&self) -> ErrorCode {
         ErrorCode(match self {
-            Self::UpdateMetadata(answer) => answer.error_code,
-            Self::LeaderAndIsr(answer) => answer.error_code,
-            Self::StopReplica(answer) => answer.error_code,
+            Self::UpdateMetadata(response) => response.error_code,
+            Self::LeaderAndIsr(response) => response.error_code,
+            Self::StopReplica(response) => response.error_code,
         })
     }
 }
@@ -69,7 +70,7 @@ pub(crate) struct ControlRoute {
     pub(crate) controller_id: i32,
     /// Its epoch.
     pub(crate) controller_epoch: i32,
-    /// The name of the listener between brokers.
+    /// The name of the inter-broker listener.
     pub(crate) listener: String,
     /// The id of the broker.
     pub(crate) broker: i32,
@@ -79,132 +80,158 @@ pub(crate) struct ControlRoute {
 
 impl ControlRoute {
     fn sender(&self) -> Sender<'_> {
-        let (controller_id, controller_epoch) = (self.controller_id, self.controller_epoch);
-        Sender { controller_id, controller_epoch, listener: &self.listener }
+        Sender {
+            controller_id: self.controller_id,
+            controller_epoch: self.controller_epoch,
+            listener: &self.listener,
+        }
     }
 }
 
-/// The control requests that one broker has yet to get.
+/// The control requests that one broker has not acknowledged yet.
 pub(crate) struct ControlQueue {
-    pair: ControlRoute,
+    route: ControlRoute,
     deletions: Deletions,
-    /// The metadata that the requests are about.
+    /// The image that the queued requests were built from.
     image: MetadataImage,
     requests: VecDeque<Arc<ControlRequest>>,
-    /// The last request of a delta deletes the replicas of deleted topics. It is made when the others are answered.
+    /// The StopReplica request for deleted topics. It comes last, and is built once the other requests are
+    /// acknowledged.
     deletes: Deletes,
     /// The offset up to which the broker has applied the metadata.
-    told: i64,
-    /// How often the broker has refused LeaderAndIsr since it accepted one.
-    refusals: u32,
+    applied_offset: i64,
+    /// How many LeaderAndIsr requests in a row the broker has rejected.
+    rejections: u32,
 }
 
-/// The request that deletes the replicas of deleted topics.
+/// The state of the StopReplica request for deleted topics.
 enum Deletes {
-    /// There is none now.
+    /// No such request is pending.
     No,
-    /// It is made after the other requests.
+    /// It will be built after the other requests.
     Later,
-    /// It is the request that is left, for these topics.
+    /// It is the only request in the queue, and covers these topics.
     Now(Vec<Arc<TopicImage>>),
 }
 
 impl ControlQueue {
-    pub(crate) fn new(pair: ControlRoute, deletions: Deletions) -> Self {
-        let (image, requests) = (MetadataImage::empty(), VecDeque::new());
-        Self { pair, deletions, image, requests, deletes: Deletes::No, told: -1, refusals: 0 }
+    pub(crate) fn new(route: ControlRoute, deletions: Deletions) -> Self {
+        Self {
+            route,
+            deletions,
+            image: MetadataImage::empty(),
+            requests: VecDeque::new(),
+            deletes: Deletes::No,
+            applied_offset: -1,
+            rejections: 0,
+        }
     }
 
     /// Queues the requests for a delta. Those of the previous delta must all be acknowledged.
     pub(crate) fn begin(&mut self, delta: &MetadataDelta) {
         self.image = delta.after().clone();
-        let requests = plan(delta, self.pair.sender(), self.pair.broker, &self.deletions.all());
+        let requests = plan(delta, self.route.sender(), self.route.broker, &self.deletions.all());
         self.requests = requests.into_iter().map(Arc::new).collect();
         self.deletes = Deletes::Later;
     }
 
-    /// Begins to repeat the roles of all replicas in `image`.
+    /// Queues LeaderAndIsr requests for all of the broker's replicas in `image`.
     pub(crate) fn repeat_roles(&mut self, image: &MetadataImage) {
         self.image = image.clone();
-        let requests = everything(image, self.pair.sender(), self.pair.broker).into_iter();
+        let requests = everything(image, self.route.sender(), self.route.broker).into_iter();
         let requests = requests.filter(|request| matches!(request, ControlRequest::LeaderAndIsr(_)));
         self.requests = requests.map(Arc::new).collect();
     }
 
-    /// The request to send now, or to send again. `None` if the broker knows everything.
+    /// The request to send or retry now. `None` if the broker is up to date.
     pub(crate) fn next(&mut self) -> Option<Arc<ControlRequest>> {
         if self.requests.is_empty() && matches!(self.deletes, Deletes::Later) {
-            let deleted = self.deletions.of(self.pair.broker);
-            let request = delete_replicas(&self.image, self.pair.sender(), self.pair.broker, &deleted);
+            let deleted = self.deletions.of(self.route.broker);
+            let request = delete_replicas(&self.image, self.route.sender(), self.route.broker, &deleted);
             self.deletes = request.as_ref().map_or(Deletes::No, |_| Deletes::Now(deleted));
             self.requests.extend(request.map(ControlRequest::StopReplica).map(Arc::new));
+
+            // With nothing to delete, the broker has applied the whole delta.
             if self.requests.is_empty() {
-                self.told = self.image.provenance.last_offset;
+                self.applied_offset = self.image.provenance.last_offset;
             }
         }
         self.requests.front().cloned()
     }
 
-    /// No response came: the connection has ended.
-    pub(crate) fn is_lost(&mut self) {
+    /// Handles a connection that was lost before the response came. The request stays queued, and is sent again.
+    pub(crate) fn on_connection_lost(&mut self) {
         if planted::is(Bug::ControlRequestForgotten) {
             self.requests.pop_front();
         }
     }
 
-    /// Takes the response to the request of [`ControlQueue::next`]. Returns what the controller must decide on.
-    pub(crate) fn take(&mut self, answer: &ControlResponse) -> Result<Option<Event>, Replaced> {
-        match answer.error() {
+    /// Handles the response to the request from [`ControlQueue::next`]. Returns an event for the controller's loop, if
+    /// one results.
+    pub(crate) fn take(&mut self, response: &ControlResponse) -> Result<Option<Event>, Replaced> {
+        match response.error() {
             ErrorCode::STALE_CONTROLLER_EPOCH | ErrorCode::STALE_BROKER_EPOCH => return Err(Replaced),
             ErrorCode::NONE => drop(self.requests.pop_front()),
             code => {
-                let (broker, error) = (self.pair.broker, code.name());
-                tracing::warn!(broker, error, "A broker rejected a control request");
-                return Ok(self.refused());
+                tracing::warn!(
+                    broker = self.route.broker,
+                    error = code.name(),
+                    "A broker rejected a control request"
+                );
+                return Ok(self.on_rejected());
             }
         }
-        match answer {
+
+        match response {
             ControlResponse::UpdateMetadata(_) => {}
-            ControlResponse::LeaderAndIsr(answer) => {
-                self.refusals = 0;
-                return Ok(self.report(answer));
+            ControlResponse::LeaderAndIsr(response) => {
+                self.rejections = 0;
+                return Ok(self.report(response));
             }
-            ControlResponse::StopReplica(answer) => self.confirm(answer),
+            ControlResponse::StopReplica(response) => self.confirm(response),
         }
         Ok(None)
     }
 
-    /// The broker refuses the request of [`ControlQueue::next`].
-    fn refused(&mut self) -> Option<Event> {
+    /// Handles a rejection. A LeaderAndIsr request is dropped and reported, and any other request stays queued.
+    fn on_rejected(&mut self) -> Option<Event> {
         let Some(ControlRequest::LeaderAndIsr(request)) = self.requests.front().map(AsRef::as_ref) else {
             return None;
         };
+
         let replicas = request.topic_states.iter().flat_map(|topic| {
             topic.partition_states.iter().map(|state| (topic.topic_id, state.partition_index))
         });
-        let (broker, epoch) = (self.pair.broker, self.pair.broker_epoch);
-        let refused = Event::RolesRefused { broker, epoch, replicas: replicas.collect() };
+        let refused = Event::RolesRefused {
+            broker: self.route.broker,
+            epoch: self.route.broker_epoch,
+            replicas: replicas.collect(),
+        };
+
         self.requests.pop_front();
-        self.refusals += 1;
+        self.rejections += 1;
         Some(refused)
     }
 
-    /// How long the controller waits before it acts on the broker's response. New leader epochs disturb the other replicas
-    /// too, so this backs off exponentially for a broker that keeps refusing LeaderAndIsr.
+    /// How long to wait before acting on the broker's response. New leader epochs also disrupt the other replicas, so
+    /// this backs off exponentially while the broker keeps rejecting LeaderAndIsr.
     pub(crate) fn backoff(&self) -> Duration {
-        self.refusals
-            .checked_sub(1)
-            .map_or(Duration::ZERO, |more| RESEND_BACKOFF * (1 << more.min(DOUBLED_MAX)))
+        match self.rejections {
+            0 => Duration::ZERO,
+            count => RESEND_BACKOFF * (1 << (count - 1).min(MAX_DOUBLINGS)),
+        }
     }
 
-    /// The replicas whose log directory has failed, or works again.
-    fn report(&self, answer: &LeaderAndIsrResponse) -> Option<Event> {
-        let (mut offline, mut online) = (Vec::new(), Vec::new());
-        for topic in &answer.topics {
+    /// Reports the replicas that have gone offline or come back online, according to a LeaderAndIsr response.
+    fn report(&self, response: &LeaderAndIsrResponse) -> Option<Event> {
+        let mut offline = Vec::new();
+        let mut online = Vec::new();
+        for topic in &response.topics {
             for result in &topic.partition_errors {
-                let (topic_id, partition) = (topic.topic_id, result.partition_index);
+                let topic_id = topic.topic_id;
+                let partition = result.partition_index;
                 let known = self.image.topics.partition(topic_id, partition);
-                let is_lost = known.and_then(|known| known.directory(self.pair.broker)) == Some(LOST);
+                let is_lost = known.and_then(|known| known.directory(self.route.broker)) == Some(LOST);
                 let is_offline = result.error_code == ErrorCode::KAFKA_STORAGE_ERROR.code();
                 match (is_offline, is_lost) {
                     (true, false) => offline.push((topic_id, partition)),
@@ -213,29 +240,39 @@ impl ControlQueue {
                 }
             }
         }
-        let (broker, epoch) = (self.pair.broker, self.pair.broker_epoch);
-        let is_news = !offline.is_empty() || !online.is_empty();
-        is_news.then_some(Event::ReplicasReported { broker, epoch, offline, online })
+
+        if offline.is_empty() && online.is_empty() {
+            return None;
+        }
+        Some(Event::ReplicasReported {
+            broker: self.route.broker,
+            epoch: self.route.broker_epoch,
+            offline,
+            online,
+        })
     }
 
-    fn confirm(&mut self, answer: &StopReplicaResponse) {
+    /// Confirms the deletion of each topic whose replicas the broker has deleted without an error.
+    fn confirm(&mut self, response: &StopReplicaResponse) {
         let Deletes::Now(deleted) = &self.deletes else { return };
+
         let failed = |topic: &TopicImage| {
-            let mut errors = answer.partition_errors.iter();
+            let mut errors = response.partition_errors.iter();
             errors.any(|error| error.error_code != 0 && error.topic_name == topic.name.as_str())
         };
         let gone = deleted.iter().filter(|topic| !failed(topic));
-        gone.for_each(|topic| self.deletions.confirm(topic, self.pair.broker));
+        gone.for_each(|topic| self.deletions.confirm(topic, self.route.broker));
+
         self.deletes = Deletes::No;
-        self.told = self.image.provenance.last_offset;
+        self.applied_offset = self.image.provenance.last_offset;
     }
 
-    /// The heartbeat that a response stands for in the controller's loop: the broker is alive, and has reached this offset.
+    /// A heartbeat on the broker's behalf, with the offset that it has applied.
     pub(crate) fn heartbeat(&self) -> BrokerHeartbeatRequest {
         BrokerHeartbeatRequest::default()
-            .with_broker_id(BrokerId(self.pair.broker))
-            .with_broker_epoch(self.pair.broker_epoch)
-            .with_current_metadata_offset(self.told)
+            .with_broker_id(BrokerId(self.route.broker))
+            .with_broker_epoch(self.route.broker_epoch)
+            .with_current_metadata_offset(self.applied_offset)
     }
 }
 
@@ -269,15 +306,15 @@ mod tests {
     }
 
     #[test]
-    fn refused_roles_come_again_with_new_epochs() {
-        let pair = ControlRoute {
+    fn rejected_leader_and_isr_is_reported_and_other_rejected_requests_are_retried() {
+        let route = ControlRoute {
             controller_id: 1,
             controller_epoch: 3,
             listener: "PLAINTEXT".to_owned(),
             broker: 2,
             broker_epoch: 40,
         };
-        let mut queue = ControlQueue::new(pair, Deletions::new().0);
+        let mut queue = ControlQueue::new(route, Deletions::new().0);
         queue.begin(&registered());
         let error_code = ErrorCode::UNKNOWN_SERVER_ERROR.code();
         let refused = ControlResponse::UpdateMetadata(UpdateMetadataResponse { error_code });

@@ -1,11 +1,13 @@
-//! Repairs what a power loss, or a copy of a running node, leaves of the metadata log. It runs only if the log fails to open.
+//! Repairs the metadata log after a power loss, or after it was copied from a running node. This runs only if the log
+//! fails to open.
 //!
-//! - Segments that the newest snapshot covers are removed if one of them is invalid or missing. Retention may have deleted it
-//!   during a copy.
+//! - Segments that the newest snapshot covers are removed if one of them is invalid or missing. Retention may have
+//!   deleted a segment while the directory was being copied.
 //! - At or above the synced end, the log is truncated at the first batch that is invalid or missing. Unsynced pages and segments
 //!   reach the disk in any order, so valid batches may follow it.
-//! - Below the synced end, the last segment may end after a complete batch, because it was copied before the synced end was.
-//!   An incomplete batch is refused there: a complete one with a corrupt length can look the same.
+//! - The last segment may end below the synced end if it ends with a complete batch, since it may have been copied
+//!   before the checkpoint file. An incomplete batch is rejected there, because a complete batch with a corrupt length
+//!   can look the same.
 //! - A log without any segment starts at its newest snapshot, or empty, as in Kafka.
 //!
 //! Removed bytes are kept in `.quarantined` files. Anything else is corruption, and no file is changed.
@@ -27,6 +29,8 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> Result<O
     if segments.is_empty() {
         return Ok(Some(0));
     }
+
+    // Start at the segment where the snapshot ends, and scan forward to the first invalid batch or gap.
     let Some(first) = segments.iter().rposition(|base_offset| *base_offset <= snapshot_end) else {
         return Ok(None);
     };
@@ -39,13 +43,18 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> Result<O
         }
         last += 1;
     };
-    let (rest, later) = (&bytes[valid_bytes..], &segments[last + 1..]);
+
+    // Below the synced end, anything but a clean end of the last segment is corruption.
+    let rest = &bytes[valid_bytes..];
+    let later = &segments[last + 1..];
     if end < synced_end && (end == 0 || !later.is_empty() || !rest.is_empty()) {
         return Ok(None);
     }
+
+    // Remove everything after the valid part.
     if !rest.is_empty() {
-        // The storage layer removes an ordinary torn write itself. These bytes may be committed records, because the synced end is
-        // too low after a power loss, and after Apache Kafka has used the directory.
+        // The storage layer removes an ordinary torn write by itself. These bytes may be committed records, because the
+        // synced end can be too low after a power loss, or after Apache Kafka has used the directory.
         let segment = path(segments[last]);
         let copy = quarantine_path(&segment, valid_bytes as u64);
         let cause = format!(
@@ -59,6 +68,8 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> Result<O
         durable::sync_all(&file, dir)?;
     }
     quarantine(dir, later, "follow an incomplete write")?;
+
+    // The earlier segments are covered by the snapshot, so they can all go if one is damaged.
     for pair in segments[..=first].windows(2) {
         let bytes = fs::read(path(pair[0]))?;
         if valid_prefix(&bytes, pair[0]) != (bytes.len(), pair[1]) {
@@ -69,21 +80,23 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> Result<O
     Ok(Some(end))
 }
 
-/// Handles a log that may lack records which this node has acknowledged. Its vote could elect a leader without them, so a voter
-/// of a static quorum votes like one with a new disk until it has caught up. A dynamic quorum has no such state.
+/// Handles a log that may have lost records that this node has acknowledged. Its vote could elect a leader without
+/// them, so a voter of a static quorum votes as if it had a new disk until it has caught up. A dynamic quorum has no
+/// such state.
 pub(super) fn report_lost_records(dir: &Path, cause: &str) -> Result<(), OpenError> {
     tracing::error!(
         "The metadata log in {} {cause}. The missing records are fetched from the quorum's leader. They are lost if this is \
          the only controller, or if a leader without them is elected first",
         dir.display()
     );
+
     // Only the format of a static quorum, which lists the voters, can store the flag.
     let unknown = || QuorumState { current_voters: Some(Vec::new()), ..QuorumState::default() };
     let state = QuorumState { is_newcomer: true, ..read_quorum_state(dir)?.unwrap_or_else(unknown) };
     Ok(durable::replace(&dir.join(raft::quorum_state::FILE_NAME), state.encode().as_bytes())?)
 }
 
-/// Takes whole segments out of the log.
+/// Removes whole segments from the log by renaming them.
 fn quarantine(dir: &Path, base_offsets: &[i64], reason: &str) -> Result<(), OpenError> {
     if base_offsets.is_empty() {
         return Ok(());
@@ -110,12 +123,14 @@ fn base_offsets(dir: &Path) -> io::Result<Vec<i64>> {
 
 /// The size and the end offset of the valid, consecutive batches at the start of a segment.
 fn valid_prefix(bytes: &[u8], base_offset: i64) -> (usize, i64) {
-    let (mut size, mut end) = (0, base_offset);
+    let mut size = 0;
+    let mut end = base_offset;
     for batch in raft::batch::batches(bytes).map_while(Result::ok) {
         if batch.base_offset() != end {
             break;
         }
-        (size, end) = (size + batch.bytes().len(), batch.next_offset());
+        size += batch.bytes().len();
+        end = batch.next_offset();
     }
     (size, end)
 }

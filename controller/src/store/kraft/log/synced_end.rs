@@ -1,13 +1,14 @@
-//! A file that says how far the metadata log is on the disk. At the next start, an invalid batch
-//! below that offset is corruption, and one above it is a torn write.
+//! A checkpoint file with the offset up to which the metadata log is synced. At startup, an invalid batch below that
+//! offset is corruption, and one above it is a torn write.
 //!
-//! The log alone cannot tell a lost record, which was acknowledged, from a record that was never written completely.
-//! The file has the name and the format of Kafka's `recovery-point-offset-checkpoint`; Kafka ignores it in this directory.
+//! The log alone cannot distinguish an acknowledged record that was lost from one that was never written completely.
+//! The file has the name and format of Kafka's `recovery-point-offset-checkpoint`, which Kafka ignores in this
+//! directory.
 //!
 //! The offset must never be too high. It is written in place:
 //!
 //! - Raising it needs no sync. After a power loss it may be too low, so [`super::repair`] does not rely on it alone.
-//! - Creating it is synced, and so is lowering it before the log is cut.
+//! - Creating the file is synced, and so is lowering the offset before the log is truncated.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -18,14 +19,14 @@ use storage::{StorageError, durable};
 
 /// Kafka's name for the file (`LogManager.RECOVERY_POINT_CHECKPOINT_FILE`).
 const FILE_NAME: &str = "recovery-point-offset-checkpoint";
-const BEFORE: &str = "0\n1\n__cluster_metadata 0 ";
+const PREFIX: &str = "0\n1\n__cluster_metadata 0 ";
 
-/// The content. Its length is always the same.
+/// The content of the file. Its length is constant, so it can be overwritten in place.
 fn text(offset: i64) -> String {
-    format!("{BEFORE}{offset:020}\n")
+    format!("{PREFIX}{offset:020}\n")
 }
 
-/// The open file.
+/// The open checkpoint file.
 #[derive(Debug)]
 pub(crate) struct SyncedEnd {
     file: File,
@@ -40,7 +41,8 @@ impl SyncedEnd {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(e),
         };
-        let offset = text.strip_prefix(BEFORE).and_then(|rest| rest.trim_end().parse().ok());
+
+        let offset = text.strip_prefix(PREFIX).and_then(|rest| rest.trim_end().parse().ok());
         if offset.is_none() {
             tracing::warn!(path = %dir.join(FILE_NAME).display(), "The end of the metadata log cannot be checked");
         }
@@ -52,6 +54,7 @@ impl SyncedEnd {
         let path = dir.join(FILE_NAME);
         let offset = stored.unwrap_or(0).min(log_end);
         let content = text(offset);
+
         let open = || OpenOptions::new().write(true).open(&path);
         if fs::read(&path).is_ok_and(|found| found == content.as_bytes())
             && let Ok(file) = open()
@@ -64,13 +67,13 @@ impl SyncedEnd {
         Ok(SyncedEnd { file: open().map_err(StorageError::of("open", &path))?, offset })
     }
 
-    /// Notes that everything below `offset` is on the disk.
+    /// Records that everything below `offset` is synced.
     pub(super) fn set(&mut self, offset: i64) -> io::Result<()> {
         self.offset = offset;
         self.file.write_all_at(text(offset).as_bytes(), 0)
     }
 
-    /// The log is about to end at `offset`. The lower offset is durable when this returns.
+    /// Lowers the offset durably, before the log is truncated to `offset`.
     pub(super) fn lower(&mut self, offset: i64) -> io::Result<()> {
         if offset >= self.offset {
             return Ok(());

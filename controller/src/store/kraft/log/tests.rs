@@ -109,7 +109,7 @@ fn a_log_whose_segments_were_all_removed_starts_as_a_newcomer() {
 }
 
 #[test]
-fn a_copy_that_ends_within_a_batch_starts_once_it_is_truncated_where_the_error_says() {
+fn copy_that_ends_inside_a_batch_opens_after_truncation_at_the_reported_position() {
     for (kept, end) in [(5, 4), (70, 4), (BATCH_SIZE + 26, 5)] {
         let (temporary, [.., last]) = three_segments();
         let copy = &fs::read(&last).unwrap()[..kept];
@@ -139,7 +139,7 @@ fn a_last_batch_with_a_corrupt_length_and_corrupt_contents_is_refused() {
 }
 
 #[test]
-fn a_hole_above_the_synced_end_is_a_torn_write() {
+fn invalid_batch_above_the_synced_end_is_treated_as_a_torn_write() {
     let losses: [fn(&mut Vec<u8>); 3] = [Vec::clear, |bytes| bytes[..40].fill(0), |bytes| bytes[16] = 3];
     for lose in losses {
         let (temporary, [_, middle, last]) = three_segments();
@@ -155,7 +155,7 @@ fn a_hole_above_the_synced_end_is_a_torn_write() {
 }
 
 #[test]
-fn corruption_above_an_outdated_synced_end_is_kept_and_withholds_the_vote() {
+fn corruption_above_the_synced_end_is_quarantined_and_makes_the_node_a_newcomer() {
     for has_quorum_state in [true, false] {
         let (temporary, [.., last]) = three_segments();
         SyncedEnd::open(last.parent().unwrap(), Some(6), 1).unwrap();
@@ -242,7 +242,7 @@ fn empty_and_zero_filled_files_are_rebuilt() {
 }
 
 #[test]
-fn a_log_that_was_cut_on_purpose_is_opened() {
+fn log_reopens_after_truncation_and_after_a_snapshot_install() {
     let temporary = tempfile::tempdir().unwrap();
     let mut log = KraftLog::open(temporary.path(), config()).unwrap();
     for _ in 0..4 {
@@ -259,9 +259,9 @@ fn a_log_that_was_cut_on_purpose_is_opened() {
     assert_eq!(KraftLog::open(temporary.path(), config()).unwrap().log_end_offset(), 1);
 }
 
-/// The process may end when the leader's snapshot is in place and the log has not been restarted at its end.
+/// The process may exit after the leader's snapshot is in place, but before the log is restarted at its end.
 #[test]
-fn records_in_a_snapshot_may_be_missing_in_the_log() {
+fn log_may_lack_records_that_a_snapshot_covers() {
     let temporary = tempfile::tempdir().unwrap();
     let mut log = KraftLog::open(temporary.path(), config()).unwrap();
     for _ in 0..4 {
@@ -281,7 +281,7 @@ fn records_in_a_snapshot_may_be_missing_in_the_log() {
 }
 
 #[test]
-fn a_number_that_cannot_be_read_is_written_anew() {
+fn unparsable_synced_end_file_is_rewritten() {
     let temporary = tempfile::tempdir().unwrap();
     let mut log = KraftLog::open(temporary.path(), config()).unwrap();
     append(&mut log);

@@ -1,12 +1,13 @@
-//! The election of a controller. Whoever creates `/controller` wins, and raises `/controller_epoch` in the same multi.
+//! The controller election. The node that creates `/controller` wins, and increments `/controller_epoch` in the same
+//! multi.
 
-/// `/controller`, as a candidate sees it.
+/// The owner of `/controller`, from a candidate's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Holder {
     /// The znode does not exist.
     Nobody,
-    /// The session of this candidate has created it. The candidate has won and has not heard of it, or it was the
-    /// controller and is in doubt about a write.
+    /// This candidate's session owns it. Either it won and missed the response, or it stepped down because the outcome
+    /// of a write is unknown.
     ThisNode {
         /// The version of the znode.
         version: i32,
@@ -20,9 +21,9 @@ pub(super) enum Holder {
 /// `/controller_epoch`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Epoch {
-    /// Its data.
+    /// The controller epoch, which is the znode's data.
     pub(super) epoch: i32,
-    /// Its version.
+    /// The znode's version.
     pub(super) version: i32,
 }
 
@@ -33,19 +34,19 @@ pub(super) enum Step {
     Wait,
     /// Creates `/controller_epoch` with the epoch 0.
     CreateEpoch,
-    /// Sends a multi: takes `/controller`, and replaces `before` by `after`.
+    /// Sends a multi that claims `/controller`, and changes the epoch from `before` to `after`.
     Claim {
-        /// The version of a `/controller` that this node has already; `None` to create it.
+        /// The version of `/controller` if this node already owns it; `None` to create it.
         held: Option<i32>,
         before: Epoch,
         after: Epoch,
     },
-    /// Gives up for ever.
+    /// Gives up permanently.
     Refuse,
 }
 
 impl Holder {
-    /// The holder, from the owner of the znode.
+    /// Classifies the znode by its ephemeral owner, which is 0 for a persistent znode.
     pub(super) fn of(owner: i64, version: i32, own_session: i64) -> Self {
         match owner {
             0 => Self::KraftQuorum,
@@ -57,8 +58,8 @@ impl Holder {
 
 /// The next step of a candidate.
 ///
-/// A node that has `/controller` already claims a new epoch. All its writes of the old epoch have then either happened, or
-/// never will.
+/// A node that already owns `/controller` still claims a new epoch. After that, each of its writes from the old epoch
+/// has either been applied or never will be.
 pub(super) fn next_step(holder: Holder, epoch: Option<Epoch>) -> Step {
     let held = match holder {
         Holder::Other => return Step::Wait,
@@ -75,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_one_who_finds_no_other_controller_claims_the_next_epoch() {
+    fn candidate_claims_the_next_epoch_unless_another_controller_exists() {
         let before = Epoch { epoch: 7, version: 9 };
         let after = Epoch { epoch: 8, version: 10 };
         let step = |owner| next_step(Holder::of(owner, 3, 42), Some(before));

@@ -21,30 +21,30 @@ use crate::store::zookeeper::multis::MultiBuilder;
 use crate::store::zookeeper::session::survey::Survey;
 use crate::store::zookeeper::session::watcher::{Found, Notifications, ReadResult, Target, Watch, ZnodeRead};
 
-/// The pause after a setback.
+/// The backoff before the election is restarted after a failure.
 const RETRY_BACKOFF_MS: i64 = 100;
 
 const MIGRATED: &str = "a KRaft controller has taken over this cluster: /controller is persistent. If that was `minikafka \
      migrate`, start this node in KRaft mode, or roll back with `minikafka migrate --undo`";
 
-/// What the store wants.
+/// A command from the store.
 #[derive(Debug)]
 pub(crate) enum Command {
-    /// Sends the multis in their order. [`KeeperEvent::Written`] follows.
+    /// Sends the multis in order. [`KeeperEvent::Written`] follows.
     Write(Arc<[Vec<Op>]>),
-    /// Reads these once more, all at once. [`KeeperEvent::Found`] follows.
+    /// Reads these targets in one batch. [`KeeperEvent::Found`] follows.
     Read(Vec<Target>),
 }
 
-/// What the store must know.
+/// An event for the store.
 pub(crate) enum KeeperEvent {
     /// This node is the controller.
     Elected(Box<Elected>),
     /// The oldest write is durable.
     Written,
-    /// What was read together, because a watch has fired or because of a command.
+    /// The results of one batch of reads, caused by watches or by a command.
     Found(Vec<(Target, Found)>),
-    /// This node is no longer the controller. Commands of its epoch have no effect any more.
+    /// This node is no longer the controller. Remaining commands from its epoch are dropped.
     SteppedBack,
     /// The session is closed.
     Stopped,
@@ -57,94 +57,100 @@ pub(crate) struct Elected {
     pub(in crate::store::zookeeper) multi_builder: MultiBuilder,
     /// All metadata.
     pub(crate) tree: Tree,
-    /// The notifications that were there before.
+    /// The notifications that already existed when the metadata was read.
     pub(crate) notifications: Notifications,
 }
 
-/// What has happened.
+/// An input to the state machine.
 pub(crate) enum Input {
-    /// A client has this session, and no watch.
+    /// A new client is connected with this session id. It has no watches yet.
     Connected(i64),
-    /// The client has given up its session, or has heard of its end. The open question gets no reply.
+    /// The client has abandoned its session, or the session has expired. The request in flight gets no reply.
     Disconnected,
-    /// The watch on this has fired.
+    /// The watch on this target has fired.
     Fired(Target),
-    /// The reply to the open question.
+    /// The reply to the request in flight.
     Replied(Reply),
-    /// The connection has ended, and the outcome of the open question is unknown.
+    /// The connection was lost, so the outcome of the request in flight is unknown.
     ConnectionLost,
-    /// The open question has failed for this reason.
+    /// The request in flight has failed for this reason.
     Failed(String),
-    /// What the store of this controller epoch wants.
+    /// A command from the store, with its controller epoch.
     Command(i32, Command),
-    /// The process of [`KeeperRules::waits_for`] looks dead.
+    /// The controller that [`KeeperRules::waits_for`] returns looks dead.
     ControllerLooksDead,
-    /// Time has passed, or other inputs have come.
+    /// Starts any work that is due.
     Tick,
 }
 
-/// A question to ZooKeeper.
+/// A request to ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeeperRequest {
-    /// Reads, one after the other.
+    /// Performs the reads in order.
     Read(Vec<ZnodeRead>),
-    /// Carries out all operations, or none. `/controller` and `/brokers/ids/N` are ephemeral.
+    /// Applies all operations or none. `/controller` and `/brokers/ids/N` are created as ephemeral znodes.
     Write(Vec<Op>),
 }
 
-/// The response to a question.
+/// The reply to a [`KeeperRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// One result for each read.
     Read(Vec<ReadResult>),
-    /// The number of the first operation that was refused, and why.
+    /// On failure, the index of the first rejected operation and its error.
     Written(Result<(), (usize, OpError)>),
 }
 
+/// The stages of the election, in the order in which a winning candidate goes through them.
 #[derive(Debug)]
 enum Stage {
     /// There is no session, or this node can never be the controller.
-    Away,
-    /// After a setback, until this time.
-    Pauses(i64),
-    LooksForHolder,
-    ReadsEpoch(Holder),
-    /// Waits until `/controller` changes. The epoch and the id are those of the controller that it names.
-    Waits(Epoch, Option<i32>),
-    /// Deletes `/controller`, because its process looks dead.
-    Outlives,
-    CreatesEpoch,
-    Claims(Epoch),
-    CreatesFeatures(Epoch),
-    LooksAtItself(Epoch),
-    Surveys(Epoch, Survey, Vec<Target>),
-    Leads(Epoch, Work),
+    Inactive,
+    /// Waiting until this time before the election is restarted.
+    BackingOff(i64),
+    /// Reading `/controller`.
+    ReadingHolder,
+    /// Reading `/controller_epoch`.
+    ReadingEpoch(Holder),
+    /// Waiting for `/controller` to change. Has the current controller's epoch and broker id.
+    Standby(Epoch, Option<i32>),
+    /// Deleting `/controller`, because its owner looks dead.
+    DeletingController,
+    CreatingEpoch,
+    /// Writing the multi that wins the election.
+    Claiming(Epoch),
+    CreatingFeatures(Epoch),
+    /// Reading `/controller` again, to set a watch and to confirm that this session still owns it.
+    ConfirmingClaim(Epoch),
+    /// Loading all metadata. Has the targets of the read in flight.
+    Loading(Epoch, Survey, Vec<Target>),
+    Leading(Epoch, Work),
 }
 
-/// What the controller does.
+/// The active controller's request in flight.
 #[derive(Debug)]
 enum Work {
-    Nothing,
-    /// Writes the first of these multis.
-    Writes(VecDeque<Vec<Op>>),
-    Reads(Vec<Target>),
+    Idle,
+    /// Writing the first of these multis.
+    Writing(VecDeque<Vec<Op>>),
+    Reading(Vec<Target>),
 }
 
-/// A candidate, or the controller.
+/// The state of a candidate, or of the active controller.
 pub(crate) struct KeeperRules {
     broker_id: i32,
     session: i64,
     stage: Stage,
     commands: VecDeque<Command>,
-    /// What the store must hear of.
-    pub(super) news: Vec<KeeperEvent>,
-    /// Why the last leadership or candidacy has ended. The watches count no longer.
-    pub(super) setback: Option<String>,
-    /// The watches that have not fired.
+    /// Events for the store, which the driver drains.
+    pub(super) events: Vec<KeeperEvent>,
+    /// Why this node has stepped down or restarted the election. The driver takes it, and discards its watches.
+    pub(super) restart_reason: Option<String>,
+    /// The watches that are set and have not fired.
     armed: BTreeSet<Target>,
-    /// The watches that have fired, and were not looked at.
+    /// The targets whose watch has fired, and that have not been read again yet.
     fired: BTreeSet<Target>,
-    /// `/controller` has changed since it was read.
+    /// Whether `/controller` has changed since it was read.
     has_holder_changed: bool,
     /// The broker that `/controller` names.
     holder: Option<i32>,
@@ -153,9 +159,9 @@ pub(crate) struct KeeperRules {
     /// The session of a controller that looks dead, until `/controller` is read again.
     dead_owner: Option<i64>,
     request: Option<KeeperRequest>,
-    /// The watches that the last read of targets sets.
+    /// The watch that each read in flight asks for.
     watches: Vec<Watch>,
-    /// Chooses between several things to do.
+    /// Chooses among the kinds of work that are due.
     rng: Rng,
 }
 
@@ -164,10 +170,10 @@ impl KeeperRules {
         Self {
             broker_id,
             session: 0,
-            stage: Stage::Away,
+            stage: Stage::Inactive,
             commands: VecDeque::new(),
-            news: Vec::new(),
-            setback: None,
+            events: Vec::new(),
+            restart_reason: None,
             armed: BTreeSet::new(),
             fired: BTreeSet::new(),
             has_holder_changed: false,
@@ -180,40 +186,42 @@ impl KeeperRules {
         }
     }
 
-    /// Takes an input. [`KeeperRules::ask`] and `news` have what follows.
+    /// Handles an input. The resulting request is in [`KeeperRules::ask`], and the events are in `events`.
     pub(super) fn step(&mut self, input: Input, now: i64) {
         match (input, &self.stage) {
             (Input::Connected(session), _) => {
                 self.session = session;
-                self.stand();
+                self.start_election();
             }
             (Input::Disconnected, _) => {
-                self.set_back(now, "the session has expired, or may have expired");
-                (self.stage, self.request) = (Stage::Away, None);
+                self.back_off(now, "the session has expired, or may have expired");
+                self.stage = Stage::Inactive;
+                self.request = None;
             }
             (Input::Fired(target), _) if target.path() == ControllerZnode::PATH => {
                 self.has_holder_changed = true
             }
             (Input::Fired(target), _) => self.fired.extend(self.armed.take(&target)),
-            (Input::Replied(Reply::Read(seen)), _) => self.has_read(now, seen),
-            (Input::Replied(Reply::Written(result)), _) => self.has_written(now, result),
-            // A read without a reply leaves nothing in doubt.
-            (Input::ConnectionLost, Stage::Leads(_, Work::Reads(targets))) => self.read(&targets.clone()),
-            (Input::ConnectionLost | Input::Failed(_), Stage::Outlives) => {
-                self.stage = Stage::Waits(Epoch::default(), None);
+            (Input::Replied(Reply::Read(results)), _) => self.on_read_reply(now, results),
+            (Input::Replied(Reply::Written(result)), _) => self.on_write_reply(now, result),
+            // A lost read can simply be repeated. A lost write may or may not have been applied.
+            (Input::ConnectionLost, Stage::Leading(_, Work::Reading(targets))) => self.read(&targets.clone()),
+            (Input::ConnectionLost | Input::Failed(_), Stage::DeletingController) => {
+                self.stage = Stage::Standby(Epoch::default(), None);
             }
-            (Input::ConnectionLost, _) => self.set_back(now, "the connection has ended"),
-            (Input::Failed(why), _) => self.set_back(now, &why),
-            (Input::Command(of_epoch, command), Stage::Leads(epoch, _)) if of_epoch == epoch.epoch => {
+            (Input::ConnectionLost, _) => self.back_off(now, "the connection has ended"),
+            (Input::Failed(why), _) => self.back_off(now, &why),
+            // Commands from an earlier controller epoch are dropped.
+            (Input::Command(of_epoch, command), Stage::Leading(epoch, _)) if of_epoch == epoch.epoch => {
                 self.commands.push_back(command);
             }
-            (Input::ControllerLooksDead, &Stage::Waits(epoch, Some(_))) => {
+            (Input::ControllerLooksDead, &Stage::Standby(epoch, Some(_))) => {
                 self.dead_owner = Some(self.owner);
-                self.outlive_controller(epoch);
+                self.delete_dead_controller(epoch);
             }
-            (Input::Tick, Stage::Pauses(until)) if *until <= now => self.stand(),
-            (Input::Tick, Stage::Waits(..)) if self.has_holder_changed => self.stand(),
-            (Input::Tick, Stage::Leads(epoch, Work::Nothing)) => self.work(now, *epoch),
+            (Input::Tick, Stage::BackingOff(until)) if *until <= now => self.start_election(),
+            (Input::Tick, Stage::Standby(..)) if self.has_holder_changed => self.start_election(),
+            (Input::Tick, Stage::Leading(epoch, Work::Idle)) => self.work(now, *epoch),
             (Input::Command(..) | Input::ControllerLooksDead | Input::Tick, _) => {}
         }
     }
@@ -221,61 +229,67 @@ impl KeeperRules {
     /// When [`Input::Tick`] is due.
     pub(crate) fn next_deadline(&self) -> Option<i64> {
         match &self.stage {
-            Stage::Pauses(until) => Some(*until),
+            Stage::BackingOff(until) => Some(*until),
             _ => None,
         }
     }
 
-    /// The id of the controller, while this candidate waits for its end and watches over it.
+    /// The broker id of the active controller, while this node is on standby and monitors it.
     pub(crate) fn waits_for(&self) -> Option<i32> {
-        if let Stage::Waits(_, holder) = self.stage { holder } else { None }
+        if let Stage::Standby(_, holder) = self.stage { holder } else { None }
     }
 
-    /// If another node is the controller already, the epoch has another version.
-    fn outlive_controller(&mut self, epoch: Epoch) {
+    /// Deletes `/controller`. The check of the epoch's version fails if another node has become the controller in the
+    /// meantime.
+    fn delete_dead_controller(&mut self, epoch: Epoch) {
         let check = Op::Check { path: ControllerEpochZnode::PATH.to_owned(), version: epoch.version };
         let delete = Op::Delete { path: ControllerZnode::PATH.to_owned(), version: None };
         self.request = Some(KeeperRequest::Write(vec![check, delete]));
-        self.stage = Stage::Outlives;
+        self.stage = Stage::DeletingController;
     }
 
-    /// The next question, if there is a new one.
+    /// Takes the next request to send, if there is one.
     pub(crate) fn ask(&mut self) -> Option<KeeperRequest> {
         self.request.take()
     }
 
-    fn stand(&mut self) {
-        self.stage = Stage::LooksForHolder;
-        self.request = Some(look(ControllerZnode::PATH, Watch::Always));
+    fn start_election(&mut self) {
+        self.stage = Stage::ReadingHolder;
+        self.request = Some(read_znode(ControllerZnode::PATH, Watch::Always));
     }
 
-    fn set_back(&mut self, now: i64, why: &str) {
+    /// Steps down if this node had won the election, and restarts the election after a backoff.
+    fn back_off(&mut self, now: i64, why: &str) {
         let has_won = matches!(
             self.stage,
-            Stage::CreatesFeatures(_) | Stage::LooksAtItself(_) | Stage::Surveys(..) | Stage::Leads(..)
+            Stage::CreatingFeatures(_) | Stage::ConfirmingClaim(_) | Stage::Loading(..) | Stage::Leading(..)
         );
         if has_won {
-            self.news.push(KeeperEvent::SteppedBack);
+            self.events.push(KeeperEvent::SteppedBack);
         }
+
         self.armed.clear();
         self.fired.clear();
         self.commands.clear();
-        self.setback = Some(why.to_owned());
-        self.stage = Stage::Pauses(now + RETRY_BACKOFF_MS);
+        self.restart_reason = Some(why.to_owned());
+        self.stage = Stage::BackingOff(now + RETRY_BACKOFF_MS);
     }
 
-    /// Begins one of the things that are due. None of them always comes first, so none can starve the others.
+    /// Starts one piece of due work. The kind is chosen at random, so that none can starve the others.
     fn work(&mut self, now: i64, epoch: Epoch) {
         while self.request.is_none()
             && (self.has_holder_changed || !self.fired.is_empty() || !self.commands.is_empty())
         {
             match self.rng.below(3) {
-                0 if self.has_holder_changed => return self.set_back(now, "/controller has changed"),
+                0 if self.has_holder_changed => return self.back_off(now, "/controller has changed"),
                 1 if !self.fired.is_empty() => {
-                    // Somebody may have changed thousands of topics together. They are read at once.
+                    // Thousands of topics may have changed together, so plain znodes are read in one batch. Parent
+                    // znodes and admin znodes are read on their own.
                     let alone = self.fired.extract_if(.., |target| !target.is_plain()).next();
-                    let targets = alone
-                        .map_or_else(|| Vec::from_iter(std::mem::take(&mut self.fired)), |alone| vec![alone]);
+                    let targets = match alone {
+                        Some(alone) => vec![alone],
+                        None => Vec::from_iter(std::mem::take(&mut self.fired)),
+                    };
                     self.begin_read(epoch, targets);
                 }
                 _ => match self.commands.pop_front() {
@@ -289,16 +303,17 @@ impl KeeperRules {
 
     fn begin_read(&mut self, epoch: Epoch, targets: Vec<Target>) {
         self.read(&targets);
-        self.stage = Stage::Leads(epoch, Work::Reads(targets));
+        self.stage = Stage::Leading(epoch, Work::Reading(targets));
     }
 
+    /// Sends the first of the remaining multis, or reports the write as complete if there are none.
     fn write_next(&mut self, epoch: Epoch, multis: VecDeque<Vec<Op>>) {
         if let Some(multi) = multis.front() {
             self.request = Some(KeeperRequest::Write(multi.clone()));
-            self.stage = Stage::Leads(epoch, Work::Writes(multis));
+            self.stage = Stage::Leading(epoch, Work::Writing(multis));
         } else {
-            self.news.push(KeeperEvent::Written);
-            self.stage = Stage::Leads(epoch, Work::Nothing);
+            self.events.push(KeeperEvent::Written);
+            self.stage = Stage::Leading(epoch, Work::Idle);
         }
     }
 
@@ -308,20 +323,23 @@ impl KeeperRules {
         self.request = Some(KeeperRequest::Read(looks));
     }
 
-    /// Notes the watches that this very read has set. An older one may have fired since the read was sent.
-    fn found(&mut self, targets: &[Target], seen: Vec<ReadResult>) -> Vec<Found> {
-        let reads = targets.iter().zip(&self.watches).zip(seen);
-        let found = reads.map(|((target, watch), seen)| {
-            self.armed.extend(watch.is_set(&seen).then(|| target.clone()));
-            target.found(seen)
+    /// Converts the results of a read, and records the watches that this read has set. An older watch is not recorded
+    /// again, because it may have fired since the read was sent.
+    fn found(&mut self, targets: &[Target], results: Vec<ReadResult>) -> Vec<Found> {
+        let reads = targets.iter().zip(&self.watches).zip(results);
+        let found = reads.map(|((target, watch), result)| {
+            if watch.is_set(&result) {
+                self.armed.insert(target.clone());
+            }
+            target.found(result)
         });
         found.collect()
     }
 
-    fn has_read(&mut self, now: i64, seen: Vec<ReadResult>) {
-        let first = seen.first().cloned().unwrap_or_default();
-        match std::mem::replace(&mut self.stage, Stage::Away) {
-            Stage::LooksForHolder => {
+    fn on_read_reply(&mut self, now: i64, results: Vec<ReadResult>) {
+        let first = results.first().cloned().unwrap_or_default();
+        match std::mem::replace(&mut self.stage, Stage::Inactive) {
+            Stage::ReadingHolder => {
                 self.has_holder_changed = false;
                 let named = first.znode.as_ref().and_then(|znode| ControllerZnode::decode(&znode.data).ok());
                 self.owner = first.owner;
@@ -329,36 +347,37 @@ impl KeeperRules {
                 let holder = first
                     .znode
                     .map_or(Holder::Nobody, |znode| Holder::of(first.owner, znode.version, self.session));
-                self.stage = Stage::ReadsEpoch(holder);
-                self.request = Some(look(ControllerEpochZnode::PATH, Watch::No));
+
+                self.stage = Stage::ReadingEpoch(holder);
+                self.request = Some(read_znode(ControllerEpochZnode::PATH, Watch::No));
             }
-            Stage::ReadsEpoch(holder) => {
+            Stage::ReadingEpoch(holder) => {
                 let epoch = first.znode.map(|znode| {
                     ControllerEpochZnode::decode(&znode.data)
                         .map(|known| Epoch { epoch: known.0, version: znode.version })
                 });
                 match epoch.transpose() {
                     Ok(epoch) => self.take_step(now, next_step(holder, epoch), epoch.unwrap_or_default()),
-                    Err(error) => self.set_back(now, &error.to_string()),
+                    Err(error) => self.back_off(now, &error.to_string()),
                 }
             }
-            Stage::LooksAtItself(epoch) => {
+            Stage::ConfirmingClaim(epoch) => {
                 self.has_holder_changed = false;
-                self.stage = Stage::LooksAtItself(epoch);
+                self.stage = Stage::ConfirmingClaim(epoch);
                 if first.owner != self.session {
-                    return self.set_back(now, "/controller has changed");
+                    return self.back_off(now, "/controller has changed");
                 }
-                self.go_on(epoch, Survey::of_everything());
+                self.continue_loading(epoch, Survey::of_everything());
             }
-            Stage::Surveys(epoch, mut survey, targets) => {
-                let found = self.found(&targets, seen);
+            Stage::Loading(epoch, mut survey, targets) => {
+                let found = self.found(&targets, results);
                 survey.take(targets, found);
-                self.go_on(epoch, survey);
+                self.continue_loading(epoch, survey);
             }
-            Stage::Leads(epoch, Work::Reads(targets)) => {
-                let found = self.found(&targets, seen);
-                self.news.push(KeeperEvent::Found(targets.into_iter().zip(found).collect()));
-                self.stage = Stage::Leads(epoch, Work::Nothing);
+            Stage::Leading(epoch, Work::Reading(targets)) => {
+                let found = self.found(&targets, results);
+                self.events.push(KeeperEvent::Found(targets.into_iter().zip(found).collect()));
+                self.stage = Stage::Leading(epoch, Work::Idle);
             }
             other => self.stage = other,
         }
@@ -367,12 +386,13 @@ impl KeeperRules {
     fn take_step(&mut self, now: i64, step: Step, epoch: Epoch) {
         let is_dead = self.dead_owner.take() == Some(self.owner);
         match step {
-            // The controller had claimed another epoch with the same znode, which fires no watch.
-            Step::Wait if is_dead => self.outlive_controller(epoch),
-            Step::Wait => self.stage = Stage::Waits(epoch, self.holder),
-            Step::Refuse => self.news.push(KeeperEvent::Failed(MIGRATED.to_owned())),
+            // The first deletion failed because the dead controller had claimed a new epoch with the same znode, which
+            // fires no watch.
+            Step::Wait if is_dead => self.delete_dead_controller(epoch),
+            Step::Wait => self.stage = Stage::Standby(epoch, self.holder),
+            Step::Refuse => self.events.push(KeeperEvent::Failed(MIGRATED.to_owned())),
             Step::CreateEpoch => {
-                self.stage = Stage::CreatesEpoch;
+                self.stage = Stage::CreatingEpoch;
                 self.request = Some(create(ControllerEpochZnode::PATH, ControllerEpochZnode(0).encode()));
             }
             Step::Claim { held, before, after } => {
@@ -387,57 +407,59 @@ impl KeeperRules {
                     data: ControllerEpochZnode(after.epoch).encode(),
                     version: Some(before.version),
                 };
-                self.stage = Stage::Claims(after);
+
+                self.stage = Stage::Claiming(after);
                 self.request = Some(KeeperRequest::Write(vec![take, raise]));
             }
         }
     }
 
-    /// Reads the next part of the metadata. After the last, this node is the controller.
-    fn go_on(&mut self, epoch: Epoch, mut survey: Survey) {
+    /// Reads the next part of the metadata. After the last part, this node becomes the active controller.
+    fn continue_loading(&mut self, epoch: Epoch, mut survey: Survey) {
         if let Some(targets) = survey.next() {
             self.read(&targets);
-            self.stage = Stage::Surveys(epoch, survey, targets);
+            self.stage = Stage::Loading(epoch, survey, targets);
             return;
         }
+
         let (tree, notifications) = survey.end();
         let multi_builder = MultiBuilder::new(self.broker_id, epoch.epoch, epoch.version, &tree);
-        self.news.push(KeeperEvent::Elected(Box::new(Elected { multi_builder, tree, notifications })));
-        self.stage = Stage::Leads(epoch, Work::Nothing);
+        self.events.push(KeeperEvent::Elected(Box::new(Elected { multi_builder, tree, notifications })));
+        self.stage = Stage::Leading(epoch, Work::Idle);
     }
 
-    fn has_written(&mut self, now: i64, result: Result<(), (usize, OpError)>) {
-        match std::mem::replace(&mut self.stage, Stage::Away) {
-            stage @ (Stage::CreatesEpoch | Stage::CreatesFeatures(_))
+    fn on_write_reply(&mut self, now: i64, result: Result<(), (usize, OpError)>) {
+        match std::mem::replace(&mut self.stage, Stage::Inactive) {
+            stage @ (Stage::CreatingEpoch | Stage::CreatingFeatures(_))
                 if result == Err((0, OpError::NoNode)) =>
             {
                 self.stage = stage;
-                self.set_back(now, "the chroot does not exist");
+                self.back_off(now, "the chroot does not exist");
             }
-            Stage::CreatesEpoch | Stage::Outlives => self.stand(),
-            Stage::Claims(epoch) if result.is_ok() => {
-                self.stage = Stage::CreatesFeatures(epoch);
+            // Whether or not these succeed, the znodes are read again.
+            Stage::CreatingEpoch | Stage::DeletingController => self.start_election(),
+            Stage::Claiming(epoch) if result.is_ok() => {
+                self.stage = Stage::CreatingFeatures(epoch);
                 self.request = Some(create(FeatureZnode::PATH, FeatureZnode::default().encode()));
             }
-            Stage::Claims(_) => self.stand(),
-            Stage::CreatesFeatures(epoch) => {
-                self.stage = Stage::LooksAtItself(epoch);
-                self.request = Some(look(ControllerZnode::PATH, Watch::Always));
+            // Another candidate was faster.
+            Stage::Claiming(_) => self.start_election(),
+            Stage::CreatingFeatures(epoch) => {
+                self.stage = Stage::ConfirmingClaim(epoch);
+                self.request = Some(read_znode(ControllerZnode::PATH, Watch::Always));
             }
-            Stage::Leads(epoch, Work::Writes(mut multis)) => {
-                let is_done = match (result, multis.front_mut()) {
-                    (Err((at, error)), Some(multi)) => {
-                        let path = multi.get(at).map(|op| op.path().to_owned()).unwrap_or_default();
-                        // Mostly another node is the controller.
-                        if !op::correct(multi, at, error) {
-                            self.stage = Stage::Leads(epoch, Work::Nothing);
-                            return self.set_back(now, &format!("{path}: {error}"));
-                        }
-                        false
+            Stage::Leading(epoch, Work::Writing(mut multis)) => {
+                if let Err((at, error)) = result
+                    && let Some(multi) = multis.front_mut()
+                {
+                    // If the multi guessed wrong about whether a znode exists, it is corrected and sent again. Any other
+                    // rejection usually means that another node is the controller.
+                    let path = multi.get(at).map(|op| op.path().to_owned()).unwrap_or_default();
+                    if !op::correct(multi, at, error) {
+                        self.stage = Stage::Leading(epoch, Work::Idle);
+                        return self.back_off(now, &format!("{path}: {error}"));
                     }
-                    _ => true,
-                };
-                if is_done {
+                } else {
                     multis.pop_front();
                 }
                 self.write_next(epoch, multis);
@@ -447,7 +469,7 @@ impl KeeperRules {
     }
 }
 
-fn look(path: &str, watch: Watch) -> KeeperRequest {
+fn read_znode(path: &str, watch: Watch) -> KeeperRequest {
     KeeperRequest::Read(vec![ZnodeRead { path: path.to_owned(), at_children: false, watch }])
 }
 
@@ -463,13 +485,14 @@ mod tests {
 
     const EPOCH: Epoch = Epoch { epoch: 1, version: 1 };
 
-    fn reply(rules: &mut KeeperRules, seen: ReadResult) -> Option<KeeperRequest> {
-        rules.step(Input::Replied(Reply::Read(vec![seen])), 0);
+    fn reply(rules: &mut KeeperRules, result: ReadResult) -> Option<KeeperRequest> {
+        rules.step(Input::Replied(Reply::Read(vec![result])), 0);
         rules.step(Input::Tick, 0);
         rules.ask()
     }
 
-    /// A candidate finds that the session 7 of broker 2 leads with this version of the epoch. Returns its next question.
+    /// Replies that broker 2 is the controller, with session 7 and this version of the epoch. Returns the candidate's
+    /// next request.
     fn find_controller(rules: &mut KeeperRules, version: i32) -> Option<KeeperRequest> {
         let data = ControllerZnode { broker_id: 2, timestamp_ms: 0, kraft_epoch: -1 }.encode();
         reply(
@@ -484,9 +507,9 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_that_fires_during_a_read_without_one_is_set_again() {
+    fn watch_that_fires_during_a_read_is_set_again() {
         let (mut rules, topics) = (KeeperRules::new(1, 0), Target::new("/brokers/topics", true));
-        rules.stage = Stage::Leads(EPOCH, Work::Nothing);
+        rules.stage = Stage::Leading(EPOCH, Work::Idle);
         rules.armed.insert(topics.clone());
         rules.step(Input::Command(1, Command::Read(vec![topics.clone()])), 0);
         rules.step(Input::Tick, 0);
@@ -499,7 +522,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_controller_is_replaced_although_it_had_raised_its_epoch() {
+    fn dead_controller_is_deleted_even_if_it_had_raised_its_epoch() {
         let mut rules = KeeperRules::new(1, 0);
         rules.step(Input::Connected(5), 0);
         assert_eq!(find_controller(&mut rules, 1), None);
@@ -510,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_chroot_is_tried_again_after_a_pause() {
+    fn missing_chroot_is_retried_after_a_backoff() {
         let mut rules = KeeperRules::new(1, 0);
         rules.step(Input::Connected(5), 0);
         reply(&mut rules, ReadResult::default());

@@ -10,13 +10,13 @@ use zookeeper::client::{Client, Error, Stat, Watcher};
 use super::survey::Survey;
 use super::watcher::{Found, Notifications, ReadResult, Target, Watch, ZnodeRead};
 
-/// The most requests that wait for a response.
+/// The maximum number of requests in flight.
 const IN_FLIGHT_MAX: usize = 1_000;
 
-/// Reads with one client.
+/// Reads znodes with one client, and tracks their watches.
 pub(crate) struct Reader {
     client: Client,
-    /// The watches that have not fired. A new one takes the place of the old one, which then counts no longer.
+    /// The watches that have not fired. A new watch on a target replaces the old one.
     armed: BTreeMap<Target, AbortHandle>,
     watches: JoinSet<Target>,
     sets_watches: bool,
@@ -32,7 +32,7 @@ impl Reader {
         Self { sets_watches: false, ..Self::new(client) }
     }
 
-    /// Reads all that a survey wants.
+    /// Performs all reads of a survey.
     pub(crate) async fn survey(&mut self, mut survey: Survey) -> Result<(Tree, Notifications), Error> {
         while let Some(targets) = survey.next() {
             let found = self.read_all(&targets).await?;
@@ -41,7 +41,7 @@ impl Reader {
         Ok(survey.end())
     }
 
-    /// Reads a znode or a folder. A watch is set if the target needs one.
+    /// Reads a znode's data or children, and sets a watch if the target needs one.
     pub(crate) async fn read(&mut self, target: &Target) -> Result<Found, Error> {
         Ok(self.read_all(std::slice::from_ref(target)).await?.remove(0))
     }
@@ -55,25 +55,29 @@ impl Reader {
     async fn read_all(&mut self, targets: &[Target]) -> Result<Vec<Found>, Error> {
         let look = |target: &Target| target.look(self.sets_watches && !self.armed.contains_key(target));
         let looks: Vec<_> = targets.iter().map(look).collect();
-        Ok(targets.iter().zip(self.look(&looks).await?).map(|(target, seen)| target.found(seen)).collect())
+        Ok(targets
+            .iter()
+            .zip(self.look(&looks).await?)
+            .map(|(target, result)| target.found(result))
+            .collect())
     }
 
-    /// Carries out reads, in their order.
+    /// Performs the reads in order.
     pub(crate) async fn look(&mut self, looks: &[ZnodeRead]) -> Result<Vec<ReadResult>, Error> {
         let mut all = Vec::with_capacity(looks.len());
         for chunk in looks.chunks(IN_FLIGHT_MAX) {
             let responses = try_join_all(chunk.iter().map(|look| read_or_watch_creation(&self.client, look)));
-            for (look, (seen, watcher)) in chunk.iter().zip(responses.await?) {
+            for (look, (result, watcher)) in chunk.iter().zip(responses.await?) {
                 if let Some(watcher) = watcher {
                     self.arm(Target::new(&look.path, look.at_children), watcher);
                 }
-                all.push(seen);
+                all.push(result);
             }
         }
         Ok(all)
     }
 
-    /// Waits for a watch to fire. What it was set on must be read again.
+    /// Waits for a watch to fire, and returns the target that must be read again.
     pub(crate) async fn fired(&mut self) -> Target {
         while let Some(joined) = self.watches.join_next_with_id().await {
             if let Some(target) = self.disarm(joined) {
@@ -83,7 +87,7 @@ impl Reader {
         std::future::pending().await
     }
 
-    /// The same without a wait, for all that have fired.
+    /// Returns the targets of all watches that have already fired.
     pub(crate) fn fired_so_far(&mut self) -> Vec<Target> {
         let joined: Vec<_> = std::iter::from_fn(|| self.watches.try_join_next_with_id()).collect();
         joined.into_iter().filter_map(|joined| self.disarm(joined)).collect()
@@ -100,15 +104,18 @@ impl Reader {
         }
     }
 
+    /// Returns the target of a finished watch task, unless a newer watch has replaced that one.
     fn disarm(&mut self, joined: Result<(Id, Target), JoinError>) -> Option<Target> {
-        let (_, target) =
-            joined.ok().filter(|(id, target)| self.armed.get(target).is_some_and(|task| task.id() == *id))?;
+        let (id, target) = joined.ok()?;
+        if self.armed.get(&target)?.id() != id {
+            return None;
+        }
         self.armed.remove(&target);
         Some(target)
     }
 }
 
-/// Reading a missing znode sets no watch, so [`Watch::Always`] needs a second request then.
+/// Reading a missing znode sets no watch, so [`Watch::Always`] needs a second request in that case.
 async fn read_or_watch_creation(
     client: &Client,
     look: &ZnodeRead,
@@ -116,6 +123,7 @@ async fn read_or_watch_creation(
     loop {
         match read_existing(client, look).await {
             Err(Error::NoNode) if look.watch == Watch::Always => {
+                // If the znode was created between the two requests, read it again.
                 if let (None, watcher) = client.watch_exists(&look.path).await? {
                     return Ok((ReadResult::default(), Some(watcher)));
                 }

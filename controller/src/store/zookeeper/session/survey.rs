@@ -1,7 +1,7 @@
-//! The order in which a new controller loads the metadata from ZooKeeper. The code is pure.
+//! The order in which a new controller loads the metadata from ZooKeeper. This module does no IO.
 //!
-//! A writer changes a configuration first, and creates the notification afterwards. So the notifications are read first. The
-//! znodes of one step are read at about the same time, and those of two steps may not fit together: watches report that.
+//! A writer changes a configuration first and creates the notification afterwards, so reading the notifications first
+//! misses no change. The steps are not one consistent snapshot, but watches report anything that changes between them.
 
 use std::collections::VecDeque;
 
@@ -10,27 +10,27 @@ use metadata::zookeeper::znode::{FeatureZnode, PartitionStateZnode, ProducerIdBl
 
 use super::watcher::{Found, NOTIFICATIONS, Notifications, Target};
 
-/// The folders in which everything is metadata.
-const WHOLE: [&str; 4] = ["/config", "/kafka-acl", "/kafka-acl-extended", "/delegation_token/tokens"];
+/// The subtrees that are loaded completely.
+const SUBTREES: [&str; 4] = ["/config", "/kafka-acl", "/kafka-acl-extended", "/delegation_token/tokens"];
 
-/// Reads that are made together.
+/// One batch of reads.
 #[derive(Debug)]
 enum Step {
     Notifications,
     Data(Vec<String>),
-    /// The children of these folders.
+    /// The children of these znodes, whose data is read next.
     Members(Vec<String>),
-    /// The states of the partitions of all topics that were read.
+    /// The partition states of all topics that were read.
     States,
-    /// Everything below these folders.
+    /// All descendants of these znodes.
     Below(Vec<String>),
 }
 
-/// The reads that are left, and what was read.
+/// A load in progress: the remaining steps, and the results so far.
 #[derive(Debug)]
 pub(crate) struct Survey {
     steps: VecDeque<Step>,
-    now: Option<Step>,
+    current: Option<Step>,
     tree: Tree,
     notifications: Notifications,
 }
@@ -49,18 +49,18 @@ impl Survey {
         ])
     }
 
-    /// Reads the configurations, quotas, credentials and ACLs: what every broker follows.
+    /// Reads only what every broker follows: configurations, quotas, credentials and ACLs.
     pub(crate) fn of_settings() -> Self {
         Self::new([Step::Notifications])
     }
 
     fn new(first: impl IntoIterator<Item = Step>) -> Self {
-        let whole = WHOLE.map(|folder| Step::Below(vec![folder.to_owned()]));
+        let whole = SUBTREES.map(|folder| Step::Below(vec![folder.to_owned()]));
         let steps = first.into_iter().chain(whole).collect();
-        Self { steps, now: None, tree: Tree::default(), notifications: Notifications::default() }
+        Self { steps, current: None, tree: Tree::default(), notifications: Notifications::default() }
     }
 
-    /// What to read next. All are data, or all are folders. `None`: everything is read.
+    /// The next batch of targets, which are either all data or all children. `None` when the load is complete.
     pub(crate) fn next(&mut self) -> Option<Vec<Target>> {
         loop {
             let step = self.steps.pop_front()?;
@@ -75,32 +75,34 @@ impl Survey {
                 Step::States => partition_states(&self.tree).into_iter().map(Target::Data).collect(),
             };
             if !targets.is_empty() {
-                self.now = Some(step);
+                self.current = Some(step);
                 return Some(targets);
             }
         }
     }
 
-    /// Takes what was read, in the order of the targets.
+    /// Takes the results of the current step, in the order of its targets.
     pub(crate) fn take(&mut self, targets: Vec<Target>, found: Vec<Found>) {
         let mut below = Vec::new();
         for (target, found) in targets.into_iter().zip(found) {
             let path = target.path();
             match found {
                 Found::Data(znode) => znode.into_iter().for_each(|znode| self.tree.put(path, znode)),
-                Found::Children(names) if matches!(self.now, Some(Step::Notifications)) => {
+                Found::Children(names) if matches!(self.current, Some(Step::Notifications)) => {
                     self.notifications.unread(path, &names);
                 }
                 Found::Children(names) => below.extend(names.iter().map(|name| format!("{path}/{name}"))),
             }
         }
-        if let Some(Step::Below(_)) = self.now {
+
+        // Read the children's data next. In a subtree, their own children follow.
+        if let Some(Step::Below(_)) = self.current {
             self.steps.push_front(Step::Below(below.iter().filter(|path| !is_leaf(path)).cloned().collect()));
         }
         self.steps.push_front(Step::Data(below));
     }
 
-    /// The result.
+    /// Returns the znodes and the notifications that were read.
     pub(crate) fn end(self) -> (Tree, Notifications) {
         (self.tree, self.notifications)
     }
@@ -117,7 +119,7 @@ fn partition_states(tree: &Tree) -> Vec<String> {
     paths
 }
 
-/// Whether the znode never has children that count. There can be many of them.
+/// Whether to skip listing the znode's children. There can be many such znodes, and none has relevant children.
 fn is_leaf(path: &str) -> bool {
     path.starts_with("/config/topics/") || path.starts_with("/config/changes")
 }

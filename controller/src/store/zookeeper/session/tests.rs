@@ -21,7 +21,7 @@ fn sessions(connect: String) -> Sessions {
 }
 
 #[tokio::test]
-async fn a_new_session_needs_the_id_of_the_cluster() {
+async fn new_session_is_rejected_unless_the_cluster_id_matches() {
     let dir = tempfile::tempdir().unwrap();
     let server = server(&dir, 0).await;
     let sessions = sessions(format!("{}/kafka", server.address()));
@@ -36,9 +36,9 @@ async fn a_new_session_needs_the_id_of_the_cluster() {
     assert_eq!(refusal().await, Ok(()));
 }
 
-/// An old backup has the right id of the cluster, and lacks the newer topics.
+/// An old backup has the right cluster id, but lacks the newer topics.
 #[tokio::test]
-async fn no_client_gets_a_server_that_is_behind_what_an_earlier_one_has_seen() {
+async fn server_behind_the_highest_seen_zxid_is_rejected() {
     let (dir, behind) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let first = server(&dir, 0).await;
     let (port, sessions) = (first.address().port(), sessions(first.address().to_string()));

@@ -1,7 +1,7 @@
 //! The znodes that the controller watches, because tools and brokers may change them.
 //!
-//! A watch fires once, so each read of a watched znode sets it again. Nothing falls between the two. Other znodes have no
-//! watch: whoever changes them creates a notification.
+//! A watch fires only once, so each read of a watched znode also sets the watch again, and no change is missed. Other
+//! znodes have no watch, because whoever changes them also creates a notification.
 
 #![cfg_attr(
     not(feature = "simulation"),
@@ -13,11 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use metadata::zookeeper::znode::ZnodeKind;
 use metadata::zookeeper::{Op, Znode};
 
-/// The folders whose children are themselves metadata or admin requests.
+/// The znodes whose children are metadata or admin requests.
 const MEMBERS: [&str; 4] =
     ["/brokers/ids", "/brokers/topics", "/admin/delete_topics", "/log_dir_event_notification"];
 
-/// The folders with notifications. Each names something to read again.
+/// The znodes whose children are notifications. Each notification names a znode to read again.
 pub(crate) const NOTIFICATIONS: [&str; 4] = [
     "/config/changes",
     "/kafka-acl-changes",
@@ -25,7 +25,7 @@ pub(crate) const NOTIFICATIONS: [&str; 4] = [
     "/delegation_token/token_changes",
 ];
 
-/// Something to read.
+/// The target of a read or a watch.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Target {
     /// The data of the znode at this path.
@@ -39,7 +39,7 @@ pub(crate) enum Target {
 pub(crate) enum Found {
     /// The znode; `None` if it does not exist.
     Data(Option<Znode>),
-    /// The names; none if the folder does not exist.
+    /// The names of the children; empty if the znode does not exist.
     Children(Vec<String>),
 }
 
@@ -50,7 +50,7 @@ pub enum Watch {
     No,
     /// If the znode exists.
     IfThere,
-    /// Also for a znode that somebody may create.
+    /// Even if the znode does not exist yet.
     Always,
 }
 
@@ -59,7 +59,7 @@ pub enum Watch {
 pub struct ZnodeRead {
     /// The path of the znode.
     pub path: String,
-    /// Whether the names of its children are read, not its data.
+    /// Whether to read the names of its children instead of its data.
     pub at_children: bool,
     /// Whether a watch is set.
     pub watch: Watch,
@@ -70,7 +70,7 @@ pub struct ZnodeRead {
 pub struct ReadResult {
     /// The znode, if there is one.
     pub znode: Option<Znode>,
-    /// The session that owns the ephemeral znode; 0 for none.
+    /// The session that owns the znode; 0 if it is not ephemeral.
     pub owner: i64,
     /// The names of its children, if they were read.
     pub names: Vec<String>,
@@ -78,8 +78,8 @@ pub struct ReadResult {
 
 impl Watch {
     /// Whether a read with this result has set the watch.
-    pub(crate) fn is_set(self, seen: &ReadResult) -> bool {
-        self == Self::Always || self == Self::IfThere && seen.znode.is_some()
+    pub(crate) fn is_set(self, result: &ReadResult) -> bool {
+        self == Self::Always || self == Self::IfThere && result.znode.is_some()
     }
 }
 
@@ -89,22 +89,26 @@ impl Target {
         if at_children { Self::Children(path.to_owned()) } else { Self::Data(path.to_owned()) }
     }
 
-    /// The read of this. With `may_watch`, it sets the watch that this needs.
+    /// The read for this target. With `may_watch`, it also sets the watch that the target needs.
     pub(crate) fn look(&self, may_watch: bool) -> ZnodeRead {
         let at_children = matches!(self, Self::Children(_));
-        let watch = match may_watch {
-            true if self.is_awaited() || at_children && self.is_watched() => Watch::Always,
-            true if self.is_watched() => Watch::IfThere,
-            _ => Watch::No,
+        let watch = if !may_watch {
+            Watch::No
+        } else if self.is_awaited() || (at_children && self.is_watched()) {
+            Watch::Always
+        } else if self.is_watched() {
+            Watch::IfThere
+        } else {
+            Watch::No
         };
         ZnodeRead { path: self.path().to_owned(), at_children, watch }
     }
 
-    /// What a read of this has found.
-    pub(crate) fn found(&self, seen: ReadResult) -> Found {
+    /// Extracts the part of a result that this target asked for.
+    pub(crate) fn found(&self, result: ReadResult) -> Found {
         match self {
-            Self::Data(_) => Found::Data(seen.znode),
-            Self::Children(_) => Found::Children(seen.names),
+            Self::Data(_) => Found::Data(result.znode),
+            Self::Children(_) => Found::Children(result.names),
         }
     }
 
@@ -114,12 +118,12 @@ impl Target {
         }
     }
 
-    /// Whether this is data that exists before anybody reads it.
+    /// Whether this is the data of an ordinary znode, which can be read in a batch with others.
     pub(crate) fn is_plain(&self) -> bool {
         matches!(self, Self::Data(_)) && !self.is_awaited()
     }
 
-    /// Whether the watch must fire also when the znode is created.
+    /// Whether the watch must also fire when the znode is created, as for admin znodes.
     pub(crate) fn is_awaited(&self) -> bool {
         match self {
             Self::Data(path) => {
@@ -148,7 +152,7 @@ impl Found {
     }
 }
 
-/// Whether the multis change what was read.
+/// Whether the multis would change the result of reading `target`.
 pub(crate) fn is_overwritten(target: &Target, multis: &[Vec<Op>]) -> bool {
     multis.iter().flatten().any(|op| match (op, target) {
         (Op::Check { .. }, _) | (Op::Set { .. }, Target::Children(_)) => false,
@@ -159,35 +163,38 @@ pub(crate) fn is_overwritten(target: &Target, multis: &[Vec<Op>]) -> bool {
     })
 }
 
-/// The notifications that this node has taken note of.
+/// The notifications that this node has already processed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Notifications(BTreeMap<String, BTreeSet<String>>);
 
 impl Notifications {
-    /// The names in `folder` that a reader must look at: in a folder of notifications only the new ones.
+    /// The children of `folder` that need to be read: only the new ones if they are notifications, and otherwise all.
     pub(crate) fn unread<'a>(&mut self, folder: &str, names: &'a [String]) -> Vec<&'a str> {
         let all = names.iter().map(String::as_str);
         if !NOTIFICATIONS.contains(&folder) {
             return all.collect();
         }
-        let seen = self.0.insert(folder.to_owned(), names.iter().cloned().collect()).unwrap_or_default();
-        all.filter(|name| !seen.contains(*name)).collect()
+
+        let known = self.0.insert(folder.to_owned(), names.iter().cloned().collect()).unwrap_or_default();
+        all.filter(|name| !known.contains(*name)).collect()
     }
 }
 
-/// When this node has seen each notification first. Whoever writes one leaves it there for all others.
+/// When this node first saw each notification. Notifications stay for other nodes to read, until the controller deletes
+/// them.
 #[derive(Debug, Default)]
 pub(crate) struct NotificationAges(BTreeMap<String, i64>);
 
 impl NotificationAges {
-    /// How long a notification stays, as in Apache Kafka. A node that has missed it for longer reads everything again.
+    /// How long a notification is kept, as in Apache Kafka. A node that was disconnected for longer reloads everything.
     const RETENTION_MS: i64 = 15 * 60 * 1000;
 
-    /// The paths to delete, of the notifications that are in `folder` now.
+    /// Takes the current notifications in `folder`, and returns the paths of those that have expired.
     pub(crate) fn outdated(&mut self, folder: &str, names: &[String], now_ms: i64) -> Vec<String> {
         let paths: BTreeSet<String> = names.iter().map(|name| format!("{folder}/{name}")).collect();
         let is_of_folder = |path: &str| path.rsplit_once('/').is_some_and(|(parent, _)| parent == folder);
         self.0.retain(|path, _| !is_of_folder(path) || paths.contains(path));
+
         let mut outdated = Vec::new();
         for path in paths {
             let since_ms = *self.0.entry(path.clone()).or_insert(now_ms);
@@ -216,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_notification_stays_for_a_quarter_of_an_hour() {
+    fn notification_expires_after_15_minutes() {
         let mut age = NotificationAges::default();
         let names = ["a".to_owned(), "b".to_owned()];
         let mut outdated = |names: &[String], minute: i64| age.outdated("/changes", names, minute * 60_000);
@@ -228,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_replaces_what_was_read_before() {
+    fn pending_write_invalidates_only_the_reads_that_it_affects() {
         let is_overwritten = |target: Target, op: Op| is_overwritten(&target, &[vec![op]]);
         let create = || Op::Create { path: "/brokers/topics/t".into(), data: Bytes::new() };
         let set = || Op::Set { path: "/brokers/topics/t".into(), data: Bytes::new(), version: None };

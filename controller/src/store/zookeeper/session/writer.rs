@@ -15,8 +15,8 @@ pub(crate) enum WriteError {
     Refused { path: String, error: OpError },
 }
 
-/// Sends a multi once. If it creates `/controller`, that ends with the session. The inner error names the operation that was
-/// refused.
+/// Sends a multi once, and creates `/controller` as an ephemeral znode. The inner error has the index of the rejected
+/// operation.
 pub(crate) async fn write_as_candidate(
     client: &Client,
     multi: &[Op],
@@ -24,14 +24,16 @@ pub(crate) async fn write_as_candidate(
     send(client, multi, ControllerZnode::PATH).await
 }
 
-/// Sends a multi, and corrects it if ZooKeeper refuses it because of a znode that the image does not show. But a znode that
-/// somebody else has created in the meantime is not overwritten.
+/// Sends a multi, and corrects it if it guessed wrong about whether a znode exists ([`op::correct`]). It never
+/// overwrites a znode that another writer has created in the meantime.
 pub(crate) async fn write_unless_changed(client: &Client, mut multi: Vec<Op>) -> Result<(), WriteError> {
     loop {
         let Err((at, error)) = send(client, &multi, "").await? else { return Ok(()) };
+
         let path = multi.get(at).map(|op| op.path().to_owned()).unwrap_or_default();
-        let is_taken = matches!(multi.get(at), Some(Op::Create { data, .. }) if !data.is_empty());
-        if is_taken && error == OpError::NodeExists || !op::correct(&mut multi, at, error) {
+        let creates_data = matches!(multi.get(at), Some(Op::Create { data, .. }) if !data.is_empty());
+        let is_conflict = creates_data && error == OpError::NodeExists;
+        if is_conflict || !op::correct(&mut multi, at, error) {
             return Err(WriteError::Refused { path, error });
         }
     }
@@ -50,6 +52,7 @@ async fn send(client: &Client, multi: &[Op], ephemeral: &str) -> Result<Result<(
         Op::Set { path, data, version } => Operation::SetData(path, data, *version),
         Op::Delete { path, version } => Operation::Delete(path, *version),
     }));
+
     match client.multi(&operations).await {
         Ok(_) => Ok(Ok(())),
         Err(MultiError { index: Some(index), error }) => Ok(Err((index, op_error(error)?))),
