@@ -1,7 +1,7 @@
 //! Record batches of the metadata log: magic 2, uncompressed, without a producer, all timestamps equal.
 //!
-//! One batch is one atomic unit. Every batch that is read here has a verified checksum, and a
-//! follower appends no others.
+//! A batch is atomic. Every batch that this module returns has a verified CRC, and a follower appends only such
+//! batches.
 
 use bytes::{Bytes, BytesMut};
 use protocol::batch::{self, BatchBuilder, BatchHeader, RawBatch};
@@ -12,7 +12,7 @@ pub const MAX_BATCH_BYTES: usize = 8 * 1024 * 1024;
 /// Why bytes are not a valid part of a metadata log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
-    /// The bytes are not a batch, or they have changed since they were written.
+    /// The bytes are not a batch, or are corrupted.
     #[error(transparent)]
     Batch(#[from] batch::BatchError),
     /// A batch does not begin at the offset where the previous one ended.
@@ -23,7 +23,7 @@ pub enum BatchError {
         /// The base offset of the batch.
         found: i64,
     },
-    /// The epoch of a batch is in the future, or below the epoch of the previous batch.
+    /// The epoch of a batch is above the current epoch, or below that of the previous batch.
     #[error("batch at offset {base_offset} is of epoch {epoch}")]
     Epoch {
         /// Base offset of the batch.
@@ -45,7 +45,7 @@ pub type KeyValue = (Option<Bytes>, Bytes);
 /// The key and the value of a record that was read. Null is an empty slice.
 pub type KeyValueRef<'a> = (&'a [u8], &'a [u8]);
 
-/// Writes a batch with `records`, which begins at `base_offset`.
+/// Encodes `records` as one batch that starts at `base_offset`.
 pub fn encode(
     base_offset: i64,
     epoch: i32,
@@ -63,7 +63,7 @@ pub fn encode(
     builder.build()
 }
 
-/// One whole batch in a larger range of bytes.
+/// A complete batch within a larger buffer.
 #[derive(Debug, Clone, Copy)]
 pub struct Batch<'a> {
     raw: RawBatch<'a>,
@@ -86,7 +86,7 @@ impl<'a> Batch<'a> {
         self.header.partition_leader_epoch
     }
 
-    /// The time of its append, in ms.
+    /// The time at which the batch was appended, in ms.
     pub fn max_timestamp_ms(&self) -> i64 {
         self.header.max_timestamp
     }
@@ -111,8 +111,8 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// The whole batches in `input`, in order. Each checksum is verified. An incomplete batch at the end is left out; the
-/// response to a Fetch may end with one.
+/// Iterates over the complete batches in `input`, verifying each CRC. A partial batch at the end is ignored, since a
+/// Fetch response may end with one.
 pub fn batches(input: &[u8]) -> impl Iterator<Item = Result<Batch<'_>, BatchError>> {
     batch::batches(input).map(|raw| {
         let raw = raw?;

@@ -38,9 +38,9 @@ pub struct Config {
     pub fetch_max_wait_ms: i64,
     /// Size of the largest response to Fetch and FetchSnapshot, in bytes.
     pub fetch_max_bytes: usize,
-    /// `controller.quorum.fetch.max.bytes`. `fetch_max_bytes` limits it.
+    /// `controller.quorum.fetch.max.bytes`, capped at `fetch_max_bytes`.
     pub fetch_request_bytes: i32,
-    /// `controller.quorum.fetch.snapshot.max.bytes`. `fetch_max_bytes` limits it.
+    /// `controller.quorum.fetch.snapshot.max.bytes`, capped at `fetch_max_bytes`.
     pub snapshot_request_bytes: i32,
     /// `metadata.max.retention.bytes`, for the log and the snapshots together. A negative value means no limit.
     pub retention_bytes: i64,

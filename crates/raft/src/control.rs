@@ -1,8 +1,8 @@
 //! Control batches of the metadata log: leader change, snapshot header and footer, `kraft.version`, voters.
 //!
-//! `protocol::batch::control` has their encoding. This module converts them to and from the types of this
-//! crate. LeaderChange always has version 0: Apache Kafka 4.1 writes this version at kraft.version 1
-//! too, and 3.9 can read no other.
+//! `protocol::batch::control` encodes these records. This module converts them to and from the types of this crate.
+//! LeaderChange is always written in version 0: Apache Kafka 4.1 does so even at `kraft.version` 1, and 3.9 cannot read
+//! any other version.
 
 use bytes::{Bytes, BytesMut};
 use protocol::batch::control::{
@@ -24,12 +24,12 @@ pub fn leader_change(leader_id: i32, voters: &[i32], granting_voters: &[i32]) ->
     ControlRecord::LeaderChange(LeaderChange { leader_id, voters, granting_voters })
 }
 
-/// The record of a new level of `kraft.version`.
+/// The record that sets `kraft.version`.
 pub fn kraft_version(level: i16) -> ControlRecord {
     ControlRecord::KRaftVersion(KRaftVersion { kraft_version: level })
 }
 
-/// The record of a new voter set.
+/// The record that sets the voters.
 pub fn voters(set: &VoterSet) -> ControlRecord {
     let voter = |voter: &Voter| KRaftVoter {
         voter_id: voter.key.id,
@@ -64,14 +64,16 @@ pub fn voter_set(record: &KRaftVoters) -> VoterSet {
     }))
 }
 
-/// One control batch.
+/// Encodes `records` as one control batch.
 pub fn encode_batch(base_offset: i64, epoch: i32, timestamp_ms: i64, records: &[ControlRecord]) -> BytesMut {
     let pair = |record: &ControlRecord| -> KeyValue {
-        let (mut key, mut value) = (BytesMut::new(), BytesMut::new());
+        let mut key = BytesMut::new();
+        let mut value = BytesMut::new();
         record.encode_key(&mut key);
         record.encode_value(&mut value).expect("version 0 holds every field that is set above");
         (Some(key.freeze()), value.freeze())
     };
+
     let records: Vec<KeyValue> = records.iter().map(pair).collect();
     batch::encode(base_offset, epoch, timestamp_ms, true, &records)
 }
@@ -86,7 +88,7 @@ pub fn decode_batch(batch: &Batch<'_>) -> Result<Vec<(i64, ControlRecord)>, Batc
         .collect()
 }
 
-/// The first batch of a snapshot: the header, and from kraft.version 1 on also the level and the voters.
+/// The first batch of a snapshot. It has the header and, from `kraft.version` 1 on, the level and the voters.
 pub fn snapshot_header_batch(
     epoch: i32,
     timestamp_ms: i64,

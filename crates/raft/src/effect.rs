@@ -5,11 +5,11 @@ use crate::message::{Request, Response};
 use crate::quorum_state::QuorumState;
 use crate::replica::{Address, OffsetAndEpoch};
 
-/// One task for the driver. The driver completes each effect before it starts the next one, and all of them before
-/// the next step. A send or a reply is complete when it is queued.
+/// An action for the driver. The driver completes each effect before it starts the next one, and all of them before the
+/// next step. `Send` and `Reply` are complete once the message is queued.
 #[derive(Debug)]
 pub enum Effect {
-    /// Write the `quorum-state` file and make it durable (temporary file, fsync, rename, fsync of the folder).
+    /// Write the `quorum-state` file durably: temporary file, fsync, rename, fsync of the directory.
     PersistQuorumState(QuorumState),
     /// Send a request, and return its response as [`Input::Response`](crate::Input::Response).
     Send {
@@ -22,15 +22,15 @@ pub enum Effect {
         /// The request.
         request: Request,
     },
-    /// Answer an earlier [`Input::Request`](crate::Input::Request).
+    /// Respond to an earlier [`Input::Request`](crate::Input::Request).
     Reply {
         /// The request's id.
         id: u64,
         /// The response.
         response: Response,
     },
-    /// The result of an [`Input::Append`](crate::Input::Append). The records are durable on this node, but not
-    /// committed yet. They are committed when the high watermark is above the last offset in the same epoch.
+    /// The result of an [`Input::Append`](crate::Input::Append). The records are durable on this node, but not yet
+    /// committed. They are committed if the high watermark passes their last offset within the same epoch.
     Appended {
         /// The id of the append.
         id: u64,
@@ -44,15 +44,15 @@ pub enum Effect {
         /// The offset of the last written record. If nothing had to be written, the log end.
         result: Result<i64, UpgradeError>,
     },
-    /// The leader or the epoch has changed. If this node was the leader, its uncommitted
-    /// appends may be committed or lost.
+    /// The leader or the epoch has changed. If this node was the leader, its uncommitted appends may still be
+    /// committed, or may be lost.
     LeaderChanged {
         /// The leader, if it is known.
         leader_id: Option<i32>,
         /// The epoch.
         epoch: i32,
     },
-    /// Records below this offset are committed. The offset never goes down while the node runs.
+    /// Records below this offset are committed. The offset never decreases while the node runs.
     HighWatermark(i64),
     /// This node is the leader of `epoch`, and the last `HighWatermark` covers everything that earlier leaders
     /// committed. From now on the state machine may make decisions.
@@ -63,9 +63,9 @@ pub enum Effect {
     /// The state machine must drop its state and load this snapshot. It then continues from the
     /// end offset of the snapshot.
     LoadSnapshot(OffsetAndEpoch),
-    /// This voter refused its vote to a candidate, because it does not have the quorum's log yet. Reported once
-    /// until there is a leader. Without a leader, the quorum needs voters that are down, or so many newcomers that
-    /// the others are no majority.
+    /// This voter withheld its vote from a candidate, because it does not have the quorum's log yet. Reported only once
+    /// until a leader is found. If no leader is elected, the quorum is waiting either for voters that are down, or for
+    /// so many newcomers that the remaining voters cannot form a majority.
     VoteWithheld {
         /// The candidate.
         candidate_id: i32,
@@ -88,7 +88,7 @@ pub enum Peer {
 /// Why records were not appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
-    /// This node is not the leader of that epoch, or [`Effect::Leading`] has not come yet.
+    /// This node is not the leader of that epoch, or has not emitted [`Effect::Leading`] yet.
     #[error("not the leader of that epoch")]
     Fenced,
     /// A batch would exceed 8 MiB.
@@ -120,7 +120,7 @@ pub enum UpgradeError {
     },
 }
 
-/// How two quorums with the same cluster id come about, and what to do.
+/// Explains how two quorums can end up with the same cluster id, and how to recover.
 pub const TWO_QUORUMS: &str = "Two quorums have the same cluster id: new voters in controller.quorum.voters were started without the \
      old ones, or most controllers have lost their disks. To keep the old metadata, stop all nodes, format \
      the new controllers again, and start the old controllers first. To discard the metadata of a node, \
@@ -135,7 +135,7 @@ pub enum Fault {
     /// The bytes are not a valid log: a wrong CRC, a gap in the offsets, or an unknown control record.
     #[error("metadata log content: {0}")]
     Content(#[from] crate::batch::BatchError),
-    /// The leader's log does not continue the committed records of this node.
+    /// The leader's log lacks records that this node knows to be committed.
     #[error(
         "node {leader_id} leads the quorum, but lacks committed metadata that this node has, at offset {offset}. \
          {TWO_QUORUMS}"
@@ -156,10 +156,10 @@ pub enum Fault {
         epoch: i32,
         /// The leader that this node knows.
         known: i32,
-        /// The other one.
+        /// The other node that claims to lead the epoch.
         other: i32,
     },
-    /// The epoch is the largest possible number. No quorum reaches it by itself, so a peer must have claimed it.
+    /// The epoch has reached its maximum. Elections alone never get there, so a peer must have sent such an epoch.
     #[error("cannot start another election: epoch {} is the maximum", i32::MAX)]
     NoEpochLeft,
 }

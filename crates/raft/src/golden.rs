@@ -1,4 +1,5 @@
-//! Reads bytes that Apache Kafka 3.9.2 and 4.1.2 wrote (`testdata/`), and writes them again.
+//! Decodes files that Apache Kafka 3.9.2 and 4.1.2 wrote (`testdata/`), and checks that they are encoded again byte for
+//! byte.
 
 use bytes::Bytes;
 use protocol::batch::control::ControlRecord;
@@ -21,14 +22,14 @@ fn all(bytes: &[u8]) -> Vec<Batch<'_>> {
 }
 
 #[test]
-fn quorum_states() {
+fn kafka_quorum_states_round_trip() {
     for line in STATES.lines() {
         assert_eq!(QuorumState::decode(line).unwrap().encode(), line);
     }
 }
 
 #[test]
-fn broken_quorum_states_are_refused() {
+fn malformed_quorum_states_are_rejected() {
     let v1 = r#"{"leaderId":1,"leaderEpoch":1,"votedId":-1,"votedDirectoryId":"x","data_version":1}"#;
     for text in ["", "{}", "null", r#"{"data_version":2}"#, r#"{"data_version":0}"#, v1] {
         assert!(QuorumState::decode(text).is_err(), "{text}");
@@ -36,7 +37,7 @@ fn broken_quorum_states_are_refused() {
 }
 
 #[test]
-fn control_batches() {
+fn kafka_control_batches_round_trip() {
     let batches = all(CONTROL_BATCHES);
     assert_eq!(batches.len(), 7);
     for batch in batches {
@@ -64,7 +65,7 @@ fn remade(record: ControlRecord) -> ControlRecord {
 }
 
 #[test]
-fn bootstrap_snapshot() {
+fn kafka_bootstrap_snapshot_round_trips() {
     let batches = all(BOOTSTRAP);
     let records = control::decode_batch(&batches[0]).unwrap();
     let [(_, ControlRecord::SnapshotHeader(header)), _, (_, ControlRecord::KRaftVoters(voters))] =
@@ -82,7 +83,7 @@ fn bootstrap_snapshot() {
 /// After `format --standalone` and the first start, one batch has the leader change, the level and the voters, as
 /// in the log of Apache Kafka.
 #[test]
-fn first_batch_of_a_standalone_node() {
+fn first_batch_of_a_standalone_node_matches_kafka() {
     let expected = all(CONTROL_BATCHES)[0];
     let records = control::decode_batch(&expected).unwrap();
     let Some((_, ControlRecord::KRaftVoters(voters))) = records.last() else { panic!("{records:?}") };
@@ -105,7 +106,7 @@ fn first_batch_of_a_standalone_node() {
 }
 
 #[test]
-fn snapshot_names() {
+fn only_complete_snapshot_file_names_are_parsed() {
     let id = OffsetAndEpoch { offset: 340, epoch: 4 };
     assert_eq!(file_name(id), "00000000000000000340-0000000004.checkpoint");
     assert_eq!(parse_file_name(&file_name(id)), Some(id));

@@ -8,12 +8,12 @@ use crate::replica::OffsetAndEpoch;
 /// One event for [`Node::step`](crate::Node::step).
 #[derive(Debug, Clone)]
 pub enum Input {
-    /// Only time has passed. Due at `next_deadline`.
+    /// Nothing has happened except that time has passed. Due at `next_deadline`.
     Tick,
     /// A request from a peer, a broker or an admin client. The response is an [`Effect::Reply`](crate::Effect::Reply)
     /// with the same id, in this step or later.
     Request {
-        /// An id that the driver chooses. It must be unique among the unanswered requests.
+        /// Chosen by the driver. It must be unique among the requests that have no response yet.
         id: u64,
         /// The name of the listener that received the request. The response has the leader's
         /// endpoint for this listener.
@@ -21,9 +21,9 @@ pub enum Input {
         /// The request.
         request: Request,
     },
-    /// The result of an [`Effect::Send`](crate::Effect::Send). The node ignores late and repeated ones.
+    /// The result of an [`Effect::Send`](crate::Effect::Send). Late and duplicate results are ignored.
     Response {
-        /// The id of the send.
+        /// The id from the `Send` effect.
         id: u64,
         /// The response of the peer, or an error.
         result: Result<Response, SendError>,
@@ -32,7 +32,7 @@ pub enum Input {
     Append {
         /// An id that the driver chooses. [`Effect::Appended`](crate::Effect::Appended) returns it.
         id: u64,
-        /// The epoch in which the caller made the records. If it is over, the append is refused.
+        /// The epoch in which the caller generated the records. The append is rejected if that epoch has ended.
         epoch: i32,
         /// The values of the records (framed metadata records). Each inner list becomes one atomic batch.
         batches: Vec<Vec<Bytes>>,
@@ -53,10 +53,10 @@ pub enum Input {
     SnapshotWritten(OffsetAndEpoch),
     /// Give up the leadership of this epoch, for example after a failure of the state machine.
     Resign {
-        /// The epoch. If it is already over, nothing happens.
+        /// The epoch to resign from. Nothing happens if it has already ended.
         epoch: i32,
     },
-    /// Stop cleanly: a leader hands its leadership over first. Ends with
+    /// Shut down gracefully, resigning first if this node is the leader. Ends with
     /// [`Effect::ShutdownComplete`](crate::Effect::ShutdownComplete).
     Shutdown,
 }
@@ -64,10 +64,10 @@ pub enum Input {
 /// Why a request got no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SendError {
-    /// There was no connection, or it ended.
+    /// The connection could not be established, or was closed.
     Disconnected,
     /// No response came within the request timeout.
     TimedOut,
-    /// The peer does not know the API, or supports no version that can carry the request.
+    /// The peer does not support the API, or any version of it that can express the request.
     UnsupportedVersion,
 }

@@ -11,12 +11,11 @@
 //! ```
 //!
 //! Invariants:
-//! - No clock, no randomness, no tokio: `now_ms` is an argument, the seed is part of [`Config`].
-//! - [`Node::step`] returns effects whose order matters: a driver completes each before the next, and all before the
-//!   next step. A reply or request always comes after the `PersistQuorumState` that it depends on.
-//! - Everything in the log is flushed when `step` returns. So every offset that this node reports
-//!   to others is durable here.
-//! - The only bytes written are Kafka's own: record batches, control records, the `quorum-state` file.
+//! - There is no clock, random source or tokio. `now_ms` is an argument, and the seed is part of [`Config`].
+//! - [`Node::step`] returns ordered effects. The driver completes each one before the next, and all of them before the
+//!   next step. A request or response always comes after the `PersistQuorumState` that it depends on.
+//! - The whole log is flushed when `step` returns, so every offset that this node reports to others is durable.
+//! - Everything on disk is in Kafka's formats: record batches, control records and the `quorum-state` file.
 //!
 //! Sources: KIP-595 (Raft), KIP-630 (snapshots), KIP-853 (dynamic voters), KIP-996 (pre-vote), and the
 //! behaviour of Apache Kafka 4.1.

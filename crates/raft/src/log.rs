@@ -1,11 +1,11 @@
-//! The interface of the log that a node works with.
+//! The log interface that a Raft node needs.
 //!
-//! Contract: every call blocks until it is done. Appended records need not be durable before `flush`. The node
-//! flushes inside of `step`, before it counts or acknowledges appended records, or votes because of them. To save
-//! flushes, a driver puts several batches into one [`Input::Append`](crate::Input::Append).
+//! Every call blocks until it is done. Appended records need not be durable before `flush`. The node flushes within
+//! `step`, before it counts or acknowledges appended records, or bases a vote on them. To save flushes, a driver can
+//! put several batches into one [`Input::Append`](crate::Input::Append).
 //!
-//! An implementation may delay the fsync of `flush` to the end of the step. But then it must be done before any
-//! effect that depends on it: a send, a reply, a high watermark. Every error ends the node with
+//! An implementation may defer the fsync of `flush` to the end of the step, provided that it happens before any effect
+//! that depends on it: a request, a response or a new high watermark. Any error stops the node with
 //! [`Effect::Fault`](crate::Effect::Fault), so a log is never used after a failed write.
 
 use std::error::Error;
@@ -56,11 +56,11 @@ pub trait Log {
     /// The epoch of the last record; `None` if the log has no record. The node then uses the epoch of a snapshot.
     fn last_epoch(&self) -> Option<i32>;
 
-    /// Returns the largest epoch in the log that is not above `epoch`, and the offset where the next epoch begins
-    /// (the log end for the last one). `None` if the log is empty or all of its epochs are larger.
+    /// Returns the largest epoch in the log that is at most `epoch`, and its end offset: the start of the next epoch,
+    /// or the log end offset. `None` if the log is empty or only has larger epochs.
     fn end_offset_for_epoch(&self, epoch: i32) -> Option<OffsetAndEpoch>;
 
-    /// Appends whole batches. Their offsets follow the log end, and their epochs and CRCs are set.
+    /// Appends complete batches. They must continue at the log end offset, and have their epochs and CRCs set.
     fn append(&mut self, batches: &[u8]) -> Result<(), LogError>;
 
     /// Makes all appended records durable.
@@ -69,8 +69,8 @@ pub trait Log {
     /// Removes the records at and after `end_offset` durably.
     fn truncate_to(&mut self, end_offset: i64) -> Result<(), LogError>;
 
-    /// Reads whole batches, beginning with the one that contains `offset`. Returns up to `max_bytes`, but at least
-    /// one batch; nothing at the log end.
+    /// Reads complete batches, starting with the one that contains `offset`. Returns up to `max_bytes`, but at least
+    /// one batch unless `offset` is the log end.
     fn read(&self, offset: i64, max_bytes: usize) -> Result<Bytes, LogError>;
 
     /// The size of the log without its snapshots, in bytes.
@@ -87,7 +87,7 @@ pub trait Log {
         max_bytes: usize,
     ) -> Result<Option<SnapshotChunk>, LogError>;
 
-    /// Starts a new partial snapshot file, and drops an older partial one.
+    /// Starts a new partial snapshot file, discarding any previous partial one.
     fn start_snapshot(&mut self, id: OffsetAndEpoch) -> Result<(), LogError>;
 
     /// Appends bytes to the partial snapshot. `position` is its size so far.

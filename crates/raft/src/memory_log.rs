@@ -1,4 +1,4 @@
-//! A log in memory for tests. It can simulate a crash, which loses all records that are not flushed.
+//! An in-memory log for tests. It can simulate a crash, which loses all unflushed records.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,8 @@ pub struct MemoryLog {
     batches: Vec<Entry>,
     snapshots: BTreeMap<OffsetAndEpoch, Bytes>,
     partial: Option<(OffsetAndEpoch, BytesMut)>,
-    /// If set, this many writes are left, and the last of them fails. At 0 every write fails. This simulates a
-    /// crash in the middle of a step.
+    /// Counts down the writes until a simulated crash in the middle of a step. The write that reaches 0 fails, and so
+    /// do all later ones.
     fuse: Option<u32>,
 }
 
@@ -32,7 +32,7 @@ struct Entry {
 }
 
 impl MemoryLog {
-    /// Lets the write number `writes` from now on fail, and all after it. With `None` no write fails.
+    /// Makes the `writes`-th write from now fail, and all later ones. With `None`, no write fails.
     pub fn set_fuse(&mut self, writes: Option<u32>) {
         self.fuse = writes;
     }
@@ -47,6 +47,7 @@ impl MemoryLog {
         self.batches.iter().map(|entry| (entry.base, entry.next, entry.epoch, &entry.bytes))
     }
 
+    /// Counts one write, and fails if the simulated crash has been reached.
     fn write(&mut self) -> Result<(), LogError> {
         match &mut self.fuse {
             Some(0) => Err(std::io::Error::other("crashed").into()),
@@ -179,6 +180,7 @@ impl Log for MemoryLog {
         self.write()?;
         let (partial_id, partial) = self.partial.take().expect("a snapshot was started");
         assert_eq!(partial_id, id);
+
         self.snapshots.retain(|old, _| *old >= id);
         self.snapshots.insert(id, partial.freeze());
         self.batches.clear();

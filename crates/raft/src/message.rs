@@ -1,8 +1,8 @@
-//! The requests and responses of the Raft protocol as plain values. Each is about one partition, so there
-//! are no topics and no framing.
+//! The requests and responses of the Raft protocol as plain values. They always refer to the metadata partition, so
+//! they have no topics and no framing.
 //!
-//! The driver converts them to and from Kafka's messages. If a request is about another partition than
-//! `__cluster_metadata`-0, the driver answers it itself. A `-1` or a zero uuid in Kafka's messages is `None` here.
+//! The driver converts them to and from Kafka's messages, and itself responds to requests for any partition other than
+//! `__cluster_metadata-0`. A `-1` or a zero UUID in Kafka's messages is `None` here.
 
 use bytes::Bytes;
 use uuid::Uuid;
@@ -61,7 +61,7 @@ pub enum Response {
     },
 }
 
-/// The part about the leader, which every Raft response has.
+/// The leader information that Raft responses carry.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CurrentLeader {
     /// The leader, if it is known.
@@ -87,7 +87,7 @@ pub struct VoteRequest {
     pub last_epoch: i32,
     /// The candidate's log end offset.
     pub last_offset: i64,
-    /// Whether the candidate only asks if it would get the vote.
+    /// Whether this is a non-binding pre-vote.
     pub pre_vote: bool,
 }
 
@@ -130,8 +130,7 @@ pub struct EndQuorumEpochRequest {
     pub leader_epoch: i32,
     /// Its listeners. Apache Kafka leaves them empty.
     pub leader_endpoints: Vec<Endpoint>,
-    /// The voters that should stand for election, the best one first. In version 0
-    /// (PreferredSuccessors) they have only ids.
+    /// The preferred successors, best first. In version 0 (PreferredSuccessors) they have no directory ids.
     pub preferred_candidates: Vec<ReplicaKey>,
 }
 
@@ -151,7 +150,7 @@ pub struct QuorumEpochResponse {
 pub struct FetchRequest {
     /// The cluster id of the sender; `None` is accepted.
     pub cluster_id: Option<String>,
-    /// The replica that fetches. A reader that is no replica has the id -1.
+    /// The fetching replica. A client that is not a replica uses the id -1.
     pub replica: ReplicaKey,
     /// How long the leader may wait for data, in ms.
     pub max_wait_ms: i32,
@@ -180,7 +179,7 @@ pub struct FetchResponse {
     pub high_watermark: i64,
     /// The log start offset of the responding node.
     pub log_start_offset: i64,
-    /// Set if the logs differ: the replica must truncate its log to this position.
+    /// Set if the logs have diverged: the replica must truncate its log to this position.
     pub diverging_epoch: Option<OffsetAndEpoch>,
     /// Set if the replica must first fetch this snapshot.
     pub snapshot_id: Option<OffsetAndEpoch>,
@@ -235,8 +234,7 @@ pub struct AddVoterRequest {
     pub voter: ReplicaKey,
     /// Its controller listeners.
     pub endpoints: Vec<Endpoint>,
-    /// Whether the response comes after the commit or after the append. Before version 1 it
-    /// always comes after the commit.
+    /// If true, the response is sent after the commit, and otherwise after the append. Always true before version 1.
     pub ack_when_committed: bool,
 }
 

@@ -8,9 +8,9 @@
 //! ```
 //!
 //! Invariants:
-//! - `epoch` never goes down. `voted` changes at most once per epoch, from none to a candidate.
-//! - Leader, vote and epoch are persisted (an effect) before any message tells other nodes about them.
-//! - `high_watermark` never goes down, and the log is never truncated below it.
+//! - `epoch` never decreases. `voted` changes at most once per epoch, from `None` to a candidate.
+//! - The leader, vote and epoch are persisted (by an effect) before any message reveals them to other nodes.
+//! - `high_watermark` never decreases, and the log is never truncated below it.
 //! - A leader appends data only after the first batch of its epoch is committed.
 //! - An observer is always Unattached or Follower.
 
@@ -47,19 +47,19 @@ use connections::Connections;
 use leader::Leader;
 use newcomer::Newcomers;
 use protocol::ErrorCode;
-use role::{Follower, Nominee, Resigned, Unattached};
+use role::{Election, Follower, Resigned, Unattached};
 
 /// The levels of `kraft.version` that this node supports.
 pub(crate) const SUPPORTED_KRAFT_VERSIONS: (i16, i16) = (0, 1);
 
-/// The state of a node, without its data.
+/// A node's Raft role, without the state that belongs to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RoleName {
     /// Knows no leader that it can reach.
     Unattached,
     /// Asks the voters whether it would win an election (KIP-996).
     Prospective,
-    /// Stands for election.
+    /// Has incremented the epoch, and is requesting votes.
     Candidate,
     /// Is the leader of the epoch.
     Leader,
@@ -72,8 +72,8 @@ pub enum RoleName {
 #[derive(Debug)]
 enum Role {
     Unattached(Unattached),
-    Prospective(Nominee),
-    Candidate(Nominee),
+    Prospective(Election),
+    Candidate(Election),
     Leader(Box<Leader>),
     Follower(Follower),
     Resigned(Resigned),
@@ -91,7 +91,7 @@ impl Role {
         }
     }
 
-    /// The leader of the epoch, if this state knows it. The result is `own` if this node is or was the leader.
+    /// The leader of the current epoch, if known. Returns `own` if this node is the leader or has resigned.
     fn leader_id(&self, own: i32) -> Option<i32> {
         match self {
             Role::Unattached(state) => state.leader_id,
@@ -102,7 +102,7 @@ impl Role {
         }
     }
 
-    /// The endpoints that the leader itself has sent; empty if it has sent none.
+    /// The leader's endpoints, as learned when this node started to follow it. Empty in all other roles.
     fn leader_endpoints(&self) -> &[Endpoint] {
         match self {
             Role::Prospective(state) => state.leader.as_ref().map_or(&[], |leader| &leader.endpoints),
@@ -119,22 +119,29 @@ pub struct Node<L> {
     rng: Rng,
     now_ms: i64,
     epoch: i32,
+    /// The candidate that this node voted for in the current epoch.
     voted: Option<ReplicaKey>,
     role: Role,
     history: VoterHistory,
     high_watermark: Option<i64>,
     committed: Committed,
+    /// The last state written to `quorum-state`.
     persisted: Option<QuorumState>,
+    /// The leader and epoch in the last [`Effect::LeaderChanged`].
     announced_leader: (Option<i32>, i32),
     connections: Connections,
     newcomers: Newcomers,
+    /// The effects of the current step so far.
     effects: Vec<Effect>,
+    /// When to check next for old snapshots and segments.
     clean_deadline: i64,
-    /// How often this node believed the leader to be dead since the leader's last response.
-    alarms: u32,
-    /// Number of lost elections since this node was last a leader or follower.
+    /// How often this node has suspected the leader to be dead since its last Fetch response.
+    leader_suspicions: u32,
+    /// Number of elections lost since this node was last a leader or follower.
     lost_elections: u32,
+    /// A graceful shutdown has been requested.
     stopping: bool,
+    /// The node has shut down or failed, and ignores all input.
     stopped: bool,
 }
 
@@ -144,7 +151,7 @@ pub enum StartError {
     /// The log cannot be used.
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// The log begins above 0, and no snapshot has the missing records.
+    /// The log starts above offset 0, and no snapshot covers the missing records.
     #[error("the log starts at {log_start_offset}, but there is no snapshot at or above it")]
     NoSnapshot {
         /// Start of the log.
@@ -153,10 +160,10 @@ pub enum StartError {
 }
 
 impl<L: Log> Node<L> {
-    /// Starts a replica with its log and the last `quorum-state`, which is `None` if the file does not exist.
+    /// Starts a replica from its log and its `quorum-state`, which is `None` if the file does not exist.
     ///
-    /// Reads the control records of the newest snapshot and of the whole log. The driver must complete the effects
-    /// before the first step. A sole voter becomes the leader at once.
+    /// Reads the control records of the latest snapshot and of the whole log. The driver must complete the returned
+    /// effects before the first step. A sole voter becomes leader immediately.
     pub fn start(
         config: Config,
         log: L,
@@ -178,33 +185,38 @@ impl<L: Log> Node<L> {
             newcomers: Newcomers::default(),
             effects: Vec::new(),
             clean_deadline: now_ms + config.clean_interval_ms,
-            alarms: 0,
+            leader_suspicions: 0,
             lost_elections: 0,
             stopping: false,
             stopped: false,
             config,
             log,
         };
+
+        // The voter set comes from the log, and must be known before the role can be restored.
         node.recover_log()?;
         node.restore(quorum_state.unwrap_or_default())?;
         node.poll()?;
+
         let effects = std::mem::take(&mut node.effects);
         Ok((node, effects))
     }
 
-    /// Handles one event, and returns the effects in their order. After a fault it does nothing any more.
+    /// Handles one input, and returns the resulting effects in order. After a fault, all input is ignored.
     ///
-    /// `now_ms` must not go back. A smaller value is replaced by the last one.
+    /// `now_ms` should be monotonic. If it goes backwards, the previous value is used instead.
     pub fn step(&mut self, input: Input, now_ms: i64) -> Vec<Effect> {
         if self.stopped {
             return Vec::new();
         }
         self.now_ms = self.now_ms.max(now_ms);
+
+        // Check the quorum before handling the input. If the process was suspended for too long, there may be a new
+        // leader, and a stale message must not extend this node's leadership.
         if self.has_lost_quorum() {
-            // The process was suspended for too long, and there may be a new leader. An old message that has arrived
-            // since then must not keep this node as the leader.
             self.become_resigned();
         }
+
         let done = self.handle(input).and_then(|()| self.poll());
         if let Err(fault) = done {
             self.stopped = true;
@@ -233,7 +245,7 @@ impl<L: Log> Node<L> {
         &mut self.log
     }
 
-    /// The settings that the node was started with.
+    /// The configuration that the node was started with.
     pub fn config(&self) -> &Config {
         &self.config
     }
@@ -243,13 +255,14 @@ impl<L: Log> Node<L> {
         self.epoch
     }
 
-    /// The leader of the epoch, if it is known. This node is still the result after it has
-    /// resigned (see [`Node::role`]).
+    /// The leader of the current epoch, if known. A leader that has resigned still returns its own id (see
+    /// [`Node::role`]).
     pub fn leader_id(&self) -> Option<i32> {
         self.role.leader_id(self.config.node_id)
     }
 
-    /// The leader, if it is known and has not resigned, with its endpoint on the listener of the quorum.
+    /// The id of the leader and its endpoint on the quorum's listener. `None` if the leader is unknown, or if it is
+    /// this node and has resigned.
     pub fn leader(&self) -> Option<(i32, Option<&Endpoint>)> {
         let leads = matches!(self.role, Role::Leader(_));
         let id = self.leader_id().filter(|id| leads || *id != self.config.node_id)?;
@@ -257,7 +270,7 @@ impl<L: Log> Node<L> {
         Some((id, endpoints.iter().find(|endpoint| endpoint.name == self.config.listener_name)))
     }
 
-    /// The state that the node is in.
+    /// The node's current role.
     pub fn role(&self) -> RoleName {
         self.role.name()
     }
@@ -282,7 +295,7 @@ impl<L: Log> Node<L> {
         (self.history.kraft_version_before(end_offset), self.history.voters_before(end_offset))
     }
 
-    /// The epoch of the last record before `end_offset`. It is a part of the id of a snapshot that ends there.
+    /// The epoch of the last record before `end_offset`. It is part of the id of a snapshot that ends there.
     pub fn epoch_before(&self, end_offset: i64) -> i32 {
         self.epoch_at(end_offset - 1)
     }
@@ -339,22 +352,25 @@ impl<L: Log> Node<L> {
                 Response::KRaftVersions { min, max }
             }
         };
+
         self.effects.push(Effect::Reply { id, response });
         Ok(())
     }
 
     fn handle_append(&mut self, id: u64, epoch: i32, batches: Vec<Vec<bytes::Bytes>>) -> Result<(), Fault> {
+        // A leader accepts data only once it has committed a record of its own epoch.
         let is_leading = matches!(&self.role, Role::Leader(leader) if leader.high_watermark.is_some());
         let result = if epoch == self.epoch && is_leading {
             self.append_data(batches)?
         } else {
             Err(AppendError::Fenced)
         };
+
         self.effects.push(Effect::Appended { id, result });
         self.leader_log_grew()
     }
 
-    /// The part of a response about the leader, with the leader's endpoint for `listener`.
+    /// The leader information for a response, with the leader's endpoint on `listener`.
     fn current_leader(&self, listener: &str) -> CurrentLeader {
         let id = self.leader_id();
         let endpoint = id.and_then(|id| {
@@ -393,10 +409,9 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// The epoch of the last record. If the log has no record, the epoch of the newest snapshot; if there is none, 0.
+    /// The epoch of the last record. Falls back to the epoch of the latest snapshot if the log is empty, and then to 0.
     fn last_epoch(&self) -> i32 {
-        let snapshot = || self.latest_snapshot().map_or(0, |id| id.epoch);
-        self.log.last_epoch().unwrap_or_else(snapshot)
+        self.log.last_epoch().unwrap_or_else(|| self.latest_snapshot().map_or(0, |id| id.epoch))
     }
 
     fn latest_snapshot(&self) -> Option<OffsetAndEpoch> {

@@ -1,15 +1,15 @@
-//! The `quorum-state` file: the facts about an epoch that a node must remember. It is one line
-//! of JSON, as in Apache Kafka.
+//! The `quorum-state` file, which stores the epoch, leader and vote across restarts. It is one line of JSON, as in
+//! Apache Kafka.
 //!
-//! Version 0 belongs to kraft.version 0, version 1 (KIP-853) to higher ones. This module only makes the text.
-//! [`Effect::PersistQuorumState`](crate::Effect::PersistQuorumState) writes the file.
+//! Version 0 is used at `kraft.version` 0, and version 1 (KIP-853) at higher levels. This module only encodes and
+//! decodes the text. The driver writes the file on [`Effect::PersistQuorumState`](crate::Effect::PersistQuorumState).
 
 use serde::{Deserialize, Serialize};
 
 use crate::message::wire_directory;
 use crate::replica::ReplicaKey;
 
-/// Name of the file in the log folder of `__cluster_metadata-0`.
+/// Name of the file in the directory `__cluster_metadata-0`.
 pub const FILE_NAME: &str = "quorum-state";
 
 /// The durable state of an election.
@@ -19,12 +19,12 @@ pub struct QuorumState {
     pub leader_id: Option<i32>,
     /// The epoch.
     pub leader_epoch: i32,
-    /// The candidate that this node has voted for in this epoch. The vote of a leader for itself is not stored.
+    /// The candidate that this node voted for in this epoch. A leader's vote for itself is not stored.
     pub voted: Option<ReplicaKey>,
     /// Voter ids of a version 0 file; `None` selects version 1.
     pub current_voters: Option<Vec<i32>>,
-    /// Whether this voter does not have the quorum's log yet. In the file this is an `appliedOffset` of -1. Apache
-    /// Kafka always writes 0 there and never reads the field. Version 1 does not have it and does not need it.
+    /// Whether this voter does not have the quorum's log yet. It is stored as an `appliedOffset` of -1, a field that
+    /// Apache Kafka always sets to 0 and never reads. Version 1 does not need this flag.
     pub is_newcomer: bool,
 }
 
@@ -34,7 +34,7 @@ pub enum QuorumStateError {
     /// The file is damaged.
     #[error("quorum-state: {0}")]
     Malformed(String),
-    /// Another release has written the file.
+    /// The file has an unknown version, so a newer release must have written it.
     #[error("quorum-state: unknown data_version {0}")]
     Version(i32),
 }
@@ -44,6 +44,7 @@ impl QuorumState {
     pub fn encode(&self) -> String {
         let leader_id = self.leader_id.unwrap_or(-1);
         let voted_id = self.voted.map_or(-1, |key| key.id);
+
         let text = match &self.current_voters {
             Some(voters) => serde_json::to_string(&FileV0 {
                 cluster_id: String::new(),
@@ -69,6 +70,7 @@ impl QuorumState {
     pub fn decode(text: &str) -> Result<QuorumState, QuorumStateError> {
         let error = |error: serde_json::Error| QuorumStateError::Malformed(error.to_string());
         let Version { data_version } = serde_json::from_str(text).map_err(error)?;
+
         let present = |id: i32| (id >= 0).then_some(id);
         match data_version {
             0 => {

@@ -42,7 +42,7 @@ pub struct Address {
     pub port: u16,
 }
 
-/// A listener of a controller. Peers look endpoints up by the name, so the name is a part of the protocol.
+/// A controller's listener. Peers look up endpoints by name, so the name is part of the protocol.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Endpoint {
     /// Listener name in upper case, such as `CONTROLLER`.
@@ -60,8 +60,8 @@ impl Endpoint {
     }
 }
 
-/// A position in the log, with the epoch of the record before it. It is also the id of a snapshot; `offset` is then
-/// the offset after the last record in the snapshot.
+/// A position in the log, with the epoch of the record before it. It also serves as the id of a snapshot that ends at
+/// this position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OffsetAndEpoch {
     /// The offset after the last record.

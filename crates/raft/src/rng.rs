@@ -24,7 +24,7 @@ impl Rng {
         if bound == 0 { 0 } else { self.next_u64() % bound }
     }
 
-    /// The same for the index of one of `count` things.
+    /// A random index into a collection of `count` elements; 0 if `count` is 0.
     pub fn index(&mut self, count: usize) -> usize {
         usize::try_from(self.below(count as u64)).unwrap_or(0)
     }

@@ -1,5 +1,5 @@
-//! Tests with arbitrary messages from peers and clients: a node answers or ignores them. It never panics,
-//! stops or contradicts its disk.
+//! Feeds a node arbitrary messages from peers and clients. It must respond to or ignore them, and never panic, fail
+//! without cause or contradict its persisted state.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -235,7 +235,7 @@ fn start(voters: i32) -> (Node<MemoryLog>, Vec<Effect>) {
 }
 
 #[test]
-fn an_epoch_keeps_its_leader() {
+fn second_leader_for_the_same_epoch_is_ignored() {
     let (mut node, _) = start(3);
     let begin = BeginQuorumEpochRequest {
         cluster_id: None,
@@ -267,7 +267,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 
     #[test]
-    fn any_peer(voters in 1..4i32, events in proptest::collection::vec(event(), 1..50)) {
+    fn arbitrary_messages_never_panic_or_lower_the_persisted_epoch(voters in 1..4i32, events in proptest::collection::vec(event(), 1..50)) {
         let (mut node, mut effects) = start(voters);
         let (mut now, mut sent, mut state) = (0, None, QuorumState::default());
         for (id, event) in events.into_iter().enumerate() {
@@ -305,7 +305,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn decoders_never_panic_on_arbitrary_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         for batch in batch::batches(&bytes).flatten() {
             let _ = control::decode_batch(&batch);
         }

@@ -1,10 +1,10 @@
-//! The names of snapshot files, the check of fetched snapshots, and the decision which snapshots can be removed.
+//! Snapshot file names, validation of fetched snapshots, and snapshot retention.
 
 use crate::log::SnapshotInfo;
 use crate::replica::OffsetAndEpoch;
 use crate::{batch, control};
 
-/// The id of the snapshot that `format` writes. It only has the first voters, and is never sent to other nodes.
+/// The id of the snapshot that `format` writes. It only contains the initial voters, and is never replicated.
 pub const BOOTSTRAP_ID: OffsetAndEpoch = OffsetAndEpoch { offset: 0, epoch: 0 };
 
 /// Suffix of a complete snapshot.
@@ -19,17 +19,19 @@ pub fn file_name(id: OffsetAndEpoch) -> String {
     format!("{:020}-{:010}{SUFFIX}", id.offset, id.epoch)
 }
 
-/// Checks a snapshot piece by piece while it is fetched. It must have whole batches with right checksums and readable
-/// control records. Keeps the beginning of a batch until its end arrives.
+/// Validates a snapshot chunk by chunk while it is fetched. It must consist of complete batches with valid CRCs and
+/// decodable control records.
 #[derive(Debug, Default)]
 pub(crate) struct SnapshotCheck {
+    /// The start of a batch whose end has not arrived yet.
     rest: Vec<u8>,
 }
 
 impl SnapshotCheck {
-    /// Checks the next piece. Returns false if the snapshot is invalid.
-    pub(crate) fn take(&mut self, piece: &[u8]) -> bool {
-        self.rest.extend_from_slice(piece);
+    /// Validates the next chunk. Returns false if the snapshot is invalid.
+    pub(crate) fn take(&mut self, chunk: &[u8]) -> bool {
+        self.rest.extend_from_slice(chunk);
+
         let mut checked = 0;
         for batch in batch::batches(&self.rest) {
             let Ok(batch) = batch else { return false };
@@ -38,11 +40,13 @@ impl SnapshotCheck {
             }
             checked += batch.bytes().len();
         }
+
+        // Keep the partial batch for the next chunk, unless it is already too large to be valid.
         self.rest.drain(..checked);
         self.rest.len() <= batch::MAX_BATCH_BYTES
     }
 
-    /// Whether the pieces so far end at the end of a batch.
+    /// Whether the chunks so far end on a batch boundary.
     pub(crate) fn is_whole(&self) -> bool {
         self.rest.is_empty()
     }
@@ -58,12 +62,12 @@ pub fn parse_file_name(name: &str) -> Option<OffsetAndEpoch> {
     Some(OffsetAndEpoch { offset: offset.parse().ok()?, epoch: epoch.parse().ok()? })
 }
 
-/// Returns the second-oldest snapshot if the oldest one can be removed. There must be at least two
-/// snapshots. In addition, log and snapshots must exceed `retention_bytes`, or the header of the oldest one
+/// If the oldest snapshot can be deleted, returns the next one, where the log should then start. That requires at least
+/// two snapshots. In addition, the log and the snapshots together must exceed `retention_bytes`, or the oldest snapshot
 /// must be older than `retention_ms`.
 ///
-/// `snapshots` are all snapshots in ascending order of their ids. A negative limit means no limit. The caller asks
-/// again after each removal, since log segments may have been removed too.
+/// `snapshots` must be sorted by id. A negative limit means no limit. The caller asks again after each deletion, since
+/// that may have deleted log segments too.
 pub fn next_start(
     snapshots: &[SnapshotInfo],
     log_size: u64,
@@ -72,6 +76,7 @@ pub fn next_start(
     now_ms: i64,
 ) -> Option<OffsetAndEpoch> {
     let [oldest, next, ..] = snapshots else { return None };
+
     let total = log_size + snapshots.iter().map(|snapshot| snapshot.size).sum::<u64>();
     let too_large = u64::try_from(retention_bytes).is_ok_and(|limit| total > limit);
     let too_old = retention_ms >= 0
@@ -84,22 +89,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_snapshot_is_checked_in_pieces_of_any_size() {
+    fn snapshot_validation_works_with_any_chunk_size() {
         let data = [(None, bytes::Bytes::from_static(b"value"))];
         let voters = control::leader_change(1, &[1], &[1]);
         let mut bytes = control::encode_batch(0, 3, 0, &[voters]).to_vec();
         bytes.extend_from_slice(&batch::encode(1, 3, 0, false, &data));
-        let check = |bytes: &[u8], piece: usize| {
+        let check = |bytes: &[u8], chunk: usize| {
             let mut check = SnapshotCheck::default();
-            bytes.chunks(piece).all(|piece| check.take(piece)) && check.is_whole()
+            bytes.chunks(chunk).all(|chunk| check.take(chunk)) && check.is_whole()
         };
-        for piece in [1, 7, 61, bytes.len()] {
-            assert!(check(&bytes, piece));
-            assert!(!check(&bytes[..bytes.len() - 1], piece), "the end is missing");
+        for chunk in [1, 7, 61, bytes.len()] {
+            assert!(check(&bytes, chunk));
+            assert!(!check(&bytes[..bytes.len() - 1], chunk), "the end is missing");
             for damaged in [20, bytes.len() - 1] {
                 let mut other = bytes.clone();
                 other[damaged] ^= 1;
-                assert!(!check(&other, piece), "byte {damaged} is another");
+                assert!(!check(&other, chunk), "byte {damaged} is another");
             }
         }
     }

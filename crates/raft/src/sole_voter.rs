@@ -23,7 +23,7 @@ pub(crate) fn sole_config() -> Config {
 }
 
 #[test]
-fn leads_at_once_and_commits() {
+fn sole_voter_leads_immediately_and_commits_its_own_appends() {
     let (mut node, effects) = Node::start(sole_config(), MemoryLog::default(), None, 1000).unwrap();
     assert_eq!((node.role(), node.epoch(), node.high_watermark()), (RoleName::Leader, 1, Some(1)));
     let states: Vec<String> = effects
@@ -59,7 +59,7 @@ fn leads_at_once_and_commits() {
 }
 
 #[test]
-fn restarts_in_the_next_epoch() {
+fn sole_voter_leads_the_next_epoch_after_a_restart() {
     let (node, effects) = Node::start(sole_config(), MemoryLog::default(), None, 0).unwrap();
     let state = effects.iter().rev().find_map(|effect| match effect {
         Effect::PersistQuorumState(state) => Some(QuorumState::decode(&state.encode()).unwrap()),

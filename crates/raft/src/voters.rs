@@ -25,7 +25,7 @@ pub struct Voter {
 }
 
 impl Voter {
-    /// Whether `key` means this voter. If the voter has no directory id, only the node id must match.
+    /// Whether `key` refers to this voter. If the voter has no directory id, only the node id must match.
     pub fn is(&self, key: &ReplicaKey) -> bool {
         self.key.id == key.id
             && (self.key.directory_id.is_none() || self.key.directory_id == key.directory_id)
@@ -37,7 +37,7 @@ impl Voter {
 pub struct VoterSet(BTreeMap<i32, Voter>);
 
 impl VoterSet {
-    /// The set of `voters`. If two have the same id, the later one counts.
+    /// Creates a set from `voters`. If two have the same id, the later one wins.
     pub fn new(voters: impl IntoIterator<Item = Voter>) -> VoterSet {
         VoterSet(voters.into_iter().map(|voter| (voter.key.id, voter)).collect())
     }
@@ -52,7 +52,7 @@ impl VoterSet {
         self.0.is_empty()
     }
 
-    /// The number of votes that win an election: more than half.
+    /// The number of votes needed to win an election.
     pub fn majority(&self) -> usize {
         self.0.len() / 2 + 1
     }
@@ -157,7 +157,7 @@ impl VoterHistory {
         self.kraft_versions.split_off(&end_offset.max(0));
     }
 
-    /// Forgets the entries that are older than the one that applies at `start_offset`.
+    /// Drops the entries that are superseded at `start_offset`.
     pub(crate) fn trim_before(&mut self, start_offset: i64) {
         fn trim<V>(map: &mut BTreeMap<i64, V>, start: i64) {
             if let Some(keep) = map.range(..=start).next_back().map(|(offset, _)| *offset) {

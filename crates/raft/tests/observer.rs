@@ -49,7 +49,7 @@ fn an_observer_returns_to_its_leader_after_a_fetch_timeout() {
 }
 
 #[test]
-fn fetches_have_the_configured_sizes() {
+fn fetch_requests_use_the_configured_max_bytes() {
     let (config, mut response) = observer();
     let config = Config { fetch_request_bytes: 500, snapshot_request_bytes: 70, ..config };
     let (mut node, mut effects) = Node::start(config, MemoryLog::default(), None, 0).unwrap();

@@ -1,4 +1,4 @@
-//! BeginQuorumEpoch and EndQuorumEpoch, both sides: a new leader announces itself, an old one resigns.
+//! Both sides of BeginQuorumEpoch and EndQuorumEpoch, with which a leader announces its election and its resignation.
 
 use super::Node;
 use super::Role;
@@ -21,6 +21,8 @@ impl<L: Log> Node<L> {
         if let Err(error) = self.accepts_epoch(request.leader_id, request.leader_epoch) {
             return self.epoch_response(listener, ErrorCode::NONE, error);
         }
+
+        // Accept the leader even if the request was addressed to another replica key, but report the mismatch.
         self.learn_leader(request.leader_epoch, Some(request.leader_id), request.leader_endpoints);
         let error = match request.voter {
             Some(voter) if !self.is_own_key(&voter) => ErrorCode::INVALID_VOTER_KEY,
@@ -40,13 +42,16 @@ impl<L: Log> Node<L> {
         if let Err(error) = self.accepts_epoch(request.leader_id, request.leader_epoch) {
             return self.epoch_response(listener, ErrorCode::NONE, error);
         }
+
         self.learn_leader(request.leader_epoch, Some(request.leader_id), request.leader_endpoints);
+
+        // Start an election without waiting for the fetch timeout, in the leader's order of preference.
         let backoff = self.succession_backoff_ms(&request.preferred_candidates);
         let deadline = self.now_ms + backoff;
         match &mut self.role {
             Role::Follower(state) if state.leader.id == request.leader_id => {
                 state.fetch_deadline = deadline;
-                // The responses of the old leader have no meaning any more. Pre-votes may be granted at once.
+                // The leader is gone, so pre-votes may be granted immediately.
                 state.has_fetched = false;
             }
             _ => {}
@@ -54,7 +59,7 @@ impl<L: Log> Node<L> {
         self.epoch_response(listener, ErrorCode::NONE, ErrorCode::NONE)
     }
 
-    /// Refuses an old epoch, and a second leader for the current epoch.
+    /// Rejects a stale epoch, and a second leader for the current epoch.
     fn accepts_epoch(&self, leader_id: i32, epoch: i32) -> Result<(), ErrorCode> {
         let other_leader = self.leader_id().is_some_and(|known| known != leader_id);
         if leader_id < 0 || epoch == i32::MAX || (epoch == self.epoch && other_leader) {
@@ -75,8 +80,8 @@ impl<L: Log> Node<L> {
         QuorumEpochResponse { top_level_error, error, leader: self.current_leader(listener) }
     }
 
-    /// The time that this node waits before it stands for election after the leader has resigned. The first of the
-    /// preferred candidates does not wait. For the others the time grows exponentially, up to a maximum.
+    /// How long this node waits before it starts an election after the leader has resigned. The first preferred
+    /// candidate does not wait. For the others, the backoff grows exponentially with their rank, up to the maximum.
     fn succession_backoff_ms(&self, preferred: &[ReplicaKey]) -> i64 {
         let max = self.config.election_backoff_max_ms;
         match preferred.iter().position(|key| self.is_own_key(key)) {
@@ -107,6 +112,7 @@ impl<L: Log> Node<L> {
         if let Some(done) = self.handle_common(response.error, &response.leader) {
             return done;
         }
+
         if let Role::Resigned(state) = &mut self.role {
             state.unacknowledged.remove(&voter_id);
         }
@@ -123,6 +129,8 @@ impl<L: Log> Node<L> {
                 leader_epoch: self.epoch,
                 leader_endpoints: self.config.listeners.clone(),
             });
+
+            // If the peer is not ready, it stays pending and the next poll tries again.
             let sent = self.send(Peer::Node(id), Sent::BeginQuorumEpoch, request);
             if let Role::Leader(leader) = &mut self.role
                 && sent

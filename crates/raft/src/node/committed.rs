@@ -1,16 +1,16 @@
-//! Makes sure that the leader has the records that this node knows to be committed.
+//! Verifies that the leader has the records that this node knows to be committed.
 //!
-//! Raft guarantees that within one quorum. But new voters that are a majority by themselves begin a second quorum with the
-//! same cluster id. Its epochs and offsets count from 0 again, so they do not tell the two logs apart. Therefore:
+//! Raft guarantees this within one quorum. However, new voters that form a majority by themselves start a second quorum
+//! with the same cluster id. Its epochs and offsets start from 0 again, so they cannot tell the two logs apart. Therefore:
 //!
-//! - The log itself shows what is committed, also after a restart. A leader appends data only when the first batch of its
-//!   epoch is committed. And everything that a sole voter has written is committed.
-//! - No leader may cut the log below that offset, or replace it with a shorter snapshot.
-//! - The first Fetch of an epoch asks for a batch that this node has, and the bytes must be the same. It names no replica,
-//!   so the leader does not count it as an acknowledgement. It claims the leader's own epoch for the records before, so
-//!   the leader sends whatever it has at that offset.
+//! - The node infers a committed offset from the log itself, which also works after a restart. A leader appends data only
+//!   after the first batch of its epoch is committed, and everything that a sole voter writes is committed.
+//! - No leader may truncate the log below that offset, or replace it with a snapshot that ends below it.
+//! - The first Fetch of each epoch requests a batch that this node already has, and the bytes must match. The request has
+//!   no replica id, so the leader does not count it as an acknowledgement. Its last fetched epoch is the leader's own, so
+//!   the leader returns whatever it has at that offset.
 //!
-//! A node that fails one of these checks ends with an unchanged log.
+//! If one of these checks fails, the node stops with a fault and leaves its log unchanged.
 
 use bytes::Bytes;
 use protocol::batch::PREFIX_SIZE;
@@ -23,29 +23,33 @@ use crate::log::Log;
 use crate::message::FetchResponse;
 use crate::replica::OffsetAndEpoch;
 
-/// What the batches of the log show to be committed.
+/// The committed offset that can be inferred from the batches in the log.
 #[derive(Debug, Default)]
 pub(super) struct Committed {
     /// Everything below this offset is committed.
     end: i64,
-    /// The end of the first batch of the last epoch, and whether its leader was the only voter.
-    begun: Option<(OffsetAndEpoch, bool)>,
-    /// The last epoch whose leader has the same log.
+    /// The end of the latest LeaderChange batch, and whether its leader was the sole voter.
+    epoch_start: Option<(OffsetAndEpoch, bool)>,
+    /// The last epoch in which this log was compared with the leader's.
     pub(super) compared_in: Option<i32>,
 }
 
 impl Committed {
-    /// Notes the next batch of the log, with its control records. `is_static` says that the voters cannot change within
-    /// an epoch.
+    /// Processes the next batch of the log and its control records. `is_static` is true if the voters cannot change
+    /// within an epoch.
     pub(super) fn note(&mut self, batch: &Batch<'_>, control: &[(i64, ControlRecord)], is_static: bool) {
         let end = OffsetAndEpoch { offset: batch.next_offset(), epoch: batch.epoch() };
         if let Some((_, ControlRecord::LeaderChange(change))) = control.first() {
             let is_alone = matches!(&change.voters[..], [only] if only.voter_id == change.leader_id);
-            self.begun = Some((end, is_alone));
+            self.epoch_start = Some((end, is_alone));
         }
-        match self.begun.filter(|(begun, _)| begun.epoch == end.epoch) {
+
+        match self.epoch_start.filter(|(epoch_start, _)| epoch_start.epoch == end.epoch) {
+            // A sole voter commits each batch as it writes it.
             Some((_, true)) if is_static => self.end = self.end.max(end.offset),
-            Some((begun, _)) if !batch.is_control() => self.end = self.end.max(begun.offset),
+
+            // A data batch proves that the first batch of its epoch was committed.
+            Some((epoch_start, _)) if !batch.is_control() => self.end = self.end.max(epoch_start.offset),
             _ => {}
         }
     }
@@ -57,7 +61,7 @@ impl<L: Log> Node<L> {
         self.committed.end.max(self.high_watermark.unwrap_or(0))
     }
 
-    /// Fails if the record at `offset`, which the leader lacks, is committed.
+    /// Fails if the record at `offset` is committed. Called for a record that the leader does not have.
     pub(super) fn check_uncommitted(&self, offset: i64) -> Result<(), Fault> {
         if offset < self.committed_end() { Err(self.other_log(offset)) } else { Ok(()) }
     }
@@ -66,26 +70,29 @@ impl<L: Log> Node<L> {
         Fault::LeaderLacksRecords { leader_id: self.leader_id().unwrap_or(-1), offset }
     }
 
-    /// The offset of the batch that has to be compared with the leader's log. It is the last committed batch, or the one
-    /// after it: a leader answers the offset 0 with its snapshot.
+    /// The offset of the batch to compare with the leader's log, if that has not been done in this epoch yet.
     pub(super) fn offset_to_compare(&self) -> Option<i64> {
         let end = self.committed_end();
         if self.committed.compared_in == Some(self.epoch) || end == 0 {
             return None;
         }
-        // A log that cannot be read fails where its records are needed.
+
+        // Use the last committed batch. A read error is ignored here, and surfaces where the records are needed.
         let last = self.log.read((end - 1).max(self.log.log_start_offset()), 1).ok()?;
         let last = first_batch(&last)?;
+
+        // A leader may respond to offset 0 with a snapshot id, so use the next batch in that case.
         let offset = if last.base_offset() == 0 { last.next_offset() } else { last.base_offset() };
         (offset < self.log.log_end_offset()).then_some(offset)
     }
 
-    /// Compares the batch at `offset` with the leader's. If either has deleted it since the request, or its bytes were
-    /// damaged on their way, nothing can be compared.
+    /// Compares the batch at `offset` with the leader's. The check is skipped if either side has deleted the batch
+    /// since the request, or if it was corrupted in transit.
     pub(super) fn compare(&self, offset: i64, response: &FetchResponse) -> Result<(), Fault> {
         if let Some(leader_end) = response.diverging_epoch {
             return self.check_uncommitted(leader_end.offset);
         }
+
         if offset < self.log.log_start_offset() {
             return Ok(());
         }
@@ -93,7 +100,9 @@ impl<L: Log> Node<L> {
         let (Some(own), Some(theirs)) = (first_batch(&own), first_batch(&response.records)) else {
             return Ok(());
         };
-        // The checksum does not cover the prefix.
+
+        // Skip the prefix, which the CRC does not cover. Different batches of the same epoch must come from different
+        // quorums. With different epochs, this is an ordinary divergence unless the batch is committed.
         if own.bytes()[PREFIX_SIZE..] == theirs.bytes()[PREFIX_SIZE..] {
             Ok(())
         } else if own.epoch() == theirs.epoch() {
@@ -103,7 +112,7 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Fails if the node that has served a Fetch leads the same epoch as the leader that this node knows.
+    /// Fails if the node that served a Fetch claims to lead an epoch for which this node knows a different leader.
     pub(super) fn check_one_leader(&self, response: &FetchResponse) -> Result<(), Fault> {
         let is_served = !response.error.is_error() && response.leader.epoch == self.epoch;
         match (self.leader_id(), response.leader.id) {
@@ -127,8 +136,8 @@ mod tests {
 
     use super::*;
 
-    /// A log with one batch for each word: a digit for the epoch, and a letter for the content. `L` begins an epoch of
-    /// three voters, `A` one of a sole voter, and a snapshot ends with `S`.
+    /// Builds a log with one batch per word. The digit is the epoch, and the letter is the content. `L` starts an epoch
+    /// with three voters, `A` starts one with a sole voter, and `S` is followed by a snapshot.
     fn log(words: &str) -> MemoryLog {
         let mut log = MemoryLog::default();
         for (offset, word) in (0..).zip(words.split(' ')) {
@@ -150,7 +159,7 @@ mod tests {
         log
     }
 
-    /// Lets a node that has just started follow a leader. Returns the offset in its fault, if it ends.
+    /// Starts a node with the log `own`, and lets it follow a leader. Returns the offset in its fault, if it fails.
     fn follow(own: &str, leaders: &str) -> Option<i64> {
         let state = QuorumState { leader_epoch: 8, ..QuorumState::default() };
         let (mut leader, _) = Node::start(sole_config(), log(leaders), Some(state), 0).unwrap();
@@ -175,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_were_not_committed_give_way() {
+    fn uncommitted_records_are_replaced_by_the_leaders() {
         assert_eq!(follow("1L 1a 1b", "1L 1a 1b 1c"), None);
         assert_eq!(follow("1L 1a 1b", "1L 2L 2c 2d"), None);
         assert_eq!(follow("1L 1a 2L", "1L 1a 1b 3L"), None);
@@ -183,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_was_deleted_during_the_comparison_is_no_difference() {
+    fn batch_deleted_during_the_comparison_is_not_a_mismatch() {
         let (mut own, config) =
             (log("1L 1a 1S 1c"), Config { node_id: 2, listeners: Vec::new(), ..sole_config() });
         let records = own.read(1, 1).unwrap();
@@ -203,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn another_log_is_noticed_whatever_its_epochs_and_length() {
+    fn leader_from_another_quorum_is_detected_regardless_of_epochs_and_log_length() {
         assert_eq!(follow("1L 1a 1b", "1L 1x 1y 1z"), Some(1), "offsets and epochs fit");
         assert_eq!(follow("1A 1a 1b", "1L 1x 1y 1z"), Some(2));
         assert_eq!(follow("1L 1a 1b", "2L 2x 2y 2z"), Some(0));

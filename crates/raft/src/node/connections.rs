@@ -1,11 +1,11 @@
-//! The requests in flight to other nodes: at most one per peer, with a timeout and a backoff.
+//! Tracks the requests in flight to other nodes. There is at most one per peer, with a timeout and a retry backoff.
 
 use std::collections::BTreeMap;
 
 use crate::effect::Peer;
 use crate::replica::{OffsetAndEpoch, ReplicaKey};
 
-/// The facts about a request that are needed for its response.
+/// What must be remembered about a request in order to handle its response.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Sent {
     Vote { pre_vote: bool },
@@ -23,7 +23,7 @@ impl Sent {
     }
 }
 
-/// All connections. They are forgotten when the node's state changes, so that late responses are ignored.
+/// The request state of all peers. It is reset on each role change, so that late responses are ignored.
 #[derive(Debug, Default)]
 pub(super) struct Connections {
     peers: BTreeMap<Peer, Connection>,
@@ -44,7 +44,7 @@ struct InFlight {
 }
 
 impl Connections {
-    /// Whether a request may go to `peer` now.
+    /// Whether a request may be sent to `peer` now.
     pub(super) fn is_ready(&self, peer: Peer, now_ms: i64) -> bool {
         self.peers
             .get(&peer)
@@ -61,7 +61,7 @@ impl Connections {
         self.peers.values().any(|peer| peer.in_flight.as_ref().is_some_and(|request| request.sent.is_fetch()))
     }
 
-    /// Notes a request to a peer that is ready, and returns the id for the request.
+    /// Records a request to a peer that is ready, and returns the request's id.
     pub(super) fn start(&mut self, peer: Peer, sent: Sent, deadline: i64) -> u64 {
         self.next_id += 1;
         let connection = self.peers.entry(peer).or_default();
@@ -69,8 +69,7 @@ impl Connections {
         self.next_id
     }
 
-    /// Removes and returns the request that a response belongs to; `None` if no request with
-    /// this id is in flight any more.
+    /// Removes and returns the request that a response belongs to, or `None` if that request is not in flight.
     pub(super) fn finish(&mut self, id: u64) -> Option<(Peer, Sent)> {
         self.peers.iter_mut().find_map(|(peer, connection)| {
             let request = connection.in_flight.take_if(|request| request.id == id)?;
@@ -78,12 +77,12 @@ impl Connections {
         })
     }
 
-    /// Sends nothing to `peer` before the time `until`.
+    /// Blocks requests to `peer` until the given time.
     pub(super) fn back_off(&mut self, peer: Peer, until: i64) {
         self.peers.entry(peer).or_default().backoff_until = until;
     }
 
-    /// Gives up requests whose response did not come in time.
+    /// Abandons the requests that have timed out, and backs off from their peers.
     pub(super) fn expire(&mut self, now_ms: i64, backoff_ms: i64) {
         for connection in self.peers.values_mut() {
             if connection.in_flight.take_if(|request| request.deadline <= now_ms).is_some() {

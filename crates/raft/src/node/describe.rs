@@ -29,13 +29,13 @@ pub struct ReplicaDescription {
     pub log_end_offset: i64,
     /// Time of its last Fetch, in ms; -1 if there was none in this epoch.
     pub last_fetch_timestamp_ms: i64,
-    /// The last time when it had all records of the leader, in ms; -1 if it never had them in this epoch.
+    /// When it was last fully caught up, in ms; -1 if never in this epoch.
     pub last_caught_up_timestamp_ms: i64,
 }
 
 impl<L: Log> Node<L> {
-    /// The high watermark that a replica knew at its last Fetch; `i64::MAX` if its Fetch does not have this field.
-    /// `None` if it has not fetched in this epoch, or if this node is not the leader.
+    /// The high watermark that a replica reported in its last Fetch, or `i64::MAX` if its Fetch version lacks the
+    /// field. `None` if it has not fetched in this epoch, or if this node is not the leader.
     pub fn high_watermark_known_to(&self, id: i32) -> Option<i64> {
         let Role::Leader(leader) = &self.role else { return None };
         let known = leader.replicas.iter().filter(|(key, _)| key.id == id);
@@ -53,7 +53,9 @@ impl<L: Log> Node<L> {
     pub fn describe_quorum(&self) -> Option<QuorumDescription> {
         let Role::Leader(leader) = &self.role else { return None };
         let own = self.config.replica_key();
+
         let describe = |key: ReplicaKey| match leader.replicas.get(&key) {
+            // The leader does not fetch, and is always caught up.
             _ if key.id == own.id => ReplicaDescription {
                 key,
                 log_end_offset: self.log.log_end_offset(),
@@ -73,6 +75,7 @@ impl<L: Log> Node<L> {
                 last_caught_up_timestamp_ms: -1,
             },
         };
+
         let observers = leader.replicas.keys().filter(|key| !self.voters().contains(key));
         Some(QuorumDescription {
             leader_id: own.id,

@@ -1,8 +1,8 @@
-//! Votes and pre-votes: requests for them, decisions about them, and the count.
+//! Elections: requesting, granting and counting votes and pre-votes.
 
 use super::Node;
 use super::Role;
-use super::follower::LOST_MAX;
+use super::follower::MAX_DISCONNECTS;
 use crate::effect::{Fault, Peer};
 use crate::log::Log;
 use crate::message::{Request, VoteRequest, VoteResponse};
@@ -11,7 +11,7 @@ use protocol::ErrorCode;
 
 use super::connections::Sent;
 
-/// Upper bound for the pause after the first lost election.
+/// Maximum backoff after the first lost election.
 const LOST_BACKOFF_MS: i64 = 100;
 
 impl<L: Log> Node<L> {
@@ -24,7 +24,8 @@ impl<L: Log> Node<L> {
                 vote_granted: false,
             };
         }
-        let (error, vote_granted) = match self.judge_vote(request) {
+
+        let (error, vote_granted) = match self.decide_vote(request) {
             Ok(granted) => (ErrorCode::NONE, granted),
             Err(error) => (error, false),
         };
@@ -32,7 +33,10 @@ impl<L: Log> Node<L> {
         VoteResponse { top_level_error: ErrorCode::NONE, error, leader, vote_granted }
     }
 
-    fn judge_vote(&mut self, request: &VoteRequest) -> Result<bool, ErrorCode> {
+    /// Decides whether to grant a vote or pre-vote, and records a granted vote.
+    fn decide_vote(&mut self, request: &VoteRequest) -> Result<bool, ErrorCode> {
+        // A candidate has incremented its epoch, so its last record must be from an earlier one. In a pre-vote, the
+        // epochs may be equal.
         let impossible_epoch = if request.pre_vote {
             request.last_epoch > request.epoch
         } else {
@@ -48,18 +52,25 @@ impl<L: Log> Node<L> {
         if request.candidate.id < 0 {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
+        // Adopt a higher epoch even if the vote is rejected below.
         if request.epoch > self.epoch {
             self.become_unattached(request.epoch, None);
         }
         if request.voter.is_some_and(|voter| !self.is_own_key(&voter)) {
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
+
+        // Raft's election restriction: the candidate's log must be at least as up to date as ours.
         let is_up_to_date = (request.last_epoch, request.last_offset) >= self.log_in_elections()
             && !self.withholds_vote(&request.candidate, request.last_offset);
         let is_up_to_date = is_up_to_date || planted::is(planted::Bug::VoteWithoutLogCheck);
+
+        // A pre-vote is not binding, so it is not recorded.
         if request.pre_vote {
             return Ok(is_up_to_date && self.would_vote());
         }
+
         let granted = self.may_vote_for(&request.candidate, is_up_to_date);
         if granted && self.voted.is_none() {
             self.vote_for(request.candidate);
@@ -67,14 +78,15 @@ impl<L: Log> Node<L> {
         Ok(granted)
     }
 
-    /// Whether a binding vote can be given. There is one vote per epoch, and none once a leader is known. A repeated
-    /// request gets the same response.
+    /// Whether a binding vote can be granted. There is one vote per epoch, and none once the leader is known. A
+    /// repeated request gets the same response.
     fn may_vote_for(&self, candidate: &ReplicaKey, is_up_to_date: bool) -> bool {
         if !matches!(self.role, Role::Unattached(_) | Role::Prospective(_)) || self.leader_id().is_some() {
             return false;
         }
+
         match self.voted {
-            // A `quorum-state` file of version 0 has only the id.
+            // A vote restored from version 0 of `quorum-state` has no directory id.
             Some(voted) => {
                 voted.id == candidate.id
                     && (voted.directory_id.is_none() || voted.directory_id == candidate.directory_id)
@@ -83,24 +95,28 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Whether a pre-vote can be given: this node has no leader that responds.
+    /// Whether a pre-vote can be granted, which requires that this node has no responsive leader.
     fn would_vote(&self) -> bool {
         match &self.role {
             Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) | Role::Resigned(_) => true,
-            // An observer stays a follower even if its leader is gone. It may be a voter without knowing it.
+            // An observer remains a follower even if its leader is gone, and it may have become a voter without knowing
+            // it yet.
             Role::Follower(state) => {
-                !state.has_fetched || state.lost >= LOST_MAX || state.fetch_deadline <= self.now_ms
+                !state.has_fetched
+                    || state.disconnects >= MAX_DISCONNECTS
+                    || state.fetch_deadline <= self.now_ms
             }
             Role::Leader(_) => false,
         }
     }
 
-    /// Whether a key in a request means this replica. A zero directory id is accepted.
+    /// Whether a key in a request refers to this replica. A key without a directory id matches any directory.
     pub(super) fn is_own_key(&self, key: &ReplicaKey) -> bool {
         let own = self.config.replica_key();
         key.id == own.id && (key.directory_id.is_none() || key.directory_id == own.directory_id)
     }
 
+    /// Counts a vote. Returns whether the peer may be sent its next request without a backoff.
     pub(super) fn handle_vote_response(
         &mut self,
         voter_id: i32,
@@ -116,17 +132,21 @@ impl<L: Log> Node<L> {
         if let Some(done) = self.handle_common(response.error, &response.leader) {
             return Ok(done);
         }
-        let nominee = match &mut self.role {
-            Role::Prospective(nominee) if pre_vote => nominee,
-            Role::Candidate(nominee) if !pre_vote => nominee,
+
+        // Ignore a response that belongs to a different phase of the election.
+        let election = match &mut self.role {
+            Role::Prospective(election) if pre_vote => election,
+            Role::Candidate(election) if !pre_vote => election,
             _ => return Ok(true),
         };
-        let had_lost = nominee.has_lost();
-        if let Some(ballot) = nominee.ballots.get_mut(&voter_id) {
+
+        let had_lost = election.has_lost();
+        if let Some(vote) = election.votes.get_mut(&voter_id) {
             // A granted vote cannot be withdrawn.
-            *ballot = Some(response.vote_granted || *ballot == Some(true));
+            *vote = Some(response.vote_granted || *vote == Some(true));
         }
-        self.give_way(voter_id);
+
+        self.yield_if_opposed(voter_id);
         self.win_if_possible()?;
         if !had_lost {
             self.back_off_if_lost();
@@ -134,12 +154,13 @@ impl<L: Log> Node<L> {
         Ok(true)
     }
 
-    /// Notes that a voter has refused or lost the connection.
+    /// Records that the connection to a voter was refused or lost, which may decide the election.
     pub(super) fn voter_unreachable(&mut self, peer: Peer) -> Result<(), Fault> {
-        let (Role::Prospective(nominee) | Role::Candidate(nominee)) = &mut self.role else { return Ok(()) };
+        let (Role::Prospective(election) | Role::Candidate(election)) = &mut self.role else { return Ok(()) };
         let Peer::Node(id) = peer else { return Ok(()) };
-        let had_lost = nominee.has_lost();
-        nominee.unreachable.insert(id);
+
+        let had_lost = election.has_lost();
+        election.unreachable.insert(id);
         self.win_if_possible()?;
         if !had_lost {
             self.back_off_if_lost();
@@ -147,20 +168,21 @@ impl<L: Log> Node<L> {
         Ok(())
     }
 
-    /// If a candidate can no longer win, it stands again before its timeout, after a random pause. The pause grows
-    /// with the number of lost elections in a row.
+    /// If a candidate cannot win, schedules the next attempt after a random backoff instead of waiting for the election
+    /// timeout. The backoff doubles with each consecutive loss.
     fn back_off_if_lost(&mut self) {
-        let Role::Candidate(nominee) = &mut self.role else { return };
-        if !nominee.has_lost() {
+        let Role::Candidate(election) = &mut self.role else { return };
+        if !election.has_lost() {
             return;
         }
+
         let span = (LOST_BACKOFF_MS << self.lost_elections.min(8)).min(self.config.election_backoff_max_ms);
         let at = self.now_ms + 1 + self.rng.below(span.max(1) as u64) as i64;
-        nominee.election_deadline = nominee.election_deadline.min(at);
+        election.election_deadline = election.election_deadline.min(at);
         self.lost_elections += 1;
     }
 
-    /// A voter older than 4.0 does not know pre-votes. So this node stands for election without them.
+    /// Voters older than Kafka 4.0 do not support pre-votes, so this skips the pre-vote and starts the election.
     pub(super) fn vote_unsupported(&mut self, pre_vote: bool) -> Result<bool, Fault> {
         if pre_vote && matches!(self.role, Role::Prospective(_)) {
             self.become_candidate()?;
@@ -169,27 +191,29 @@ impl<L: Log> Node<L> {
         Ok(true)
     }
 
-    /// Changes the state if there are enough votes: from Prospective to Candidate, or from Candidate to Leader.
+    /// Advances from Prospective to Candidate, and from Candidate to Leader, if there are enough votes.
     pub(super) fn win_if_possible(&mut self) -> Result<(), Fault> {
-        if matches!(&self.role, Role::Prospective(nominee) if nominee.has_won()) {
+        if matches!(&self.role, Role::Prospective(election) if election.has_won()) {
             self.become_candidate()?;
         }
-        if matches!(&self.role, Role::Candidate(nominee) if nominee.has_won()) {
+        if matches!(&self.role, Role::Candidate(election) if election.has_won()) {
             self.become_leader()?;
         }
         Ok(())
     }
 
-    /// Requests votes from the voters that have not answered yet.
+    /// Requests votes from the voters that have not responded yet.
     pub(super) fn send_votes(&mut self) {
-        let (nominee, pre_vote) = match &self.role {
-            Role::Prospective(nominee) => (nominee, true),
-            Role::Candidate(nominee) => (nominee, false),
+        let (election, pre_vote) = match &self.role {
+            Role::Prospective(election) => (election, true),
+            Role::Candidate(election) => (election, false),
             _ => return,
         };
+
         let (last_epoch, last_offset) = self.log_in_elections();
         let unanswered: Vec<i32> =
-            nominee.ballots.iter().filter(|(_, ballot)| ballot.is_none()).map(|(id, _)| *id).collect();
+            election.votes.iter().filter(|(_, vote)| vote.is_none()).map(|(id, _)| *id).collect();
+
         for id in unanswered {
             let request = Request::Vote(VoteRequest {
                 cluster_id: Some(self.config.cluster_id.clone()),

@@ -1,6 +1,7 @@
-//! Handles the responses to this node's requests. Also the follower's side of Fetch.
+//! Handles the responses to this node's requests, including the follower's side of Fetch.
 //!
-//! A follower starts an election soon after its connection to the leader closes, without waiting for the fetch timeout.
+//! A follower starts an election soon after it loses its connection to the leader, without waiting for the fetch
+//! timeout.
 
 use super::Node;
 use super::Role;
@@ -14,14 +15,14 @@ use crate::message::{CurrentLeader, FetchResponse, Response};
 use crate::replica::OffsetAndEpoch;
 use protocol::ErrorCode;
 
-/// After this many lost or refused connections in a row, a follower believes that its leader is dead.
-pub(super) const LOST_MAX: u32 = 2;
-/// Upper bound for the first delay before such an election: the election timeout divided by this.
-const ALARM_PART: i64 = 10;
-/// Followers of a silent leader give up at different times, up to the election timeout divided by this apart.
-/// Otherwise all would stand at the same time, and none would win. They would notice this only after the election
-/// timeout, because the silent leader does not answer.
-const APART_PART: i64 = 5;
+/// After this many consecutive lost or refused connections, a follower suspects that its leader is dead.
+pub(super) const MAX_DISCONNECTS: u32 = 2;
+/// The first such election starts after a random delay of up to the election timeout divided by this.
+const EARLY_ELECTION_DIVISOR: i64 = 10;
+/// Each fetch timeout is extended by a random jitter of up to the election timeout divided by this. Otherwise, all
+/// followers of a hung leader would start elections at once and split the vote. Because the hung leader never responds,
+/// they would only notice after a full election timeout.
+const FETCH_JITTER_DIVISOR: i64 = 5;
 
 impl<L: Log> Node<L> {
     pub(super) fn handle_response(
@@ -29,9 +30,11 @@ impl<L: Log> Node<L> {
         id: u64,
         result: Result<Response, SendError>,
     ) -> Result<(), Fault> {
+        // Ignore the response if the request has timed out or was sent in an earlier role.
         let Some((peer, sent)) = self.connections.finish(id) else { return Ok(()) };
+
         let done = match result {
-            Ok(response) => self.handle_answer(peer, sent, response)?,
+            Ok(response) => self.dispatch_response(peer, sent, response)?,
             Err(SendError::UnsupportedVersion) => match sent {
                 Sent::Vote { pre_vote } => self.vote_unsupported(pre_vote)?,
                 Sent::KRaftVersions { .. } => self.handle_versions(sent, None)?,
@@ -48,34 +51,39 @@ impl<L: Log> Node<L> {
             }
             Err(SendError::TimedOut) => false,
         };
+
+        // After a failure, back off before sending the next request to this peer.
         if !done {
             self.connections.back_off(peer, self.now_ms + self.config.retry_backoff_ms);
         }
         Ok(())
     }
 
-    /// A process that ends closes its connections and accepts no new ones. This is a hint to look for a new leader
-    /// before the fetch timeout. It is safe if the hint is wrong: the other voters refuse the pre-vote while they
-    /// hear from the leader. Each false alarm makes the next delay longer.
+    /// Brings the next election forward if the leader seems to have exited: a dead process closes its connections and
+    /// refuses new ones. A false alarm is harmless, because the other voters reject the pre-vote while they still hear
+    /// from the leader.
     fn leader_unreachable(&mut self, peer: Peer, sent: Sent) {
         let Role::Follower(follower) = &mut self.role else { return };
         let is_fetch = matches!(sent, Sent::Fetch { .. } | Sent::FetchSnapshot { .. });
         if !is_fetch || peer != Peer::Node(follower.leader.id) {
             return;
         }
-        follower.lost += 1;
-        if follower.lost != LOST_MAX {
+
+        follower.disconnects += 1;
+        if follower.disconnects != MAX_DISCONNECTS {
             return;
         }
-        // The delay is random, so that two followers do not stand against each other.
-        let span = (self.config.election_timeout_ms / ALARM_PART).max(1) << self.alarms.min(8);
+
+        // A random delay keeps two followers from splitting the vote. It doubles with each false alarm.
+        let span = (self.config.election_timeout_ms / EARLY_ELECTION_DIVISOR).max(1)
+            << self.leader_suspicions.min(8);
         let at = self.now_ms + self.rng.below(span as u64) as i64;
         follower.fetch_deadline = follower.fetch_deadline.min(at);
-        self.alarms += 1;
+        self.leader_suspicions += 1;
     }
 
-    /// Handles a response. Returns whether the peer may get the next request at once.
-    fn handle_answer(&mut self, peer: Peer, sent: Sent, response: Response) -> Result<bool, Fault> {
+    /// Dispatches a response. Returns whether the peer may be sent its next request without a backoff.
+    fn dispatch_response(&mut self, peer: Peer, sent: Sent, response: Response) -> Result<bool, Fault> {
         match (peer, sent, response) {
             (Peer::Node(id), Sent::Vote { pre_vote }, Response::Vote(response)) => {
                 self.handle_vote_response(id, pre_vote, &response)
@@ -103,22 +111,28 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Handles the part that all responses have: the error, the epoch and the leader. `None` if the
-    /// caller must handle the rest.
+    /// Handles the fields that all responses have: the error, the epoch and the leader. Returns `None` if the caller
+    /// should process the rest of the response. Otherwise, returns whether the peer may be sent its next request
+    /// without a backoff.
     pub(super) fn handle_common(&mut self, error: ErrorCode, leader: &CurrentLeader) -> Option<bool> {
+        // The peer is behind, so its response says nothing useful.
         if leader.epoch < self.epoch || error == ErrorCode::UNKNOWN_LEADER_EPOCH {
             return Some(false);
         }
-        let before = (self.epoch, self.leader_id());
+
+        // If the response moves this node to a new epoch, the rest of it is obsolete.
+        let old_epoch = self.epoch;
+        let old_leader = self.leader_id();
         self.learn_leader(leader.epoch, leader.id, leader.endpoint.iter().cloned().collect());
-        let changed = before != (self.epoch, self.leader_id());
-        if before.0 != self.epoch {
+        if self.epoch != old_epoch {
             return Some(true);
         }
+
+        // The callers handle their own errors. After any other error, retry immediately only if the leader has changed.
         match error {
             ErrorCode::NONE | ErrorCode::SNAPSHOT_NOT_FOUND | ErrorCode::POSITION_OUT_OF_RANGE => None,
             ErrorCode::INVALID_VOTER_KEY => None,
-            _ => Some(changed),
+            _ => Some(self.leader_id() != old_leader),
         }
     }
 
@@ -127,8 +141,10 @@ impl<L: Log> Node<L> {
             return Ok(false);
         }
         self.check_one_leader(response)?;
-        // Only one candidate may know an epoch without a leader. If it loses its disk, an observer with that epoch would be
-        // ahead of the quorum, and could start no election. So an observer keeps its epoch, and looks for a leader.
+
+        // An epoch without a leader may be known to only one candidate. If that candidate lost its disk, an observer in
+        // that epoch would be ahead of the whole quorum, and it cannot start an election. So an observer keeps its
+        // epoch and looks for a leader instead.
         let is_leaderless = response.leader.epoch > self.epoch && response.leader.id.is_none();
         if is_leaderless && !self.is_voter() {
             if let Role::Follower(follower) = &mut self.role {
@@ -136,29 +152,39 @@ impl<L: Log> Node<L> {
             }
             return Ok(false);
         }
+
         if let Some(done) = self.handle_common(response.error, &response.leader) {
             return Ok(done);
         }
-        let apart = self.rng.below((self.config.election_timeout_ms / APART_PART).max(1) as u64) as i64;
-        let deadline = self.now_ms + self.config.fetch_timeout_ms + apart;
+
+        // Only a successful response from the current leader resets the fetch timeout.
+        let jitter =
+            self.rng.below((self.config.election_timeout_ms / FETCH_JITTER_DIVISOR).max(1) as u64) as i64;
+        let deadline = self.now_ms + self.config.fetch_timeout_ms + jitter;
         let Role::Follower(follower) = &mut self.role else { return Ok(false) };
         if response.error != ErrorCode::NONE || response.leader.id != Some(follower.leader.id) {
             return Ok(false);
         }
         follower.fetch_deadline = deadline;
         follower.has_fetched = true;
-        follower.lost = 0;
-        self.alarms = 0;
+        follower.disconnects = 0;
+        self.leader_suspicions = 0;
         self.lost_elections = 0;
         self.newcomers.forget_others();
+
+        // If the fetch offset was not the log end, this was the log comparison that starts each epoch.
         self.committed.compared_in = Some(self.epoch);
         if offset != self.log.log_end_offset() {
             self.compare(offset, response)?;
             return Ok(true);
         }
+
+        // The logs have diverged. Truncate, and let the next Fetch check again.
         if let Some(diverging) = response.diverging_epoch {
             return self.truncate_after(diverging);
         }
+
+        // The leader wants this node to replace its log with a snapshot.
         if let Some(id) = response.snapshot_id {
             if id.offset < 0 || id.epoch < 0 {
                 return Ok(false);
@@ -170,16 +196,19 @@ impl<L: Log> Node<L> {
             }
             return Ok(true);
         }
+
+        // Append the records. If they were corrupted in transit or on the leader's disk, retry after a backoff.
         let epochs = self.epoch_before(offset)..=self.epoch;
         let Ok(length) = check_fetched(&response.records, offset, epochs) else {
-            // The records were damaged on their way or on the leader's disk. Ask again after a pause.
             return Ok(false);
         };
         self.append_fetched(&response.records[..length])?;
+
+        // The leader's high watermark may be beyond the records that this node has so far.
         if response.high_watermark >= 0 {
             self.raise_high_watermark(response.high_watermark.min(self.log.log_end_offset()));
         }
-        self.settle_if_complete(response.high_watermark);
+        self.end_newcomer_state_if_caught_up(response.high_watermark);
         Ok(true)
     }
 
@@ -188,26 +217,32 @@ impl<L: Log> Node<L> {
         if batches.is_empty() {
             return Ok(());
         }
+
         self.log.append(batches)?;
         self.log.flush()?;
-        self.follow_records(batches)?;
+        self.apply_batches(batches)?;
         Ok(())
     }
 
-    /// Removes records that the leader does not have. `diverging` is the end of the last
-    /// common epoch in the leader's log.
+    /// Removes the records that the leader does not have. `diverging` is the end of the last epoch that the two logs
+    /// may share, according to the leader.
     fn truncate_after(&mut self, diverging: OffsetAndEpoch) -> Result<bool, Fault> {
         let log_start = self.log.log_start_offset();
+
+        // The logs agree at most up to the end of that epoch, in whichever log it ends first.
         let to = match self.log.end_offset_for_epoch(diverging.epoch) {
             Some(local) if local.epoch == diverging.epoch => local.offset.min(diverging.offset),
             Some(local) => local.offset,
             None => log_start,
         };
         self.check_uncommitted(to)?;
+
         let to = to.max(log_start);
         if to >= self.log.log_end_offset() {
             return Ok(false);
         }
+
+        // Voter changes in the truncated records are reverted too.
         self.log.truncate_to(to)?;
         self.history.truncate_to(to);
         Ok(true)

@@ -1,7 +1,8 @@
-//! The state and the tasks of a leader: progress of the replicas, high watermark, check quorum, appends.
+//! The leader's state and duties: replica progress, the high watermark, check quorum and appends.
 //!
-//! Invariants: the leader's own end offset counts only after a flush. The high watermark of an epoch is above the
-//! first record of the epoch, because only a record of the current epoch proves that older ones are committed.
+//! Invariants: the leader's own log end offset counts towards a majority only after a flush. The leader's high
+//! watermark is always above the start of its epoch, because only committing a record of the current epoch proves that
+//! earlier records are committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +21,7 @@ use crate::message::FetchRequest;
 use crate::replica::ReplicaKey;
 use crate::voters::{BOOTSTRAP_OFFSET, Voter, VoterSet};
 
-/// An observer that has not fetched for this time is forgotten.
+/// An observer that has not fetched for this long is forgotten.
 const OBSERVER_SESSION_MS: i64 = 300_000;
 
 #[derive(Debug)]
@@ -28,18 +29,22 @@ pub(super) struct Leader {
     pub(super) epoch_start_offset: i64,
     /// `None` until a record of this epoch is committed.
     pub(super) high_watermark: Option<i64>,
-    /// All replicas that have fetched in this epoch, with their keys from the voter set.
+    /// All replicas that have fetched in this epoch. Voters are stored under their key from the voter set.
     pub(super) replicas: BTreeMap<ReplicaKey, Progress>,
-    /// Voters that have fetched since the check-quorum timer was set.
+    /// Voters that have fetched since the check quorum timer was last reset.
     pub(super) fetched_voters: BTreeSet<i32>,
     pub(super) check_quorum_deadline: i64,
-    /// Voters that must still get BeginQuorumEpoch in this round. Each gets one per round, whether it answers or not.
+    /// Voters that have yet to be sent BeginQuorumEpoch in this round. Each gets one per round, whether or not it
+    /// responds.
     pub(super) begin_pending: BTreeSet<i32>,
+    /// When the next round of BeginQuorumEpoch starts.
     pub(super) begin_deadline: i64,
     pub(super) waiting: Vec<WaitingFetch>,
+    /// The voter change in progress, if any.
     pub(super) change: Option<PendingChange>,
-    /// Data that voters have sent about themselves. Used at level 0 of kraft.version, where no record has it.
-    pub(super) told: BTreeMap<i32, Voter>,
+    /// What each voter reported about itself with UpdateRaftVoter. Only used at `kraft.version` 0, which has no voter
+    /// records.
+    pub(super) reported_voters: BTreeMap<i32, Voter>,
 }
 
 /// The progress of a replica, from its Fetch requests.
@@ -47,16 +52,17 @@ pub(super) struct Leader {
 pub(super) struct Progress {
     pub(super) end_offset: i64,
     pub(super) last_fetch_ms: i64,
-    /// The leader's log end at the replica's last Fetch.
+    /// The leader's log end offset at the time of the replica's last Fetch.
     pub(super) leader_end_offset: i64,
-    /// The last time when the replica had all records; -1 for never.
+    /// When the replica was last fully caught up, or -1 if never.
     pub(super) last_caught_up_ms: i64,
-    /// The high watermark that the replica knew at its last Fetch; `i64::MAX` if its Fetch does not have this field.
+    /// The high watermark that the replica reported in its last Fetch, or `i64::MAX` if its Fetch version lacks the
+    /// field.
     pub(super) high_watermark: i64,
 }
 
 impl Leader {
-    /// The other voters, sorted by their log ends. The best candidate for the next leader comes first.
+    /// The other voters in descending order of log end offset, so that the best successor comes first.
     pub(super) fn voters_by_progress(&self, voters: &VoterSet, own: i32) -> Vec<ReplicaKey> {
         let mut keys: Vec<ReplicaKey> =
             voters.iter().map(|voter| voter.key).filter(|key| key.id != own).collect();
@@ -68,14 +74,15 @@ impl Leader {
 }
 
 impl<L: Log> Node<L> {
-    /// Begins the epoch after a won election. The first batch is in the log before any other
-    /// node hears of the new leader.
+    /// Starts the epoch after winning the election. The first batch is in the log before any other node hears of the
+    /// new leader.
     pub(super) fn become_leader(&mut self) -> Result<(), Fault> {
-        let Role::Candidate(nominee) = &self.role else { return Ok(()) };
+        let Role::Candidate(election) = &self.role else { return Ok(()) };
         let granting: Vec<i32> =
-            nominee.ballots.iter().filter(|(_, ballot)| **ballot == Some(true)).map(|(id, _)| *id).collect();
+            election.votes.iter().filter(|(_, vote)| **vote == Some(true)).map(|(id, _)| *id).collect();
         let others: BTreeSet<i32> = self.voters().ids().filter(|id| *id != self.config.node_id).collect();
         let epoch_start_offset = self.log.log_end_offset();
+
         self.lost_elections = 0;
         self.newcomers = Newcomers::default();
         self.set_role(Role::Leader(Box::new(Leader {
@@ -88,8 +95,10 @@ impl<L: Log> Node<L> {
             begin_deadline: self.now_ms + self.config.fetch_timeout_ms / 2,
             waiting: Vec::new(),
             change: None,
-            told: BTreeMap::new(),
+            reported_voters: BTreeMap::new(),
         })));
+
+        // Every epoch starts with a LeaderChange record. Committing it also commits all earlier records.
         let voters: Vec<i32> = self.voters().ids().collect();
         let mut records = vec![control::leader_change(self.config.node_id, &voters, &granting)];
         records.extend(self.membership_at_election());
@@ -97,14 +106,15 @@ impl<L: Log> Node<L> {
         self.leader_log_grew()
     }
 
-    /// The level and the voters, if the new leader must write them again. This is needed if only the bootstrap
-    /// snapshot has them, since it is not replicated, or if this node's entry is outdated.
+    /// The `kraft.version` and voters records that a new leader must write, if any. They are needed if the voter set
+    /// exists only in the bootstrap snapshot, which is not replicated, or if this node's entry is outdated.
     fn membership_at_election(&self) -> Vec<ControlRecord> {
         let level = self.kraft_version();
         let own = self.config.replica_key();
         let Some(entry) = self.voters().get(own.id).filter(|voter| level > 0 && voter.is(&own)) else {
             return Vec::new();
         };
+
         let current = self.own_voter();
         if self.history.voters_offset() != Some(BOOTSTRAP_OFFSET) && *entry == current {
             return Vec::new();
@@ -112,7 +122,7 @@ impl<L: Log> Node<L> {
         vec![control::kraft_version(level), control::voters(&self.voters().with(current))]
     }
 
-    /// The correct entry of this node in the voter set.
+    /// This node's up-to-date entry for the voter set.
     pub(super) fn own_voter(&self) -> Voter {
         let (min_kraft_version, max_kraft_version) = SUPPORTED_KRAFT_VERSIONS;
         Voter {
@@ -123,18 +133,21 @@ impl<L: Log> Node<L> {
         }
     }
 
+    /// How long a leader may go without fetches from a majority before it resigns.
     pub(super) fn check_quorum_ms(&self) -> i64 {
         self.config.fetch_timeout_ms * 3 / 2
     }
 
-    /// Appends one control batch and flushes. Changes of the membership apply at once.
+    /// Appends and flushes one control batch, and returns its last offset.
     pub(super) fn append_control(&mut self, records: &[ControlRecord]) -> Result<i64, Fault> {
         let base_offset = self.log.log_end_offset();
         let batch = control::encode_batch(base_offset, self.epoch, self.now_ms, records);
         self.log.append(&batch)?;
         self.log.flush()?;
+
+        // Membership changes take effect when they are appended, not when they are committed.
         for (offset, record) in (base_offset..).zip(records) {
-            self.follow_control(offset, record);
+            self.apply_control_record(offset, record);
         }
         Ok(base_offset + records.len() as i64 - 1)
     }
@@ -144,6 +157,7 @@ impl<L: Log> Node<L> {
         &mut self,
         batches: Vec<Vec<Bytes>>,
     ) -> Result<Result<i64, AppendError>, Fault> {
+        // Encode all batches first, so that an oversized one leaves the log unchanged.
         let mut offset = self.log.log_end_offset();
         let mut bytes = BytesMut::new();
         for values in batches.into_iter().filter(|values| !values.is_empty()) {
@@ -155,6 +169,7 @@ impl<L: Log> Node<L> {
             offset += records.len() as i64;
             bytes.unsplit(batch);
         }
+
         if !bytes.is_empty() {
             self.log.append(&bytes)?;
             self.log.flush()?;
@@ -162,14 +177,15 @@ impl<L: Log> Node<L> {
         Ok(Ok(offset - 1))
     }
 
-    /// Called after an append: counts the leader's own offset, and sends the records to waiting fetches.
+    /// Called after an append. Recomputes the high watermark, and sends the new records to waiting fetches.
     pub(super) fn leader_log_grew(&mut self) -> Result<(), Fault> {
         self.update_leader_high_watermark()?;
-        self.answer_waiting()
+        self.complete_delayed_fetches()
     }
 
-    /// Notes the progress of a replica from its Fetch.
-    pub(super) fn note_fetch(
+    /// Records a fetch from a replica. `fetch` is `None` if it only shows that the replica is alive, and not how far
+    /// its log matches.
+    pub(super) fn record_fetch(
         &mut self,
         replica: ReplicaKey,
         fetch: Option<&FetchRequest>,
@@ -180,11 +196,15 @@ impl<L: Log> Node<L> {
         if replica.id < 0 || replica.id == own {
             return Ok(());
         }
+
         let voter = self.voters().get(replica.id).filter(|voter| voter.is(&replica)).map(|voter| voter.key);
         let voters = self.voters().len();
         let own_is_voter = self.is_voter();
         let check_quorum_ms = self.check_quorum_ms();
         let Role::Leader(leader) = &mut self.role else { return Ok(()) };
+
+        // Reset the check quorum timer once a majority has fetched. The leader counts itself, unless it has been
+        // removed from the voters.
         if voter.is_some() {
             leader.fetched_voters.insert(replica.id);
             let needed = voters / 2 + usize::from(!own_is_voter);
@@ -193,6 +213,8 @@ impl<L: Log> Node<L> {
                 leader.check_quorum_deadline = now + check_quorum_ms;
             }
         }
+
+        // A fetch offset acknowledges all records below it.
         let Some(FetchRequest { fetch_offset, high_watermark, .. }) = fetch else { return Ok(()) };
         let fetch_offset = *fetch_offset;
         let progress = leader.replicas.entry(voter.unwrap_or(replica)).or_insert(Progress {
@@ -210,6 +232,7 @@ impl<L: Log> Node<L> {
         progress.last_fetch_ms = now;
         progress.leader_end_offset = leader_end;
         progress.high_watermark = *high_watermark;
+
         self.update_leader_high_watermark()
     }
 
@@ -217,6 +240,8 @@ impl<L: Log> Node<L> {
     fn update_leader_high_watermark(&mut self) -> Result<(), Fault> {
         let Role::Leader(leader) = &self.role else { return Ok(()) };
         let own = self.config.replica_key();
+
+        // Sorted in descending order, the middle offset is the highest that a majority has reached.
         let mut offsets: Vec<i64> = self
             .voters()
             .iter()
@@ -233,12 +258,16 @@ impl<L: Log> Node<L> {
             offsets.truncate(1);
         }
         let Some(&offset) = offsets.get(offsets.len() / 2) else { return Ok(()) };
-        let is_of_epoch = offset > leader.epoch_start_offset;
-        let is_of_epoch = is_of_epoch || planted::is(planted::Bug::EarlierEpochCommitted);
-        let is_news = is_of_epoch && leader.high_watermark.is_none_or(|old| old < offset);
-        if !is_news {
+
+        // A record of an earlier epoch can still be overwritten even if a majority has it (Raft paper, section 5.4.2).
+        // It is committed only together with a record of this epoch.
+        let is_of_epoch =
+            offset > leader.epoch_start_offset || planted::is(planted::Bug::EarlierEpochCommitted);
+        if !is_of_epoch || leader.high_watermark.is_some_and(|old| old >= offset) {
             return Ok(());
         }
+
+        // The first commit of the epoch tells the state machine that it may start making decisions.
         let first = leader.high_watermark.is_none();
         if let Role::Leader(leader) = &mut self.role {
             leader.high_watermark = Some(offset);
@@ -247,8 +276,9 @@ impl<L: Log> Node<L> {
         if first {
             self.effects.push(Effect::Leading { epoch: self.epoch });
         }
+
         self.finish_change()?;
-        self.answer_waiting()
+        self.complete_delayed_fetches()
     }
 
     /// Whether the leader has not heard from a majority for too long. A sole voter needs no other node.

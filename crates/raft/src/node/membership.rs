@@ -1,7 +1,6 @@
-//! Changes of the voter set (KIP-853). There is one change at a time, and each differs by one
-//! voter from the committed set.
+//! Changes to the voter set (KIP-853). Only one change is in progress at a time, and it adds or removes a single voter.
 //!
-//! Requests are refused for the same reasons, in the same order and with the same texts as in Apache Kafka.
+//! Requests are rejected for the same reasons, in the same order and with the same messages as in Apache Kafka.
 
 use super::Node;
 use super::Role;
@@ -18,12 +17,12 @@ use crate::replica::Endpoint;
 use crate::voters::{Voter, VoterSet};
 use protocol::ErrorCode;
 
-/// A new voter must have caught up with the leader within this time.
+/// A new voter must have been caught up with the leader at some point within this period.
 const CAUGHT_UP_WITHIN_MS: i64 = 3_600_000;
-/// Time limit for the response to a removal.
+/// How long a RemoveRaftVoter request waits for its commit.
 const REMOVE_TIMEOUT_MS: i64 = 30_000;
 
-/// An addition or a removal that has no response yet.
+/// An AddRaftVoter or RemoveRaftVoter request that is waiting for its response.
 #[derive(Debug)]
 pub(super) struct PendingChange {
     request_id: u64,
@@ -32,7 +31,7 @@ pub(super) struct PendingChange {
     change: Change,
 }
 
-/// The kind of the request that waits for a response.
+/// The kind of a voter change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Change {
     Addition,
@@ -41,23 +40,23 @@ enum Change {
 
 #[derive(Debug)]
 enum Stage {
-    /// The leader has asked the new voter which levels of kraft.version it supports. The voter must answer until
-    /// `answer_by`. No other change can begin before that.
-    Asking { request: AddVoterRequest, answer_by: i64 },
-    /// The record is in the log.
+    /// The leader is asking the new voter which levels of `kraft.version` it supports, and gives up at `response_deadline`. No
+    /// other change can start in the meantime.
+    Asking { request: AddVoterRequest, response_deadline: i64 },
+    /// The voters record is in the log at `offset`, and waits to be committed.
     Committing { offset: i64 },
 }
 
 impl PendingChange {
     pub(super) fn deadline(&self) -> i64 {
         match self.stage {
-            Stage::Asking { answer_by, .. } => self.deadline.min(answer_by),
+            Stage::Asking { response_deadline, .. } => self.deadline.min(response_deadline),
             Stage::Committing { .. } => self.deadline,
         }
     }
 
-    /// Whether the change waits for the response to this request.
-    fn asks(&self, sent: Sent) -> bool {
+    /// Whether this change is waiting for the response to `sent`.
+    fn is_waiting_for(&self, sent: Sent) -> bool {
         matches!(&self.stage, Stage::Asking { request, .. } if sent == Sent::KRaftVersions { voter: request.voter })
     }
 }
@@ -70,8 +69,8 @@ fn invalid(message: impl Into<String>) -> VoterChangeResponse {
     VoterChangeResponse::because(ErrorCode::INVALID_REQUEST, message)
 }
 
-/// The error if the new voter does not answer. The text is Apache Kafka's.
-fn no_answer(error: ErrorCode) -> VoterChangeResponse {
+/// The error for a new voter that does not respond. The message is Apache Kafka's, including its grammar.
+fn no_response(error: ErrorCode) -> VoterChangeResponse {
     timed_out(format!(
         "Aborted add voter operation for since API_VERSIONS returned an error {}",
         error.name()
@@ -79,7 +78,7 @@ fn no_answer(error: ErrorCode) -> VoterChangeResponse {
 }
 
 impl<L: Log> Node<L> {
-    /// Refuses a request with the id of another cluster.
+    /// Rejects a request for a different cluster id.
     fn check_cluster(&self, cluster_id: Option<&str>) -> Result<(), VoterChangeResponse> {
         match cluster_id.filter(|given| *given != self.config.cluster_id) {
             Some(given) => Err(VoterChangeResponse::because(
@@ -94,21 +93,26 @@ impl<L: Log> Node<L> {
     }
 
     pub(super) fn handle_add_voter(&mut self, id: u64, request: AddVoterRequest) -> Result<(), Fault> {
-        if let Err(refusal) = self.judge_addition(&request) {
+        if let Err(refusal) = self.validate_addition(&request) {
             self.reply_change(id, Change::Addition, refusal);
             return Ok(());
         }
+
+        // The next poll sends ApiVersions to the new voter, and `handle_versions` continues from there.
         let deadline = self.now_ms + i64::from(request.timeout_ms.max(0));
         if let Role::Leader(leader) = &mut self.role {
-            let stage = Stage::Asking { request, answer_by: self.now_ms + self.config.request_timeout_ms };
+            let stage =
+                Stage::Asking { request, response_deadline: self.now_ms + self.config.request_timeout_ms };
             leader.change = Some(PendingChange { request_id: id, stage, deadline, change: Change::Addition });
         }
         Ok(())
     }
 
-    fn judge_addition(&self, request: &AddVoterRequest) -> Result<(), VoterChangeResponse> {
+    fn validate_addition(&self, request: &AddVoterRequest) -> Result<(), VoterChangeResponse> {
         self.check_cluster(request.cluster_id.as_deref())?;
         self.leader_only(self.epoch)?;
+
+        // The new voter needs a complete key, and an endpoint on the quorum's listener.
         if request.voter.directory_id.is_none() || request.voter.id < 0 {
             return Err(invalid("Add voter request didn't include a valid voter"));
         }
@@ -123,6 +127,7 @@ impl<L: Log> Node<L> {
                 given.collect::<Vec<_>>().join(", ")
             )));
         }
+
         self.may_change_voters(Change::Addition)?;
         if self.voters().get(request.voter.id).is_some() {
             let message = format!(
@@ -135,7 +140,8 @@ impl<L: Log> Node<L> {
         Ok(())
     }
 
-    /// Allows only one change at a time, and only on a leader that knows which records are committed.
+    /// Checks that a voter change may start now. Changing one voter at a time guarantees that the old and new
+    /// majorities overlap.
     fn may_change_voters(&self, change: Change) -> Result<(), VoterChangeResponse> {
         let Role::Leader(leader) = &self.role else { return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()) };
         if leader.change.is_some() {
@@ -143,11 +149,14 @@ impl<L: Log> Node<L> {
                 "Request timed out waiting for leader to handle previous voter change request",
             ));
         }
+
+        // Until this leader has committed a record, an uncommitted change by an earlier leader could still take effect.
         let Some(high_watermark) = leader.high_watermark else {
             return Err(timed_out(
                 "Request timed out waiting for leader to establish HWM and fence previous voter changes",
             ));
         };
+
         let level = self.kraft_version();
         if level < 1 {
             let doing = if change == Change::Addition { "adding" } else { "removing" };
@@ -155,6 +164,8 @@ impl<L: Log> Node<L> {
                 format!("Cluster doesn't support {doing} voter because the kraft.version feature is {level}");
             return Err(VoterChangeResponse::because(ErrorCode::UNSUPPORTED_VERSION, message));
         }
+
+        // The previous change must be committed.
         match self.history.voters_offset().filter(|offset| *offset >= high_watermark) {
             Some(offset) => Err(timed_out(format!(
                 "Request timed out waiting for voters to commit the latest voter change at Optional[{offset}] with \
@@ -164,10 +175,11 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Asks the node that should become a voter which levels it supports.
+    /// Asks the node that is being added which levels of `kraft.version` it supports.
     pub(super) fn send_change_request(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
         let Some(PendingChange { stage: Stage::Asking { request, .. }, .. }) = &leader.change else { return };
+
         let peer = Peer::Node(request.voter.id);
         let voter = request.voter;
         let endpoint = request.endpoints.iter().find(|endpoint| endpoint.name == self.config.listener_name);
@@ -178,23 +190,27 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// The new voter cannot be reached. This ends its addition, because it would block all other changes.
+    /// Fails the addition of a voter that cannot be reached, because it would block all other changes.
     pub(super) fn new_voter_unreachable(&mut self, sent: Sent) {
         if let Role::Leader(leader) = &mut self.role
-            && let Some(change) = leader.change.take_if(|change| change.asks(sent))
+            && let Some(change) = leader.change.take_if(|change| change.is_waiting_for(sent))
         {
-            self.fail_change(change, no_answer(ErrorCode::BROKER_NOT_AVAILABLE));
+            self.fail_change(change, no_response(ErrorCode::BROKER_NOT_AVAILABLE));
         }
     }
 
-    /// Handles the new voter's supported levels; `None` if it does not know the request.
+    /// Continues an addition once the new voter has reported its `kraft.version` range. `range` is `None` if it does
+    /// not support the request.
     pub(super) fn handle_versions(&mut self, sent: Sent, range: Option<(i16, i16)>) -> Result<bool, Fault> {
         let Role::Leader(leader) = &mut self.role else { return Ok(true) };
-        let is_asked = |change: &mut PendingChange| change.asks(sent);
-        let Some(pending) = leader.change.take_if(is_asked) else { return Ok(true) };
+        let Some(pending) = leader.change.take_if(|change| change.is_waiting_for(sent)) else {
+            return Ok(true);
+        };
         let PendingChange { request_id, stage: Stage::Asking { request, .. }, deadline, .. } = pending else {
             return Ok(true);
         };
+
+        // The new voter must support the current level, and must not lag so far that it would stall commits.
         let caught_up = leader.replicas.get(&request.voter).is_some_and(|progress| {
             progress.last_caught_up_ms >= 0 && self.now_ms - progress.last_caught_up_ms <= CAUGHT_UP_WITHIN_MS
         });
@@ -215,6 +231,8 @@ impl<L: Log> Node<L> {
             self.reply_change(request_id, Change::Addition, refusal);
             return Ok(true);
         }
+
+        // Append the new voter set. The request chooses whether the response waits for the commit.
         let voter = Voter { key: voter, endpoints: request.endpoints, min_kraft_version, max_kraft_version };
         let voters = self.voters().with(voter);
         let waits = request.ack_when_committed;
@@ -226,7 +244,7 @@ impl<L: Log> Node<L> {
     }
 
     pub(super) fn handle_remove_voter(&mut self, id: u64, request: &RemoveVoterRequest) -> Result<(), Fault> {
-        match self.judge_removal(request) {
+        match self.validate_removal(request) {
             Ok(voters) => {
                 self.append_voters(voters, Some((id, Change::Removal, self.now_ms + REMOVE_TIMEOUT_MS)))
             }
@@ -237,13 +255,16 @@ impl<L: Log> Node<L> {
         }
     }
 
-    fn judge_removal(&self, request: &RemoveVoterRequest) -> Result<VoterSet, VoterChangeResponse> {
+    /// Validates a removal, and returns the resulting voter set.
+    fn validate_removal(&self, request: &RemoveVoterRequest) -> Result<VoterSet, VoterChangeResponse> {
         self.check_cluster(request.cluster_id.as_deref())?;
         self.leader_only(self.epoch)?;
         if request.voter.directory_id.is_none() || request.voter.id < 0 {
             return Err(invalid("Remove voter request didn't include a valid voter"));
         }
         self.may_change_voters(Change::Removal)?;
+
+        // The key must match exactly, and the last voter cannot be removed.
         let entry = self.voters().get(request.voter.id).filter(|voter| voter.key == request.voter);
         if entry.is_none() || self.voters().len() == 1 {
             let message =
@@ -259,9 +280,10 @@ impl<L: Log> Node<L> {
         listener: &str,
         request: UpdateVoterRequest,
     ) -> Result<(), Fault> {
-        let error = match self.judge_update(request) {
+        let error = match self.validate_update(request) {
+            // At level 0 there are no voter records, so the leader only keeps the entry in memory for a later upgrade.
             Ok(Some(voter)) if self.kraft_version() == 0 => {
-                self.note_told(voter);
+                self.record_reported_voter(voter);
                 ErrorCode::NONE
             }
             Ok(Some(voter)) => {
@@ -271,18 +293,20 @@ impl<L: Log> Node<L> {
             Ok(None) => ErrorCode::NONE,
             Err(error) => error,
         };
+
         let leader = self.current_leader(listener);
         let response = Response::UpdateVoter(UpdateVoterResponse { error, leader });
         self.effects.push(Effect::Reply { id, response });
         Ok(())
     }
 
-    /// The new entry of the voter; `None` if nothing has changed.
-    fn judge_update(&self, request: UpdateVoterRequest) -> Result<Option<Voter>, ErrorCode> {
+    /// Validates an UpdateRaftVoter request. Returns the voter's new entry, or `None` if nothing has changed.
+    fn validate_update(&self, request: UpdateVoterRequest) -> Result<Option<Voter>, ErrorCode> {
         if self.is_other_cluster(request.cluster_id.as_deref()) {
             return Err(ErrorCode::INCONSISTENT_CLUSTER_ID);
         }
         self.leader_only(request.current_leader_epoch)?;
+
         let listens = request.endpoints.iter().any(|endpoint| endpoint.name == self.config.listener_name);
         if request.voter.directory_id.is_none() || !listens {
             return Err(ErrorCode::INVALID_REQUEST);
@@ -293,6 +317,7 @@ impl<L: Log> Node<L> {
         if !(request.min_kraft_version..=request.max_kraft_version).contains(&level) {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
         let updated = Voter {
             key: request.voter,
             endpoints: request.endpoints,
@@ -302,19 +327,22 @@ impl<L: Log> Node<L> {
         if *entry == updated {
             return Ok(None);
         }
+
+        // Writing a voters record is subject to the same rules as adding a voter.
         if level > 0 {
             self.may_change_voters(Change::Addition).map_err(|refusal| refusal.error)?;
         }
         Ok(Some(updated))
     }
 
-    /// Appends a new voter set to the log. `pending` is the request that waits for its commit:
-    /// request id, kind, deadline.
+    /// Appends a new voter set to the log. `pending` is the id, kind and deadline of a request that waits for the
+    /// commit.
     fn append_voters(&mut self, voters: VoterSet, pending: Option<(u64, Change, i64)>) -> Result<(), Fault> {
         let offset = self.append_control(&[control::voters(&voters)])?;
+
         let check_quorum_deadline = self.now_ms + self.check_quorum_ms();
         if let Role::Leader(leader) = &mut self.role {
-            // A sole voter did not have to hear from other voters until now.
+            // Restart the check quorum timer, which has not been running if this node was the sole voter.
             leader.check_quorum_deadline = check_quorum_deadline;
             if let Some((request_id, change, deadline)) = pending {
                 let stage = Stage::Committing { offset };
@@ -324,17 +352,21 @@ impl<L: Log> Node<L> {
         self.leader_log_grew()
     }
 
-    /// Called after the high watermark has risen. Answers a committed change, and resigns if this node was removed.
+    /// Called after the high watermark has advanced. Responds to a committed change, and resigns if this node was
+    /// removed.
     pub(super) fn finish_change(&mut self) -> Result<(), Fault> {
         let own = self.config.replica_key();
         let Role::Leader(leader) = &mut self.role else { return Ok(()) };
         let Some(high_watermark) = leader.high_watermark else { return Ok(()) };
+
         let done = leader.change.take_if(
             |change| matches!(change.stage, Stage::Committing { offset } if offset < high_watermark),
         );
         if let Some(change) = done {
             self.reply_change(change.request_id, change.change, ErrorCode::NONE.into());
         }
+
+        // A leader that removes itself keeps leading until the removal is committed.
         let committed = self.history.voters_offset().is_some_and(|offset| offset < high_watermark);
         if committed && !self.voters().contains(&own) {
             self.become_resigned();
@@ -348,7 +380,7 @@ impl<L: Log> Node<L> {
             && let Some(change) = leader.change.take_if(|change| change.deadline() <= now)
         {
             let refusal = match change.stage {
-                Stage::Asking { .. } => no_answer(ErrorCode::REQUEST_TIMED_OUT),
+                Stage::Asking { .. } => no_response(ErrorCode::REQUEST_TIMED_OUT),
                 Stage::Committing { .. } => ErrorCode::REQUEST_TIMED_OUT.into(),
             };
             self.fail_change(change, refusal);
@@ -367,29 +399,29 @@ impl<L: Log> Node<L> {
         self.effects.push(Effect::Reply { id, response });
     }
 
-    /// The time when this voter must send its data to the leader. Never, if its entry in the voter set is correct. At
-    /// level 0 there are no voter records, so it sends its data once in each epoch.
+    /// When this voter must send UpdateRaftVoter to the leader, or `i64::MAX` if its entry is up to date. At level 0
+    /// there are no voter records, so it sends the request once per epoch.
     pub(super) fn update_voter_deadline(&self, follower: &Follower) -> i64 {
         let own = self.config.replica_key();
         let differs = match self.kraft_version() {
-            // A newcomer must first get the log. Otherwise its new directory could become a
-            // permanent voter with the new level.
-            0 => !follower.has_told && !self.is_newcomer(),
+            // A newcomer must catch up first. Otherwise, an upgrade could make its empty directory a permanent voter.
+            0 => !follower.has_sent_update && !self.is_newcomer(),
             _ => self.voters().get(own.id).is_some_and(|voter| *voter != self.own_voter()),
         };
         let is_outdated = differs && self.is_voter();
         if is_outdated { follower.update_voter_deadline } else { i64::MAX }
     }
 
-    /// Handles the response to UpdateRaftVoter. After a final one the leader knows this voter, or
-    /// does not support the request.
+    /// Handles the response to UpdateRaftVoter, which is `None` if the leader does not support the request.
     pub(super) fn handle_update_voter_response(&mut self, response: Option<&UpdateVoterResponse>) -> bool {
         let common = response.and_then(|response| self.handle_common(response.error, &response.leader));
+
+        // Stop retrying once the leader has accepted the update, or cannot ever accept it.
         let is_final = response.is_none_or(|response| {
             matches!(response.error, ErrorCode::NONE | ErrorCode::UNSUPPORTED_VERSION)
         });
         if let Role::Follower(follower) = &mut self.role {
-            follower.has_told |= is_final;
+            follower.has_sent_update |= is_final;
         }
         common.unwrap_or(true)
     }
@@ -402,6 +434,7 @@ impl<L: Log> Node<L> {
         {
             return;
         }
+
         let own = self.own_voter();
         let request = Request::UpdateVoter(UpdateVoterRequest {
             cluster_id: Some(self.config.cluster_id.clone()),
@@ -412,6 +445,8 @@ impl<L: Log> Node<L> {
             max_kraft_version: own.max_kraft_version,
         });
         self.send(leader, Sent::UpdateVoter, request);
+
+        // Retry later, in case the entry is still outdated by then.
         let next = self.now_ms + 3 * self.config.fetch_timeout_ms;
         if let Role::Follower(follower) = &mut self.role {
             follower.update_voter_deadline = next;

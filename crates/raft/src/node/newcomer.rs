@@ -1,21 +1,22 @@
-//! Newcomers: voters that do not have the quorum's log. They start for the first time, or their disk was replaced.
+//! Newcomers are voters that do not have the quorum's log, because they are starting for the first time or their disk
+//! was replaced.
 //!
-//! Both cases look the same, but a voter with a new disk has forgotten what it acknowledged. Its vote could elect a
-//! leader that lacks committed records. So in elections a newcomer behaves like a voter without a log, whatever it
-//! has fetched, until it has all committed records:
-//! - It votes for other newcomers. They can win only if most voters are newcomers, which is the
-//!   first start of the quorum.
-//! - It votes for a candidate with a log only if it knows so many newcomers that the other voters are no majority.
-//!   Then more disks were lost than a quorum survives, and the best log that is left may lead.
-//! - It stands for election only while no voter refuses. So a single remaining log wins over empty ones.
+//! The two cases look the same, but a voter with a new disk has forgotten what it acknowledged, so its vote could elect
+//! a leader that lacks committed records. Until a newcomer has fetched all committed records, it therefore takes part
+//! in elections as if its log were empty:
+//! - It votes for other newcomers. They can win only if a majority of the voters are newcomers, as at the quorum's
+//!   first startup.
+//! - It votes for a candidate with a log only if it knows of so many newcomers that the remaining voters cannot form a
+//!   majority. More disks have then been lost than the quorum can tolerate, and the best remaining log should win.
+//! - It abandons its own election if a voter that may have a log rejects it, so a surviving log beats empty ones.
 //!
-//! Invariant: the acknowledgement of a newcomer commits nothing. A leader commits only records above its high
-//! watermark and of its own epoch. A replica with such a record has everything that was committed when the record
-//! came, so it is no newcomer any more.
+//! Invariant: a newcomer's acknowledgement never commits a record. A leader only commits records of its own epoch that
+//! are above its high watermark. A replica with such a record has everything that was committed before it, and so has
+//! stopped being a newcomer.
 //!
-//! This is for `kraft.version` 0. From level 1 on the voters have directory ids, and a node with a new disk is no
-//! voter. The rule assumes that the replacement of a disk takes longer than a leader can lead without a majority
-//! (1.5 times the fetch timeout).
+//! This only applies to `kraft.version` 0. From level 1 on, voters have directory ids, and a node with a new disk is not
+//! a voter. The rule assumes that replacing a disk takes longer than the check quorum timeout (1.5 times the fetch
+//! timeout).
 //!
 //! Apache Kafka has no such rule: an empty static voter can help to elect a controller that lacks committed records,
 //! and in a mixed quorum its voters still can. The rule makes no difference at the first startup, or with one or two
@@ -30,28 +31,28 @@ use std::collections::BTreeSet;
 
 use super::Node;
 use super::Role;
-use super::role::Nominee;
+use super::role::Election;
 use crate::effect::Effect;
 use crate::log::Log;
 use crate::quorum_state::QuorumState;
 use crate::replica::ReplicaKey;
 
-/// A newcomer waits for silent voters for the election timeout divided by this.
-const SILENCE_PART: i64 = 10;
+/// A newcomer with a majority waits for the remaining voters for the election timeout divided by this.
+const STRAGGLER_WAIT_DIVISOR: i64 = 10;
 
-/// The newcomers that a node knows.
+/// What this node knows about newcomers, including itself.
 #[derive(Debug, Default)]
 pub(super) struct Newcomers {
     /// Whether this node is a newcomer.
     pub(super) own: bool,
-    /// Other voters that have shown to be newcomers since the last response of a leader.
+    /// Other voters that have requested a vote with an empty log since this node last heard from a leader.
     others: BTreeSet<i32>,
-    /// Whether this node has withheld a vote since the last response of a leader.
+    /// Whether this node has withheld a vote since it last heard from a leader.
     has_withheld: bool,
 }
 
 impl Newcomers {
-    /// Forgets the other newcomers, because there is a leader that gives them the log.
+    /// Forgets the other newcomers, because they can now fetch the log from a leader.
     pub(super) fn forget_others(&mut self) {
         self.others.clear();
         self.has_withheld = false;
@@ -70,12 +71,12 @@ impl<L: Log> Node<L> {
         lacks_log && self.kraft_version() == 0 && self.is_voter()
     }
 
-    /// Epoch and end of the log as they count in elections.
+    /// The last epoch and the log end offset that this node uses in elections. A newcomer claims an empty log.
     pub(super) fn log_in_elections(&self) -> (i32, i64) {
         if self.newcomers.own { (0, 0) } else { (self.last_epoch(), self.log.log_end_offset()) }
     }
 
-    /// Whether this newcomer must not vote for the candidate. `last_offset` is the candidate's log end.
+    /// Whether this node is a newcomer that must not vote for `candidate`, whose log ends at `last_offset`.
     pub(super) fn withholds_vote(&mut self, candidate: &ReplicaKey, last_offset: i64) -> bool {
         if !self.newcomers.own {
             return false;
@@ -83,6 +84,8 @@ impl<L: Log> Node<L> {
         if planted::is(planted::Bug::NewcomerVotes) {
             return false;
         }
+
+        // A candidate with an empty log is another newcomer, and may have the vote.
         if last_offset == 0 {
             if self.voters().contains(candidate) {
                 self.newcomers.others.insert(candidate.id);
@@ -90,18 +93,21 @@ impl<L: Log> Node<L> {
             return false;
         }
         self.newcomers.others.remove(&candidate.id);
-        // With this node there are so many newcomers that the other voters are no majority.
+
+        // If the voters with a log cannot form a majority, they need the newcomers' votes.
         if self.newcomers.others.len() + 1 >= self.voters().len().div_ceil(2) {
             return false;
         }
+
+        // Report only the first withheld vote.
         if !std::mem::replace(&mut self.newcomers.has_withheld, true) {
             self.effects.push(Effect::VoteWithheld { candidate_id: candidate.id });
         }
         true
     }
 
-    /// Called after a response of the leader. Ends the newcomer state if this node has all committed records.
-    pub(super) fn settle_if_complete(&mut self, high_watermark: i64) {
+    /// Called after each successful Fetch. Ends the newcomer state once this node has all committed records.
+    pub(super) fn end_newcomer_state_if_caught_up(&mut self, high_watermark: i64) {
         if self.newcomers.own
             && self.last_epoch() == self.epoch
             && self.log.log_end_offset() >= high_watermark
@@ -111,28 +117,29 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Called after the response of a voter. A newcomer gives up if that voter refused and may have a log. If it has
-    /// enough votes, it waits a moment for silent voters.
-    pub(super) fn give_way(&mut self, voter_id: i32) {
-        let at = self.now_ms + (self.config.election_timeout_ms / SILENCE_PART).max(1);
-        let (Role::Prospective(nominee) | Role::Candidate(nominee)) = &mut self.role else { return };
-        if !nominee.is_newcomer {
+    /// Called after a vote response. A newcomer abandons its election if that voter rejected it and may have a log.
+    pub(super) fn yield_if_opposed(&mut self, voter_id: i32) {
+        let at = self.now_ms + (self.config.election_timeout_ms / STRAGGLER_WAIT_DIVISOR).max(1);
+        let (Role::Prospective(election) | Role::Candidate(election)) = &mut self.role else { return };
+        if !election.is_newcomer {
             return;
         }
-        // Another newcomer may have refused only because it has just voted for a third one.
-        let has_refused = nominee.ballots.get(&voter_id) == Some(&Some(false));
-        nominee.is_opposed |= has_refused && !self.newcomers.others.contains(&voter_id);
-        if nominee.has_majority() {
-            nominee.election_deadline = nominee.election_deadline.min(at);
+
+        // A rejection by another newcomer proves nothing, since it may just have voted for a third one.
+        let has_refused = election.votes.get(&voter_id) == Some(&Some(false));
+        election.is_opposed |= has_refused && !self.newcomers.others.contains(&voter_id);
+
+        // With a majority, wait only briefly for the voters that have not responded.
+        if election.has_majority() {
+            election.election_deadline = election.election_deadline.min(at);
         }
     }
 }
 
-impl Nominee {
-    /// Whether every voter has answered or cannot be reached, and no voter that may have a log has refused.
+impl Election {
+    /// Whether every voter has responded or is unreachable, and none that may have a log has rejected this node.
     pub(super) fn is_unopposed(&self) -> bool {
-        let is_heard =
-            |(id, ballot): (&i32, &Option<bool>)| ballot.is_some() || self.unreachable.contains(id);
-        !self.is_opposed && self.ballots.iter().all(is_heard)
+        let is_heard = |(id, vote): (&i32, &Option<bool>)| vote.is_some() || self.unreachable.contains(id);
+        !self.is_opposed && self.votes.iter().all(is_heard)
     }
 }

@@ -1,4 +1,4 @@
-//! Time-based tasks: elections, resignations, and the requests that are due.
+//! The work that follows every step: firing expired timers, and sending the requests that are due.
 
 use super::Node;
 use super::Role;
@@ -6,18 +6,21 @@ use super::connections::Sent;
 use crate::effect::{Effect, Fault, Peer};
 use crate::log::Log;
 use crate::message::{FetchRequest, FetchSnapshotRequest, Request};
-use crate::replica::{Address, OffsetAndEpoch, ReplicaKey};
+use crate::replica::{Address, ReplicaKey};
 
 impl<L: Log> Node<L> {
     /// Does everything that is due at `now_ms`.
     pub(super) fn poll(&mut self) -> Result<(), Fault> {
         self.connections.expire(self.now_ms, self.config.retry_backoff_ms);
         self.run_timers()?;
+
         if self.clean_deadline <= self.now_ms {
             self.clean_deadline = self.now_ms + self.config.clean_interval_ms;
             self.clean_log()?;
             self.forget_silent_observers();
         }
+
+        // Send last, because the timers may have changed the role.
         self.send_due();
         self.finish_shutdown();
         Ok(())
@@ -25,45 +28,49 @@ impl<L: Log> Node<L> {
 
     fn run_timers(&mut self) -> Result<(), Fault> {
         let now = self.now_ms;
-        let may_stand = self.is_voter() && !self.stopping;
+        let may_run = self.is_voter() && !self.stopping;
+
         match &self.role {
+            // A node that is not a voter must not run an election.
             Role::Prospective(_) | Role::Candidate(_) if !self.is_voter() => {
                 self.become_unattached(self.epoch, None);
             }
-            Role::Unattached(state) if may_stand && state.election_deadline <= now => {
-                self.become_prospective();
-                self.win_if_possible()?;
-            }
-            Role::Follower(state) if may_stand && state.fetch_deadline <= now => {
-                self.become_prospective();
-                self.win_if_possible()?;
-            }
+
+            // Without a responsive leader, start a pre-vote.
+            Role::Unattached(state) if may_run && state.election_deadline <= now => self.start_pre_vote()?,
+            Role::Follower(state) if may_run && state.fetch_deadline <= now => self.start_pre_vote()?,
+
+            // The pre-vote is lost or has timed out. Only a newcomer can time out with a majority, because it also
+            // waits for the remaining voters.
             Role::Prospective(state) if state.has_lost() => self.give_up_pre_vote(),
-            Role::Prospective(state) if state.election_deadline <= now && state.has_majority() => {
-                self.become_candidate()?;
-                self.win_if_possible()?;
+            Role::Prospective(state) if state.election_deadline <= now => {
+                if state.has_majority() {
+                    self.become_candidate()?;
+                    self.win_if_possible()?;
+                } else {
+                    self.give_up_pre_vote();
+                }
             }
-            Role::Prospective(state) if state.election_deadline <= now => self.give_up_pre_vote(),
-            Role::Candidate(state)
-                if may_stand
-                    && state.election_deadline <= now
-                    && state.has_majority()
-                    && !state.has_lost() =>
-            {
-                self.become_leader()?;
+
+            // The election has timed out. Again, only a newcomer can have a majority at this point.
+            Role::Candidate(state) if may_run && state.election_deadline <= now => {
+                if state.has_majority() && !state.has_lost() {
+                    self.become_leader()?;
+                } else {
+                    self.start_pre_vote()?;
+                }
             }
-            Role::Candidate(state) if may_stand && state.election_deadline <= now => {
-                self.become_prospective();
-                self.win_if_possible()?;
-            }
+
+            // No successor has appeared since this node resigned.
             Role::Resigned(state) if state.election_deadline <= now && !self.stopping => {
                 if self.is_voter() {
-                    self.become_prospective();
-                    self.win_if_possible()?;
+                    self.start_pre_vote()?;
                 } else {
                     self.become_unattached(self.epoch + 1, None);
                 }
             }
+
+            // Check quorum: a leader that has not heard from a majority steps down.
             Role::Leader(_) if self.has_lost_quorum() => self.become_resigned(),
             Role::Leader(_) => self.run_leader_timers()?,
             _ => {}
@@ -71,9 +78,17 @@ impl<L: Log> Node<L> {
         Ok(())
     }
 
+    /// Starts a pre-vote, which a sole voter wins immediately.
+    fn start_pre_vote(&mut self) -> Result<(), Fault> {
+        self.become_prospective();
+        self.win_if_possible()
+    }
+
     fn run_leader_timers(&mut self) -> Result<(), Fault> {
         self.expire_change();
-        self.answer_waiting()?;
+        self.complete_delayed_fetches()?;
+
+        // Resend BeginQuorumEpoch periodically, for voters that missed it or have restarted.
         let own = self.config.node_id;
         let voters = self.history.voters();
         if let Role::Leader(leader) = &mut self.role
@@ -85,6 +100,7 @@ impl<L: Log> Node<L> {
         Ok(())
     }
 
+    /// When the next timer of the current role expires, or `i64::MAX` if there is none.
     pub(super) fn role_deadline(&self) -> i64 {
         let deadline = match &self.role {
             Role::Unattached(state) => state.election_deadline,
@@ -99,7 +115,9 @@ impl<L: Log> Node<L> {
                 waiting.min(change).min(if alone { i64::MAX } else { quorum })
             }
         };
-        // All due tasks are done. A task that could not be done waits for another event, not for time.
+
+        // Everything that was due has been done. A deadline that is still in the past is waiting for some other event,
+        // and must not cause a busy loop.
         if deadline <= self.now_ms { i64::MAX } else { deadline }
     }
 
@@ -119,12 +137,14 @@ impl<L: Log> Node<L> {
     fn send_as_follower(&mut self) {
         let Role::Follower(state) = &self.role else { return };
         let leader = Peer::Node(state.leader.id);
+
         let is_late = state.fetch_deadline <= self.now_ms;
         if state.download.is_none() && (is_late || self.connections.is_backing_off(leader, self.now_ms)) {
-            // The leader does not respond. Another node may know a new one.
+            // The leader is not responding. Another node may know of a new one.
             self.fetch_from_any();
         }
-        // This comes first, because a fetch occupies the connection.
+
+        // Send this before the Fetch, because only one request per peer can be in flight.
         self.send_update_voter();
         self.fetch_from(leader);
     }
@@ -134,9 +154,12 @@ impl<L: Log> Node<L> {
         if self.connections.is_fetching() || !self.connections.is_ready(peer, self.now_ms) {
             return;
         }
+
         let cluster_id = Some(self.config.cluster_id.clone());
         let replica = self.config.replica_key();
         let max_bytes = i32::try_from(self.config.fetch_max_bytes).unwrap_or(i32::MAX);
+
+        // Continue a snapshot download before fetching any records.
         if let Role::Follower(state) = &self.role
             && let Some(download) = &state.download
         {
@@ -152,42 +175,43 @@ impl<L: Log> Node<L> {
             self.send(peer, sent, Request::FetchSnapshot(request));
             return;
         }
-        let (position, replica, max_wait_ms, max_bytes) = match self.offset_to_compare() {
-            Some(offset) => (
-                OffsetAndEpoch { offset, epoch: self.epoch },
-                ReplicaKey { id: -1, directory_id: None },
-                0,
-                1,
-            ),
-            None => {
-                let end = OffsetAndEpoch { offset: self.log.log_end_offset(), epoch: self.last_epoch() };
-                (end, replica, i32::try_from(self.config.fetch_max_wait_ms).unwrap_or(i32::MAX), max_bytes)
-            }
-        };
-        let fetch_offset = position.offset;
-        let request = FetchRequest {
+
+        let mut request = FetchRequest {
             cluster_id,
             replica,
-            max_wait_ms,
+            max_wait_ms: i32::try_from(self.config.fetch_max_wait_ms).unwrap_or(i32::MAX),
             max_bytes: max_bytes.min(self.config.fetch_request_bytes),
             current_leader_epoch: self.epoch,
-            fetch_offset,
-            last_fetched_epoch: position.epoch,
+            fetch_offset: self.log.log_end_offset(),
+            last_fetched_epoch: self.last_epoch(),
             high_watermark: self.high_watermark.unwrap_or(-1),
         };
-        self.send(peer, Sent::Fetch { offset: fetch_offset }, Request::Fetch(request));
+
+        // The first Fetch of an epoch only reads one batch, to compare the two logs. See the `committed` module.
+        if let Some(offset) = self.offset_to_compare() {
+            request.replica = ReplicaKey { id: -1, directory_id: None };
+            request.max_wait_ms = 0;
+            request.max_bytes = self.config.fetch_request_bytes.min(1);
+            request.fetch_offset = offset;
+            request.last_fetched_epoch = self.epoch;
+        }
+
+        self.send(peer, Sent::Fetch { offset: request.fetch_offset }, Request::Fetch(request));
     }
 
-    /// Fetches from one of the bootstrap servers. Its response says who the leader is.
+    /// Fetches from a random bootstrap server, whose response says who the leader is.
     fn fetch_from_any(&mut self) {
         if self.connections.is_fetching() {
             return;
         }
+
+        // Include the known leader if it is not a bootstrap server. Otherwise, an observer could keep asking who the
+        // leader is and never fetch from it.
         let servers = self.bootstrap_addresses();
-        // A leader that is not among them needs a turn too, or an observer could keep asking who leads and never fetch.
         let leader = self.leader_id().filter(|_| matches!(self.role, Role::Follower(_))).map(Peer::Node);
         let leader =
             leader.filter(|peer| self.address_of(*peer).is_some_and(|address| !servers.contains(&address)));
+
         let ready: Vec<Peer> = (0..servers.len())
             .map(Peer::Bootstrap)
             .chain(leader)
@@ -218,23 +242,27 @@ impl<L: Log> Node<L> {
         match peer {
             Peer::Bootstrap(index) => self.bootstrap_addresses().into_iter().nth(index),
             Peer::Node(id) => {
-                let told = if self.leader_id() == Some(id) { self.role.leader_endpoints() } else { &[] };
+                // Prefer the endpoints that came with the leader's id, since the voter set may be outdated.
+                let advertised =
+                    if self.leader_id() == Some(id) { self.role.leader_endpoints() } else { &[] };
                 let known = self.voters().get(id).map_or(&[][..], |voter| &voter.endpoints);
-                let mut endpoints = told.iter().chain(known);
+                let mut endpoints = advertised.iter().chain(known);
                 let endpoint = endpoints.find(|endpoint| endpoint.name == self.config.listener_name)?;
                 Some(endpoint.address())
             }
         }
     }
 
-    /// The nodes that can be asked for the leader: the configured servers, or if there are none, the voters.
+    /// The addresses to ask for the leader: the configured bootstrap servers, or else the voters. Excludes this node.
     fn bootstrap_addresses(&self) -> Vec<Address> {
         let own = self.config.listeners.iter().find(|endpoint| endpoint.name == self.config.listener_name);
         let own = own.map(|endpoint| endpoint.address());
         let others = |address: &Address| Some(address) != own.as_ref();
+
         if !self.config.bootstrap_servers.is_empty() {
             return self.config.bootstrap_servers.iter().filter(|address| others(address)).cloned().collect();
         }
+
         let endpoints = self.voters().iter().filter_map(|voter| {
             voter.endpoints.iter().find(|endpoint| endpoint.name == self.config.listener_name)
         });
@@ -243,15 +271,17 @@ impl<L: Log> Node<L> {
 
     pub(super) fn shut_down(&mut self) {
         self.stopping = true;
+
+        // A leader resigns first, so that the other voters need not wait for a timeout.
         let alone = self.voters().is_only(&self.config.replica_key());
         if matches!(self.role, Role::Leader(_)) && !alone {
             self.become_resigned();
         } else {
-            self.refuse_waiting();
+            self.fail_delayed_requests();
         }
     }
 
-    /// Completes the shutdown when no voter must acknowledge the resignation any more.
+    /// Completes a requested shutdown, once all voters have acknowledged any resignation.
     fn finish_shutdown(&mut self) {
         let is_leaving = matches!(&self.role, Role::Resigned(state) if !state.unacknowledged.is_empty());
         if self.stopping && !is_leaving {

@@ -1,4 +1,4 @@
-//! The data of each state of a node, except for the leader's.
+//! The state of each role. The leader's state is in [`super::leader`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,48 +7,51 @@ use crate::snapshot::SnapshotCheck;
 
 #[derive(Debug)]
 pub(super) struct Unattached {
-    /// The leader, if its endpoint is unknown. This can be this node itself after it has resigned.
+    /// Set if the leader is known but its endpoint is not. After a resignation, this may be the node's own id.
     pub(super) leader_id: Option<i32>,
     pub(super) election_deadline: i64,
 }
 
-/// A prospective node (before the epoch is raised) or a candidate (after that).
+/// The election state of a prospective node (pre-vote, before the epoch is incremented) or a candidate.
 #[derive(Debug)]
-pub(super) struct Nominee {
-    /// Only for a prospective node: the leader of the epoch. The node goes back to it if the other voters still
-    /// follow it. It has no endpoints if they are unknown, or if it is this node itself.
+pub(super) struct Election {
+    /// For a prospective node, the leader of the current epoch. The node follows it again if the pre-vote fails. The
+    /// endpoints are empty if they are unknown, or if this node was the leader.
     pub(super) leader: Option<LeaderAddress>,
-    /// The voters at the start of the election, with their responses.
-    pub(super) ballots: BTreeMap<i32, Option<bool>>,
-    /// Voters that have refused or lost the connection, even if they will be asked again.
+    /// Each voter's response so far. The set of voters is fixed when the election starts.
+    pub(super) votes: BTreeMap<i32, Option<bool>>,
+    /// Voters whose connection was refused or lost. They are still retried.
     pub(super) unreachable: BTreeSet<i32>,
     pub(super) election_deadline: i64,
-    /// Whether this node has no log and gives way to any voter that has one.
+    /// Whether this node is a [newcomer](super::newcomer), and so yields to any voter that has a log.
     pub(super) is_newcomer: bool,
-    /// Whether a voter that may have a log has refused this newcomer.
+    /// Whether a voter that may have a log has rejected this newcomer.
     pub(super) is_opposed: bool,
 }
 
-impl Nominee {
+impl Election {
     pub(super) fn has_majority(&self) -> bool {
-        let granted = self.ballots.values().filter(|ballot| **ballot == Some(true)).count();
-        granted > self.ballots.len() / 2
+        let granted = self.votes.values().filter(|vote| **vote == Some(true)).count();
+        granted > self.votes.len() / 2
     }
 
     pub(super) fn has_won(&self) -> bool {
         self.has_majority() && (!self.is_newcomer || self.is_unopposed())
     }
 
-    /// Whether the node cannot win any more with the responses that are missing. Once a voter has refused, unreachable
-    /// voters do not count. Before that they count, because they may just be starting.
+    /// Whether a majority is out of reach, even if all outstanding votes are granted.
     pub(super) fn has_lost(&self) -> bool {
-        let refused = self.ballots.values().filter(|ballot| **ballot == Some(false)).count();
         if self.is_opposed {
             return true;
         }
-        let absent = |(id, ballot): &(&i32, &Option<bool>)| ballot.is_none() && self.unreachable.contains(id);
-        let absent = if refused > 0 { self.ballots.iter().filter(absent).count() } else { 0 };
-        self.ballots.len() - refused - absent <= self.ballots.len() / 2
+
+        // Unreachable voters may just be starting up, so they are only written off once some voter has rejected this
+        // node.
+        let rejected = self.votes.values().filter(|vote| **vote == Some(false)).count();
+        let is_absent = |(id, vote): &(&i32, &Option<bool>)| vote.is_none() && self.unreachable.contains(id);
+        let absent = if rejected > 0 { self.votes.iter().filter(is_absent).count() } else { 0 };
+
+        self.votes.len() - rejected - absent <= self.votes.len() / 2
     }
 }
 
@@ -62,15 +65,15 @@ pub(super) struct LeaderAddress {
 pub(super) struct Follower {
     pub(super) leader: LeaderAddress,
     pub(super) fetch_deadline: i64,
-    /// Whether this leader has answered a Fetch. After that, pre-votes are refused.
+    /// Whether a Fetch from this leader has succeeded. After that, pre-votes are rejected.
     pub(super) has_fetched: bool,
-    /// Number of connections to this leader that were lost or refused in a row.
-    pub(super) lost: u32,
+    /// Number of consecutive connections to this leader that were lost or refused.
+    pub(super) disconnects: u32,
     pub(super) download: Option<Download>,
-    /// The time when this node sends its listeners to the leader, if they differ from the voter set.
+    /// When to send UpdateRaftVoter, if this node's entry in the voter set is outdated.
     pub(super) update_voter_deadline: i64,
-    /// At kraft.version 0: whether this node has sent its data to this leader.
-    pub(super) has_told: bool,
+    /// At `kraft.version` 0, whether this leader has received this node's UpdateRaftVoter.
+    pub(super) has_sent_update: bool,
 }
 
 /// A snapshot that is being fetched.
@@ -89,7 +92,9 @@ impl Download {
 
 #[derive(Debug)]
 pub(super) struct Resigned {
+    /// Voters that have not acknowledged EndQuorumEpoch yet.
     pub(super) unacknowledged: BTreeSet<i32>,
+    /// The preferred successors, best first.
     pub(super) preferred: Vec<ReplicaKey>,
     pub(super) election_deadline: i64,
 }

@@ -1,24 +1,27 @@
-//! The changes from one state to another. A durable change first adds the effect that writes `quorum-state`.
+//! Transitions between roles. A transition that must survive a restart first emits the effect that writes
+//! `quorum-state`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
 use super::Role;
-use super::role::{Follower, LeaderAddress, Nominee, Resigned, Unattached};
+use super::role::{Election, Follower, LeaderAddress, Resigned, Unattached};
 use crate::effect::{Effect, Fault};
 use crate::log::Log;
 use crate::quorum_state::QuorumState;
 use crate::replica::{Endpoint, ReplicaKey};
 
-/// The voters stand for the first election one after another. The distance is the election timeout divided by this.
-const FIRST_ELECTION_PART: i64 = 10;
+/// In the very first election, the voters start one after another, spaced by the election timeout divided by this.
+const FIRST_ELECTION_DIVISOR: i64 = 10;
 
 impl<L: Log> Node<L> {
-    /// Restores the state after a restart, from the stored election and the log.
+    /// Restores the epoch, vote and role after a restart, from `quorum-state` and the log.
     pub(super) fn restore(&mut self, state: QuorumState) -> Result<(), Fault> {
         let last_epoch = self.last_epoch();
         let own = self.config.replica_key();
         self.newcomers.own = self.starts_as_newcomer(&state);
+
+        // If the log has a later epoch than `quorum-state`, the stored leader and vote are obsolete.
         let state = if state.leader_epoch < last_epoch {
             QuorumState { leader_epoch: last_epoch, ..QuorumState::default() }
         } else {
@@ -26,26 +29,33 @@ impl<L: Log> Node<L> {
         };
         self.epoch = state.leader_epoch;
         self.voted = state.voted;
+
         let voted_self = state
             .voted
             .is_some_and(|voted| voted.id == own.id && voted.directory_id.is_none_or(|_| voted == own));
         let election_deadline = if self.is_voter() { self.first_election_deadline() } else { i64::MAX };
         let unattached = |leader_id| Role::Unattached(Unattached { leader_id, election_deadline });
+
+        // A sole voter does not need to wait for anyone.
         if self.is_voter() && self.voters().is_only(&own) {
             self.role = unattached(None);
             self.become_candidate()?;
             return self.win_if_possible();
         }
+
+        // A former leader comes back as resigned, a candidate resumes its election, and any other node follows the last
+        // known leader.
         if state.leader_id == Some(own.id) {
-            // This applies even if the node is no voter any more: it must not vote in the epoch that it has led.
+            // This applies even if the node has been removed from the voters: it must not vote in an epoch that it led.
             self.role = unattached(None);
             self.resign(Vec::new());
         } else if voted_self && state.leader_id.is_none() && self.is_voter() {
-            self.role = Role::Candidate(self.new_nominee(None));
+            self.role = Role::Candidate(self.new_election(None));
         } else {
             self.role = unattached(state.leader_id);
             self.follow_if_reachable(state.leader_id);
         }
+
         self.persist();
         self.announce_leader();
         Ok(())
@@ -59,10 +69,11 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Becomes unattached: there is a higher epoch without a reachable leader, or a pre-vote
-    /// was lost in the same epoch.
+    /// Becomes unattached, after learning of a higher epoch without a reachable leader, or after losing a pre-vote.
     pub(super) fn become_unattached(&mut self, epoch: i32, leader_id: Option<i32>) {
         assert!(epoch >= self.epoch, "epoch {epoch} after {}", self.epoch);
+
+        // Keep a running election timer, so that repeated epoch bumps cannot postpone this node's election forever.
         let election_deadline = match &self.role {
             _ if !self.is_voter() => i64::MAX,
             Role::Unattached(state) if state.election_deadline != i64::MAX => state.election_deadline,
@@ -71,44 +82,48 @@ impl<L: Log> Node<L> {
             Role::Resigned(state) => state.election_deadline,
             _ => self.random_election_deadline(),
         };
-        // If the timer has just run out, the same election would start again at once.
+
+        // If the timer has already expired, restart it. Otherwise the same election would start again immediately.
         let election_deadline = if election_deadline <= self.now_ms {
             self.random_election_deadline()
         } else {
             election_deadline
         };
+
         self.enter_epoch(epoch);
         self.set_role(Role::Unattached(Unattached { leader_id, election_deadline }));
     }
 
-    /// Becomes a follower of a leader that can be reached.
+    /// Becomes a follower of a leader whose endpoints are known.
     pub(super) fn become_follower(&mut self, epoch: i32, leader_id: i32, endpoints: Vec<Endpoint>) {
         assert!(epoch >= self.epoch, "epoch {epoch} after {}", self.epoch);
         assert_ne!(leader_id, self.config.node_id, "a node does not follow itself");
+
         self.enter_epoch(epoch);
         self.set_role(Role::Follower(Follower {
             leader: LeaderAddress { id: leader_id, endpoints },
             fetch_deadline: self.now_ms + self.config.fetch_timeout_ms,
             has_fetched: false,
-            lost: 0,
+            disconnects: 0,
             download: None,
             update_voter_deadline: self.now_ms,
-            has_told: false,
+            has_sent_update: false,
         }));
     }
 
-    /// Becomes prospective, to ask for pre-votes in the same epoch. This change is not durable.
+    /// Becomes prospective, to request pre-votes in the current epoch. This transition is not persisted.
     pub(super) fn become_prospective(&mut self) {
-        // The node remembers the leader of the epoch, even if it is this node. No vote may be granted in that epoch.
+        // Remember the leader of the epoch, even if it was this node, because no vote may be granted in that epoch.
         let leader =
             self.leader_id().map(|id| LeaderAddress { id, endpoints: self.role.leader_endpoints().to_vec() });
-        let nominee = self.new_nominee(leader);
+        let election = self.new_election(leader);
+
         self.connections.reset();
-        self.role = Role::Prospective(nominee);
+        self.role = Role::Prospective(election);
         self.announce_leader();
     }
 
-    /// Goes back after a pre-vote without a majority.
+    /// Returns to following the previous leader, or to being unattached, after a failed pre-vote.
     pub(super) fn give_up_pre_vote(&mut self) {
         let leader = match &self.role {
             Role::Prospective(state) => state.leader.clone(),
@@ -123,22 +138,22 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Stands for election in the next epoch, if there is one.
+    /// Increments the epoch and starts an election, voting for itself.
     pub(super) fn become_candidate(&mut self) -> Result<(), Fault> {
         self.enter_epoch(self.epoch.checked_add(1).ok_or(Fault::NoEpochLeft)?);
         self.voted = Some(self.config.replica_key());
-        let nominee = self.new_nominee(None);
-        self.set_role(Role::Candidate(nominee));
+        let election = self.new_election(None);
+        self.set_role(Role::Candidate(election));
         Ok(())
     }
 
-    /// Gives up the leadership. This change is not durable.
+    /// Resigns the leadership. This transition is not persisted.
     pub(super) fn become_resigned(&mut self) {
         let preferred = match &self.role {
             Role::Leader(leader) => leader.voters_by_progress(self.voters(), self.config.node_id),
             _ => Vec::new(),
         };
-        self.refuse_waiting();
+        self.fail_delayed_requests();
         self.resign(preferred);
     }
 
@@ -146,30 +161,35 @@ impl<L: Log> Node<L> {
         let own = self.config.node_id;
         let unacknowledged: BTreeSet<i32> = self.voters().ids().filter(|id| *id != own).collect();
         let election_deadline = self.random_election_deadline();
+
         self.connections.reset();
         self.role = Role::Resigned(Resigned { unacknowledged, preferred, election_deadline });
         self.announce_leader();
     }
 
-    /// Gives the vote of this epoch to a candidate, and restarts the election timer.
+    /// Grants this epoch's vote to a candidate, and restarts the election timer.
     pub(super) fn vote_for(&mut self, candidate: ReplicaKey) {
         self.voted = Some(candidate);
+
         let deadline = self.random_election_deadline();
         match &mut self.role {
             Role::Unattached(state) => state.election_deadline = deadline,
             Role::Prospective(state) => state.election_deadline = deadline,
             _ => {}
         }
+
         self.persist();
     }
 
-    /// Handles the epoch and the leader in a request or response.
+    /// Acts on the epoch and leader that a request or response reports.
     pub(super) fn learn_leader(&mut self, epoch: i32, leader_id: Option<i32>, endpoints: Vec<Endpoint>) {
-        // After this epoch there could be no further election.
+        // Ignore the maximum epoch, because no election could follow it.
         if epoch == i32::MAX {
             return;
         }
-        // After a restart with an empty disk, a node may hear of its own old leadership. It cannot follow itself.
+
+        // After a restart with an empty disk, a node may be told about its own former leadership. It cannot follow
+        // itself.
         let leader_id = leader_id.filter(|id| *id != self.config.node_id);
         let endpoints = match leader_id {
             Some(id) if endpoints.is_empty() => {
@@ -177,12 +197,14 @@ impl<L: Log> Node<L> {
             }
             _ => endpoints,
         };
-        // An epoch has only one leader. A message that names another one is wrong, even if
-        // that node is easier to reach.
-        let contradicts =
-            epoch == self.epoch && self.leader_id().is_some_and(|known| leader_id != Some(known));
+
+        // An epoch has only one leader, so ignore a message that names a different one.
+        if epoch == self.epoch && self.leader_id().is_some_and(|known| leader_id != Some(known)) {
+            return;
+        }
+
+        // Follow the leader if its endpoints are known. Otherwise, just remember the epoch and the leader's id.
         match leader_id {
-            _ if contradicts => {}
             Some(id) if epoch > self.epoch || (epoch == self.epoch && self.lacks_leader()) => {
                 if !endpoints.is_empty() {
                     self.become_follower(epoch, id, endpoints);
@@ -195,7 +217,7 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Whether this node needs to know the leader of the current epoch.
+    /// Whether this node is still looking for a reachable leader in the current epoch.
     fn lacks_leader(&self) -> bool {
         match &self.role {
             Role::Unattached(_) | Role::Candidate(_) => true,
@@ -206,8 +228,9 @@ impl<L: Log> Node<L> {
         }
     }
 
+    /// Switches to `role`, abandons the requests of the previous role, and persists the new state.
     pub(super) fn set_role(&mut self, role: Role) {
-        self.refuse_waiting();
+        self.fail_delayed_requests();
         self.connections.reset();
         self.role = role;
         self.persist();
@@ -216,19 +239,19 @@ impl<L: Log> Node<L> {
 
     fn enter_epoch(&mut self, epoch: i32) {
         if epoch > self.epoch {
-            self.refuse_waiting();
+            self.fail_delayed_requests();
             self.epoch = epoch;
             self.voted = None;
         }
     }
 
-    fn new_nominee(&mut self, leader: Option<LeaderAddress>) -> Nominee {
+    fn new_election(&mut self, leader: Option<LeaderAddress>) -> Election {
         let own = self.config.node_id;
-        let ballots: BTreeMap<i32, Option<bool>> =
+        let votes: BTreeMap<i32, Option<bool>> =
             self.voters().ids().map(|id| (id, (id == own).then_some(true))).collect();
-        Nominee {
+        Election {
             leader,
-            ballots,
+            votes,
             unreachable: BTreeSet::new(),
             election_deadline: self.random_election_deadline(),
             is_newcomer: self.newcomers.own,
@@ -236,26 +259,31 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// The time of the first election. Before the first epoch there is no leader to wait for, so the first voter
-    /// stands at once, and each following one a little later.
+    /// When to start the first election after startup.
     fn first_election_deadline(&mut self) -> i64 {
-        let own = self.config.node_id;
         if self.epoch > 0 || self.log.log_end_offset() > 0 {
             return self.random_election_deadline();
         }
+
+        // A new quorum has no leader to wait for. The voter with the lowest id starts immediately, and each of the
+        // others a little later, to avoid a split vote.
+        let own = self.config.node_id;
         let before = self.voters().ids().take_while(|id| *id != own).count() as i64;
-        self.now_ms + before * self.config.election_timeout_ms / FIRST_ELECTION_PART
+        self.now_ms + before * self.config.election_timeout_ms / FIRST_ELECTION_DIVISOR
     }
 
+    /// A random time between one and two election timeouts from now.
     pub(super) fn random_election_deadline(&mut self) -> i64 {
         let timeout = self.config.election_timeout_ms;
         self.now_ms + timeout + self.rng.below(timeout.max(0) as u64) as i64
     }
 
-    /// Adds the effect that writes `quorum-state`, if it has changed since the last write.
+    /// Emits the effect that writes `quorum-state`, if the state has changed since the last write.
     pub(super) fn persist(&mut self) {
         let static_format = self.history.kraft_version() == 0;
         let leader_id = self.leader_id();
+
+        // A leader's vote for itself is not stored. Version 0 of the file has no directory ids.
         let voted = self.voted.filter(|_| leader_id != Some(self.config.node_id));
         let state = QuorumState {
             leader_id,
@@ -265,6 +293,7 @@ impl<L: Log> Node<L> {
             current_voters: static_format.then(|| self.voters().ids().collect()),
             is_newcomer: static_format && self.newcomers.own,
         };
+
         let same = self.persisted.as_ref().is_some_and(|known| {
             (known.leader_id, known.leader_epoch, known.voted, known.is_newcomer)
                 == (state.leader_id, state.leader_epoch, state.voted, state.is_newcomer)
@@ -277,9 +306,10 @@ impl<L: Log> Node<L> {
 
     /// Reports the leader and the epoch to the state machine, if they have changed.
     pub(super) fn announce_leader(&mut self) {
-        // The leader of the epoch may be this node even after it has resigned.
+        // A leader that has resigned is still the leader of the epoch, but is not reported as such.
         let leads = matches!(self.role, Role::Leader(_));
         let leader_id = self.leader_id().filter(|id| leads || *id != self.config.node_id);
+
         if self.announced_leader != (leader_id, self.epoch) {
             self.announced_leader = (leader_id, self.epoch);
             self.effects.push(Effect::LeaderChanged { leader_id, epoch: self.epoch });
