@@ -1,14 +1,16 @@
-//! The log of one partition replica: a sequence of segments. Only the last one is written.
+//! The log of one partition replica: a sequence of segments, of which only the last (active) one is appended to.
 //!
 //!   log start                 high watermark        log end
 //!      │  000.log  │  420.log  │      │  900.log (active)  │
 //!      └──────── consumers read ──────┘── followers read ──┘
 //!
-//! Invariants: base offsets increase; log start <= high watermark <= log end; a read returns only bytes that were
-//! appended here or passed a check.
-//! IO: blocking. An append syncs no records, as in Kafka.
-//! Errors: after a failed write the file is cut back to its last good end. After a failed sync the log takes no
-//! writes until it is opened again: the page cache may have dropped data that counts as written.
+//! Invariants: base offsets increase; log start <= high watermark <= log end; a read only returns bytes that were
+//! appended since the log was opened, or that have been validated.
+//!
+//! All IO is blocking. As in Kafka, an append does not sync its records.
+//!
+//! After a failed write, the file is truncated to its last valid batch. After a failed sync, the log rejects writes
+//! until it is reopened, because the page cache may have dropped data that the log considers written.
 
 mod aborted;
 mod ages;
@@ -58,38 +60,39 @@ use crate::segment::Segment;
 pub struct Log {
     dir: Arc<Path>,
     kind: api::Kind,
-    /// The logs of a topic share it.
+    /// Shared by all logs of a topic.
     config: Arc<LogConfig>,
-    /// By base offset. Never empty; the last one is the active segment.
+    /// Sorted by base offset, and never empty. The last one is the active segment.
     segments: Vec<Segment>,
     log_start_offset: i64,
     high_watermark: i64,
     log_end_offset: i64,
     /// Everything below this offset is synced.
     recovery_point: i64,
-    /// A flush has begun for everything below this offset.
+    /// A flush has been started for everything below this offset.
     flushing_to: i64,
-    /// The log end at which the indexes of the active segment were last synced, or -1.
+    /// The log end offset when the indexes of the active segment were last synced, or -1.
     indexes_synced_at: i64,
     epochs: epochs::Epochs,
     producers: producers::Producers,
-    /// The error of a failed sync. The log takes no appends after it.
+    /// The error of a failed sync. While it is set, appends are rejected.
     poisoned: Option<Box<str>>,
-    /// Number of files that were created or replaced in the folder, and how many of them are durable.
+    /// Counts the changes to the log's directory, such as created or replaced files.
     dir_changes: u64,
+    /// The value of `dir_changes` that the last directory sync covered.
     dir_synced: u64,
-    /// The folder itself is new, and its parent is not synced yet.
+    /// The log's directory may be new, so the next flush must also sync its parent.
     unsynced_parent: bool,
-    /// Records are missing, and the loss is not settled.
+    /// Records were lost, and the replica has not recovered from the loss yet. See [`missing`].
     lacks_records: bool,
     manifest: Option<Arc<manifest::Manifest>>,
     /// The manifest describes the segments below this offset.
     listed_to: i64,
-    /// The open has found a manifest.
+    /// A valid manifest existed when the log was opened.
     had_manifest: bool,
     /// The last retention check stopped at a timestamp in the future.
     is_retention_blocked: bool,
-    /// Number of truncations.
+    /// Incremented by each truncation, so that work done without the log's lock can detect that it is stale.
     generation: u64,
     /// The log is compacted below this offset.
     clean_offset: i64,
@@ -99,24 +102,24 @@ pub struct Log {
     swapping: Option<i64>,
     /// Whether a read has opened a sealed segment since the last [`Log::release_idle`].
     opened_sealed: AtomicBool,
-    /// The log end at the last [`Log::release_idle`].
+    /// The log end offset at the last [`Log::release_idle`].
     idle_end: i64,
     /// `None` unless a test has advanced the clock.
     ages: Option<Box<LogAges>>,
 }
 
 impl Log {
-    /// The folder of the log.
+    /// The directory of the log.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// The settings of the log.
+    /// The configuration of the log.
     pub fn config(&self) -> &LogConfig {
         &self.config
     }
 
-    /// Changes the settings. They apply from the next operation on.
+    /// Replaces the configuration. It takes effect with the next operation.
     pub fn set_config(&mut self, config: impl Into<Arc<LogConfig>>) {
         let config = config.into();
         self.producers.states.set_expiration_ms(config.producer_id_expiration_ms);
@@ -128,7 +131,7 @@ impl Log {
         self.log_start_offset
     }
 
-    /// Base offset of the first segment: where the log starts if only its files count.
+    /// Base offset of the first segment. The log start offset may be higher, for example after DeleteRecords.
     pub fn first_segment_base_offset(&self) -> i64 {
         self.segments[0].base_offset()
     }
@@ -138,18 +141,18 @@ impl Log {
         self.segments[self.segments.len() - 1].base_offset()
     }
 
-    /// The offset that the next record gets.
+    /// The offset that the next appended record will get.
     pub fn log_end_offset(&self) -> i64 {
         self.log_end_offset
     }
 
-    /// The high watermark that was set last. Everything below it is replicated.
+    /// The high watermark, as last set by the broker. All records below it are committed.
     pub fn high_watermark(&self) -> i64 {
         self.high_watermark
     }
 
-    /// Sets the high watermark and returns it. A value outside of the log is moved to the nearest end of the log. The
-    /// broker decides where the high watermark is; the log needs it for retention and for the last stable offset.
+    /// Sets the high watermark, clamped to the bounds of the log, and returns the new value. The broker computes the
+    /// high watermark. The log needs it for retention and for the last stable offset.
     pub fn set_high_watermark(&mut self, offset: i64) -> i64 {
         self.high_watermark = offset.clamp(self.log_start_offset, self.log_end_offset);
         self.producers.states.on_high_watermark(self.high_watermark);
@@ -167,7 +170,7 @@ impl Log {
         self.recovery_point
     }
 
-    /// Bytes of all `.log` files.
+    /// Total size of all `.log` files, in bytes.
     pub fn size(&self) -> u64 {
         self.segments.iter().map(Segment::size).sum()
     }
@@ -175,6 +178,16 @@ impl Log {
     /// Number of segments.
     pub fn segment_count(&self) -> usize {
         self.segments.len()
+    }
+
+    /// The base offset of the segment after the one at index `at`, or `i64::MAX` for the active segment.
+    fn offset_limit(&self, at: usize) -> i64 {
+        self.segments.get(at + 1).map_or(i64::MAX, Segment::base_offset)
+    }
+
+    /// The end of the offset range of the segment at index `at`: the next base offset, or the log end offset.
+    fn segment_end_offset(&self, at: usize) -> i64 {
+        self.segments.get(at + 1).map_or(self.log_end_offset, Segment::base_offset)
     }
 
     fn active(&self) -> &Segment {

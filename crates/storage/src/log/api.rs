@@ -12,19 +12,20 @@ use crate::segment_file::SegmentFile;
 pub struct OpenArgs {
     /// From `log-start-offset-checkpoint`; 0 if the log is not in it.
     pub log_start_offset: i64,
-    /// From `recovery-point-offset-checkpoint`; 0 if the log is not in it. After a clean stop this is the log end.
+    /// From `recovery-point-offset-checkpoint`; 0 if the log is not in it. After a clean shutdown, this is the log end
+    /// offset.
     pub recovery_point: i64,
-    /// From `replication-offset-checkpoint`; 0 if the log is not in it. A value outside of the log is moved into it.
+    /// From `replication-offset-checkpoint`; 0 if the log is not in it. It is clamped to the bounds of the log.
     pub high_watermark: i64,
-    /// Whether the directory had a clean-shutdown mark. If so, segments are not scanned.
+    /// Whether the log directory had a clean shutdown marker. If so, segments are not scanned.
     pub clean_shutdown: bool,
-    /// For a log that must not lose anything and has no gaps: all offsets below this one were on the disk. If one of
-    /// them is missing, or if anything is damaged, the log is not opened and its files stay as they are. Only an
-    /// incomplete write at the end is no damage.
+    /// Set for the metadata log, which has no gaps and must not lose records: all offsets below this one are known to
+    /// have been synced. If one of them is missing, or a batch is damaged, opening fails and the files are left
+    /// unchanged. A torn write at the end is not considered damage.
     pub durable_end: Option<i64>,
     /// From `cleaner-offset-checkpoint`; 0 if the log is not in it.
     pub clean_offset: i64,
-    /// Now, milliseconds since 1970.
+    /// The current time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
 }
 
@@ -42,14 +43,14 @@ impl OpenArgs {
         }
     }
 
-    /// Whether a log that now ends at `log_end` has lost records.
+    /// Whether the checkpoints prove that a log which now ends at `log_end` has lost records.
     pub fn proves_loss(&self, log_end: i64) -> bool {
-        // After a crash the recovery point may be from before a truncation, so it proves nothing.
-        let was_there = if self.clean_shutdown { self.recovery_point } else { 0 };
-        self.high_watermark.max(was_there) > log_end
+        // After a crash, the checkpointed recovery point may predate a truncation, so it proves nothing.
+        let previous_end = if self.clean_shutdown { self.recovery_point } else { 0 };
+        self.high_watermark.max(previous_end) > log_end
     }
 
-    /// Moves the offsets into the valid range. They come from text files, which may hold any number.
+    /// Clamps the offsets to the valid range. They come from text files, which may contain any number.
     pub(super) fn in_range(self) -> Self {
         let in_range = |offset: i64| offset.clamp(0, MAX_END_OFFSET);
         OpenArgs {
@@ -61,11 +62,11 @@ impl OpenArgs {
     }
 }
 
-/// What a log belongs to.
+/// Whether a log is a partition replica or the KRaft metadata log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Replica,
-    /// Raft compares the epoch of the last record. Snapshots have those that are not in the log.
+    /// Raft compares logs by the epoch of their last record. If the log is empty, that epoch comes from the snapshot.
     Metadata,
 }
 
@@ -75,26 +76,27 @@ impl Kind {
     }
 }
 
-/// What happened while a log was opened. All fields are zero or empty after a clean stop.
+/// What recovery found and did while a log was opened. All fields are zero or empty after a clean shutdown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RecoveryReport {
-    /// Segments whose batches were read and checked.
+    /// Number of segments whose batches were read and validated.
     pub scanned_segments: usize,
-    /// Bytes that were cut off: an incomplete write, and everything after it.
+    /// Number of truncated bytes: a torn write, and everything after it.
     pub torn_bytes: u64,
     /// Damaged ranges that were removed from the segments. Copies of the bytes are kept.
     pub quarantined: Vec<Quarantined>,
-    /// The first offset whose records were found missing or damaged, also at an earlier start, unless that loss is settled
-    /// ([`Log::forget_missing`](super::Log::forget_missing)).
+    /// The first offset of records that were found missing or damaged, now or at an earlier startup. The loss is
+    /// reported until [`Log::forget_missing`](super::Log::forget_missing) is called.
     pub missing_from: Option<i64>,
     /// Base offsets of the segments whose indexes were rebuilt.
     pub rebuilt_indexes: Vec<i64>,
-    /// Set if the log ended below its checkpointed start and was therefore emptied: the offset where it had ended.
+    /// Set if the log ended below its checkpointed start offset and was therefore emptied. The value is the old log end
+    /// offset.
     pub wiped_at: Option<i64>,
     /// Number of files that belonged to no segment and were removed.
     pub removed_files: usize,
-    /// The log ends below its old high watermark, or below its end at the last clean stop.
-    /// Acknowledged data may be lost.
+    /// The log ends below its checkpointed high watermark, or below its end offset at the last clean shutdown.
+    /// Acknowledged records may have been lost.
     pub proved_loss: bool,
 }
 
@@ -105,7 +107,7 @@ pub struct Quarantined {
     pub first_offset: i64,
     /// First offset after the gap.
     pub next_offset: i64,
-    /// The file that has a copy of the damaged bytes.
+    /// The file that holds a copy of the damaged bytes.
     pub file: PathBuf,
     /// Number of damaged bytes.
     pub bytes: u64,
@@ -116,9 +118,9 @@ pub struct Quarantined {
 pub struct AppendArgs {
     /// The leader epoch that is written into each batch.
     pub leader_epoch: i32,
-    /// Now, milliseconds since 1970.
+    /// The current time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
-    /// Who appends the batches.
+    /// Where the batches come from.
     pub origin: AppendOrigin,
     /// See [`ProducerArgs::guard`](crate::producer_state::ProducerArgs::guard).
     pub guard: Option<VerificationGuard>,
@@ -127,9 +129,9 @@ pub struct AppendArgs {
 /// The result of an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AppendInfo {
-    /// Offset of the first record. For a duplicate: the offset that it got the first time.
+    /// Offset of the first record. For a duplicate, the offset from the original append.
     pub first_offset: i64,
-    /// Offset of the last record. For a duplicate: the offset that it got the first time.
+    /// Offset of the last record. For a duplicate, the offset from the original append.
     pub last_offset: i64,
     /// Largest timestamp of the batches.
     pub max_timestamp: i64,
@@ -137,16 +139,16 @@ pub struct AppendInfo {
     pub log_append_time: i64,
     /// For the Produce response.
     pub log_start_offset: i64,
-    /// The batch of this producer was already in the log, so nothing was written.
+    /// The producer's batch was already in the log, so nothing was written.
     pub duplicate: bool,
-    /// Base offset of the new segment, if the append began one. The caller should soon flush everything below it
+    /// Base offset of the new segment, if the append rolled the log. The caller should flush everything below it soon
     /// ([`crate::Log::prepare_flush`]).
     pub rolled_at: Option<i64>,
     /// Bytes written.
     pub bytes: usize,
 }
 
-/// A range of records in a file. The caller can send or read it without the lock of the log.
+/// A range of records in a file. The caller can send or read it without holding the log's lock.
 #[derive(Debug, Clone)]
 pub struct LogSlice {
     /// The open file.
@@ -170,12 +172,12 @@ impl LogSlice {
     }
 }
 
-/// The place of an offset in the files. Two of them tell the number of bytes between two offsets.
+/// The physical position of an offset. It is used to compute the number of bytes between two offsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OffsetPosition {
-    /// The segment.
+    /// Base offset of the segment.
     pub segment_base_offset: i64,
-    /// Byte in its `.log` file.
+    /// Byte position in the segment's `.log` file.
     pub position: u64,
 }
 
@@ -194,9 +196,9 @@ pub struct TimestampOffset {
 #[derive(Debug, Default)]
 #[must_use = "the files stay on the disk until `remove` is called"]
 pub struct DoomedFiles {
-    /// Paths, already renamed.
+    /// The paths after the rename.
     pub paths: Vec<PathBuf>,
-    /// Bytes of the `.log` files among them.
+    /// Total size of the `.log` files among them.
     pub log_bytes: u64,
 }
 
@@ -206,7 +208,7 @@ impl DoomedFiles {
         self.paths.is_empty()
     }
 
-    /// Removes the files. A file that does not exist is no error.
+    /// Removes the files, ignoring those that do not exist.
     pub fn remove(self) -> std::io::Result<()> {
         for path in self.paths {
             match std::fs::remove_file(&path) {

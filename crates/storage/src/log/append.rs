@@ -16,11 +16,12 @@ struct Summary {
     last_offset: i64,
     max_timestamp: i64,
     log_append_time: i64,
-    /// Bytes of whole batches.
+    /// Total size of the complete batches.
     bytes: usize,
 }
 
 impl Summary {
+    /// Extends `summary` with the next batch, or starts a summary with the first one.
     fn add(summary: Option<Summary>, header: &BatchHeader) -> Summary {
         let log_append_time = match header.timestamp_type() {
             TimestampType::LogAppendTime => header.max_timestamp,
@@ -37,17 +38,18 @@ impl Summary {
 }
 
 impl Log {
-    /// Appends whole batches that [`crate::validate`] has accepted. Writes offsets and the
-    /// leader epoch into `records`.
+    /// Appends batches that [`crate::validate`] has accepted. Writes their offsets and the leader epoch into `records`.
     ///
-    /// Nothing is synced. After an error nothing was appended. If the producer has sent a batch before, it is not
-    /// appended again: the result then has `duplicate` set, and the offsets of the first append.
+    /// Nothing is synced, and on error nothing is appended. A retry of a batch that is already in the log is not
+    /// appended again: the result then has `duplicate` set, and the offsets of the original append.
     pub fn append_as_leader(
         &mut self,
         records: &mut [u8],
         args: AppendArgs,
     ) -> Result<AppendInfo, AppendError> {
         self.check_writable()?;
+
+        // Assign offsets and the leader epoch in place. The CRC covers neither, so it stays valid.
         let mut next_offset = self.log_end_offset;
         let mut summary = None;
         let mut at = 0;
@@ -59,6 +61,7 @@ impl Log {
             if header.size() > batch.len() || !has_offsets(&header) {
                 return Err(AppendError::Malformed("truncated or without an offset".into()));
             }
+
             batch::patch_base_offset(batch, next_offset);
             batch::patch_leader_epoch(batch, args.leader_epoch);
             next_offset = header.next_offset();
@@ -66,21 +69,24 @@ impl Log {
             at += header.size();
         }
         let summary = summary.ok_or_else(|| AppendError::Malformed("no batch".into()))?;
-        let by = ProducerArgs { origin: args.origin, guard: args.guard };
-        let checked = self.producers.states.prepare(records, by)?;
-        let update = match checked {
+
+        // Validate producer epochs and sequence numbers. The producer state only changes after the write has succeeded.
+        let producer_args = ProducerArgs { origin: args.origin, guard: args.guard };
+        let update = match self.producers.states.prepare(records, producer_args)? {
             Prepared::Update(update) => update,
             Prepared::Duplicate(batch) => return Ok(self.duplicate(batch)),
         };
         self.check_size(summary)?;
+
+        // The epoch checkpoint is written before the records that it describes.
         self.assign_leader_epoch(args.leader_epoch, summary.first_offset)?;
         let info = self.write(records, summary, args.now_ms)?;
         self.commit_producers(update, args.now_ms).map_err(StorageError::lasting)?;
         Ok(info)
     }
 
-    /// The result for a batch that was sent before. As in Kafka, the append time is the timestamp of that batch,
-    /// even if the log has CreateTime.
+    /// The result for a duplicate batch. As in Kafka, the log append time is that batch's timestamp, even if the topic
+    /// uses CreateTime.
     fn duplicate(&self, batch: BatchMetadata) -> AppendInfo {
         AppendInfo {
             first_offset: batch.first_offset(),
@@ -94,25 +100,24 @@ impl Log {
         }
     }
 
-    /// Appends whole batches without a change: batches from a leader, or batches of a metadata log, which
-    /// already have their offsets.
+    /// Appends batches that already have their offsets, without changing them. They come from the partition's leader,
+    /// or from Raft for the metadata log.
     ///
-    /// Checks the CRCs, and that offsets increase from the log end on. An incomplete batch at the end is left out.
-    /// The first offset may be above the log end if the leader's log has a gap there. After an error a part of the
-    /// batches may be in the log, if they did not fit into one segment.
+    /// Verifies the CRCs, and that the offsets increase from the log end offset. A partial batch at the end is ignored.
+    /// The first offset may be above the log end offset if the leader's log has a gap there. If the batches span
+    /// several segments, some of them may be in the log even after an error.
     pub fn append_as_follower(&mut self, records: &[u8], now_ms: i64) -> Result<AppendInfo, AppendError> {
         self.check_writable()?;
+
+        // Validate all batches before writing any, so that an invalid batch leaves the log unchanged.
         let mut expected = self.log_end_offset;
         let mut whole: Option<Summary> = None;
-        let mut part: Option<Summary> = None;
-        let mut part_start = 0;
-        // All batches are checked before the first one is written, so that a bad batch leaves the log unchanged.
         for batch in batch::batches(records) {
             let batch = batch.map_err(|e| AppendError::Malformed(e.to_string()))?;
             batch::verify_crc(batch.bytes).map_err(|e| AppendError::Malformed(e.to_string()))?;
             let header = batch.exact_header().map_err(|e| AppendError::Malformed(e.to_string()))?;
             if let Some(unknown) = Unknown::within(&header, &batch) {
-                // The next start would refuse a log with this batch.
+                // With this batch in it, the log would fail to open at the next startup.
                 return Err(AppendError::Malformed(format!(
                     "it has {unknown}, which this version does not know"
                 )));
@@ -120,15 +125,21 @@ impl Log {
             if header.base_offset < expected || !has_offsets(&header) {
                 return Err(AppendError::OffsetOrder { expected, found: header.base_offset });
             }
+
             expected = header.next_offset();
             whole = Some(Summary::add(whole, &header));
         }
         let Some(whole) = whole else { return Err(AppendError::Malformed("no complete batch".into())) };
-        // These records may be older than an epoch in which this replica led and wrote nothing.
+
+        // This replica may have led an epoch without writing anything. Drop that epoch, since these records may belong
+        // to an earlier one.
         self.truncate_epochs_from(self.log_end_offset)?;
         let mut latest_epoch = self.latest_epoch().unwrap_or(-1);
+
+        // Write the batches in parts that each fit into one segment. Usually there is only one part.
+        let mut part: Option<Summary> = None;
+        let mut part_start = 0;
         let mut rolled_at = None;
-        let mut last = None;
         for batch in batch::batches(&records[..whole.bytes]).flatten() {
             let Ok(header) = batch.exact_header() else { continue };
             let grown = Summary::add(part, &header);
@@ -140,16 +151,17 @@ impl Log {
                 part_start = batch.position;
                 part = None;
             }
+
+            // A follower learns where each leader epoch starts from the batch headers.
             if header.partition_leader_epoch > latest_epoch {
                 latest_epoch = header.partition_leader_epoch;
                 self.assign_leader_epoch(latest_epoch, header.base_offset)?;
             }
             part = Some(Summary::add(part, &header));
         }
-        if let Some(rest) = part {
-            last = Some(self.write_follower(&records[part_start..whole.bytes], rest, now_ms)?);
-        }
-        let last = last.ok_or_else(|| AppendError::Malformed("no complete batch".into()))?;
+
+        let Some(rest) = part else { return Err(AppendError::Malformed("no complete batch".into())) };
+        let last = self.write_follower(&records[part_start..whole.bytes], rest, now_ms)?;
         Ok(AppendInfo {
             first_offset: whole.first_offset,
             max_timestamp: whole.max_timestamp,
@@ -159,7 +171,8 @@ impl Log {
         })
     }
 
-    /// Whether the batches are too large for one segment, or have more offsets than an index entry can express.
+    /// Whether `grown`, which is `part` plus one batch, is too large for one segment or for the relative offsets of its
+    /// index.
     fn must_split(&self, part: &Summary, grown: &Summary) -> bool {
         grown.bytes > self.config.segment_bytes as usize
             || grown.last_offset - part.first_offset > i64::from(i32::MAX)
@@ -179,10 +192,10 @@ impl Log {
 
     fn check_size(&self, summary: Summary) -> Result<(), AppendError> {
         let limit = self.config.segment_bytes;
-        match summary.bytes > limit as usize {
-            true => Err(AppendError::TooLarge { size: summary.bytes, limit }),
-            false => Ok(()),
+        if summary.bytes > limit as usize {
+            return Err(AppendError::TooLarge { size: summary.bytes, limit });
         }
+        Ok(())
     }
 
     fn check_writable(&self) -> Result<(), AppendError> {
@@ -192,18 +205,20 @@ impl Log {
         }
     }
 
-    /// Begins a new segment if that is needed, and writes the batches at the end of the log.
+    /// Writes the batches at the end of the log, after rolling a new segment if necessary.
     fn write(&mut self, records: &[u8], summary: Summary, now_ms: i64) -> Result<AppendInfo, StorageError> {
         let mut rolled_at = None;
         if self.must_roll(records.len(), summary, now_ms)? {
             self.roll_at(summary.first_offset, now_ms)?;
             rolled_at = Some(summary.first_offset);
         }
+
         let Log { segments, config, .. } = self;
         let active = segments.last_mut().expect("a log has a segment from open to close");
         active.append(config, records, summary.max_timestamp)?;
         self.log_end_offset = summary.last_offset + 1;
         self.appended_ms = now_ms;
+
         Ok(AppendInfo {
             first_offset: summary.first_offset,
             last_offset: summary.last_offset,
@@ -222,8 +237,9 @@ impl Log {
         mut summary: Summary,
         mut now_ms: i64,
     ) -> Result<bool, StorageError> {
+        // If a test has advanced the clock, the active segment is older than its timestamps say. So may be the records
+        // that a follower appends, so only the difference is added.
         if self.ages.is_some() {
-            // A follower may get records that are older too.
             let between = self
                 .older_by(self.active().base_offset())
                 .saturating_sub(self.older_by(summary.first_offset));
@@ -232,6 +248,7 @@ impl Log {
                 summary.max_timestamp = summary.max_timestamp.saturating_add(between);
             }
         }
+
         let Log { segments, config, .. } = self;
         let active = segments.last_mut().expect("a log has a segment from open to close");
         active.should_roll(config, bytes, summary.last_offset, summary.max_timestamp, now_ms)

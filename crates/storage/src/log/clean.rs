@@ -1,5 +1,5 @@
-//! The log's part in its compaction: it says what can be cleaned, and takes in the cleaned
-//! segments ([`crate::compaction`]).
+//! The log's side of [compaction](crate::compaction): it reports the cleanable range, and swaps in the cleaned
+//! segments.
 
 use std::fs;
 use std::io;
@@ -20,8 +20,8 @@ use crate::names::FileKind;
 use crate::producer_state::ProducerStates;
 use crate::segment::Segment;
 
-/// Cleans the log that `lock` gives access to. The lock is held for short moments only. `on_replaced` gets the old
-/// files of each group as soon as it is swapped. The caller has flushed the part that is cleaned.
+/// Compacts the log that `lock` returns, holding the lock only briefly. `on_replaced` receives the old files of each
+/// group of segments as soon as it has been swapped. The caller must have flushed the range to be cleaned.
 pub fn clean<G: DerefMut<Target = Log>>(
     lock: impl Fn() -> G,
     cleanable: &Cleanable,
@@ -33,25 +33,31 @@ pub fn clean<G: DerefMut<Target = Log>>(
     let mut cleaning = job.start(args)?;
     let end_offset = cleaning.end_offset();
     let mut cleaned = Cleaned { end_offset, bytes_before: 0, bytes_after: 0, records_removed: 0 };
+
     while let Some(group) = cleaning.next_group()? {
+        // Record the gap that cleaning leaves before the swap, or recovery would take it for lost records.
         let begun = remove_outdated_snapshots(&lock, &group).and_then(|()| {
             manifest.update(|entries| entries.add_gap(&group.gap))?;
             lock().begin_swap(&group)
         });
         if let Err(e) = begun {
-            // Only the first error matters. The next open removes the files that are left here.
+            // Report the original error. The next startup removes any files that are left behind.
             let _ = group.discard();
             return Err(e);
         }
+
         // The new files must have durable names before the old files lose theirs.
         durable::sync_dir(group.dir())?;
         cleaned.bytes_before += group.bytes_before();
         cleaned.bytes_after += group.size();
         cleaned.records_removed += group.records_removed;
+
         let replaced = lock().complete_swap(&group)?;
         durable::sync_dir(group.dir())?;
         on_replaced(replaced);
     }
+
+    // Record the new segment sizes in the manifest.
     let upper_bound = cleaning.job().upper_bound;
     let listing = lock().listing(upper_bound);
     listing.map_or(Ok(()), |listing| listing.write(upper_bound))?;
@@ -59,14 +65,16 @@ pub fn clean<G: DerefMut<Target = Log>>(
     Ok(cleaned)
 }
 
-/// Removes the producer snapshots with an open transaction whose marker the cleaned segment may lack. A recovery from
-/// such a snapshot would never find the end of the transaction. Without it, the recovery begins earlier, and finds
-/// neither the records of the transaction nor its marker.
+/// Deletes the producer snapshots with an open transaction whose marker the cleaner may have removed. Recovery from
+/// such a snapshot would never see the transaction end. Without the snapshot, recovery starts earlier and finds neither
+/// the transaction's records nor its marker.
 fn remove_outdated_snapshots<G: DerefMut<Target = Log>>(
     lock: impl Fn() -> G,
     group: &CleanedGroup,
 ) -> Result<(), CleanError> {
     let Some(marker) = group.last_removed_marker else { return Ok(()) };
+
+    // Read the snapshots without holding the lock.
     let offsets = lock().snapshots_up_to(marker);
     let mut outdated = Vec::new();
     for offset in offsets {
@@ -84,16 +92,19 @@ fn remove_outdated_snapshots<G: DerefMut<Target = Log>>(
     if outdated.is_empty() {
         return Ok(());
     }
+
+    // Delete them only if the group is still part of the log.
     let mut log = lock();
-    log.place_of(group)?;
+    log.index_range_of(group)?;
     outdated.into_iter().try_for_each(|offset| log.remove_snapshot(offset))?;
     drop(log);
-    // Without this sync, a power loss could bring them back beside the cleaned segment.
+
+    // Without this sync, a power loss could bring the snapshots back beside the cleaned segment.
     Ok(durable::sync_dir(group.dir())?)
 }
 
 impl Log {
-    /// The offset below which the log was cleaned, as far as is known.
+    /// The offset below which the log is known to be compacted.
     pub fn clean_offset(&self) -> i64 {
         self.clean_offset
     }
@@ -103,17 +114,22 @@ impl Log {
         self.clean_offset = offset;
     }
 
-    /// What can be cleaned; `None` if `cleanup.policy` does not contain `compact`, or while the log lacks records, which a
-    /// cleaning would hide. Reads little or nothing from the disk.
+    /// The range that can be compacted. Returns `None` if `cleanup.policy` does not contain `compact`, or while records
+    /// are missing, because compaction would hide the loss. Reads little or nothing from disk.
     pub fn cleanable(&mut self, now_ms: i64) -> Result<Option<Cleanable>, StorageError> {
         if !self.config.cleanup_compact || self.lacks_records {
             return Ok(None);
         }
+
+        // Resume where the last cleaning ended, unless that offset is outside the log.
         let in_log = self.log_start_offset..=self.log_end_offset;
         let first_dirty_offset =
             if in_log.contains(&self.clean_offset) { self.clean_offset } else { self.log_start_offset };
         let active = self.segments.len() - 1;
         let first_dirty = self.segment_index(first_dirty_offset).min(active);
+
+        // Stop before the segment with the last stable offset, or before the first one that is younger than
+        // `min.compaction.lag.ms`.
         let mut end = self.segment_index(self.last_stable_offset()).max(first_dirty);
         if self.config.min_compaction_lag_ms > 0 {
             let young = now_ms.saturating_sub(self.config.min_compaction_lag_ms);
@@ -127,6 +143,7 @@ impl Log {
             }
             self.opened_sealed.store(true, Ordering::Relaxed);
         }
+
         let bytes = |segments: &[Segment]| segments.iter().map(Segment::size).sum();
         let clean = self.segments.partition_point(|segment| segment.base_offset() < first_dirty_offset);
         Ok(Some(Cleanable {
@@ -139,7 +156,7 @@ impl Log {
         }))
     }
 
-    /// The time (ms) by which the oldest of these segments has exceeded `max.compaction.lag.ms`.
+    /// By how many milliseconds the oldest of the segments `from..to` has exceeded `max.compaction.lag.ms`.
     fn overdue_ms(&mut self, from: usize, to: usize, now_ms: i64) -> Result<i64, StorageError> {
         let limit = self.config.max_compaction_lag_ms.max(0);
         let mut overdue = 0;
@@ -156,7 +173,7 @@ impl Log {
         Ok(overdue)
     }
 
-    /// Collects what a cleaning needs. The cleaning then works without the lock of the log.
+    /// Collects everything that the cleaner needs, so that it can work without the log's lock.
     pub(crate) fn prepare_cleaning(&self, cleanable: &Cleanable) -> Result<CleaningJob, CleanError> {
         let upper_bound = cleanable.first_uncleanable_offset;
         let pairs = self.segments.iter().zip(self.segments.iter().skip(1));
@@ -169,6 +186,8 @@ impl Log {
             })
             .collect();
         let Some(first) = sources.first() else { return Err(CleanError::Stale) };
+
+        // The cleaner removes aborted records, but must preserve the last batch of each active producer.
         let aborted = self.aborted_transactions(first.base_offset, upper_bound).map_err(|e| match e {
             ReadError::Io(e) => CleanError::Io(e),
             other => {
@@ -180,6 +199,7 @@ impl Log {
             let last_data_offset = last_data_offset.filter(|offset| *offset >= 0);
             (id, LastOfProducer { last_data_offset, producer_epoch: entry.producer_epoch })
         });
+
         Ok(CleaningJob {
             dir: self.dir.clone(),
             config: self.config().clone(),
@@ -193,50 +213,57 @@ impl Log {
         })
     }
 
-    /// The place of a group's segments in the log. An error if they are no longer the segments that were cleaned.
-    fn place_of(&self, group: &CleanedGroup) -> Result<std::ops::Range<usize>, CleanError> {
+    /// The index range of a group's segments in the log. Fails if they have changed since they were cleaned.
+    fn index_range_of(&self, group: &CleanedGroup) -> Result<std::ops::Range<usize>, CleanError> {
         let start = self.segments.partition_point(|segment| segment.base_offset() < group.base_offset());
         let end = start + group.sources.len();
-        let unchanged = self.generation == group.generation
-            // `>`: the active segment comes after the group and is never a part of it.
-            && self.segments.len() > end
-            && self.segments[start..end].iter().zip(&group.sources).all(|(segment, source)| {
-                segment.base_offset() == source.base_offset && segment.size() == source.size
-            });
+
+        // The log must not have been truncated, and the active segment must still come after the group.
+        if self.generation != group.generation || self.segments.len() <= end {
+            return Err(CleanError::Stale);
+        }
+
+        let unchanged = self.segments[start..end].iter().zip(&group.sources).all(|(segment, source)| {
+            segment.base_offset() == source.base_offset && segment.size() == source.size
+        });
         if unchanged { Ok(start..end) } else { Err(CleanError::Stale) }
     }
 
-    /// Renames the cleaned files to `.swap`. Once the folder is synced, a crash leaves the cleaned files and not the
-    /// old ones. The caller then calls [`Log::complete_swap`].
+    /// Renames the cleaned files to `.swap`. Once the directory is synced, recovery would complete the swap after a
+    /// crash. The caller then calls [`Log::complete_swap`].
     pub(crate) fn begin_swap(&mut self, group: &CleanedGroup) -> Result<(), CleanError> {
-        self.place_of(group)?;
+        self.index_range_of(group)?;
         self.swapping = Some(group.base_offset());
         let renamed = rename_all(&swap::begin(&group.dir, group.base_offset()))?;
-        // If the cleaned `.log` file is missing, the old segments must stay. This happens if
-        // the folder itself was renamed.
+
+        // The cleaned `.log` file is missing if the log's directory was renamed. The old segments must then be kept.
         let [log, ..] = swap::swap_files(&group.dir, group.base_offset());
         if renamed.first() == Some(&log) { Ok(()) } else { Err(CleanError::Stale) }
     }
 
-    /// Replaces the old segments by the cleaned one, and returns the old files. The caller syncs the
-    /// folder before it removes them.
+    /// Replaces the old segments with the cleaned one, and returns the old files. The caller must sync the directory
+    /// before removing them.
     pub(crate) fn complete_swap(&mut self, group: &CleanedGroup) -> Result<DoomedFiles, CleanError> {
         if self.swapping != Some(group.base_offset()) {
             return Err(CleanError::Stale);
         }
-        let place = match self.place_of(group) {
+        let place = match self.index_range_of(group) {
             Ok(place) => place,
             Err(e) => {
                 self.cancel_swap()?;
                 return Err(e);
             }
         };
+
+        // Swap the files on disk.
         let base_offsets: Vec<i64> = group.sources.iter().map(|source| source.base_offset).collect();
         let mut doomed = DoomedFiles { paths: Vec::new(), log_bytes: group.bytes_before() };
         doomed.paths = rename_all(&swap::remove_old(&self.dir, &base_offsets))?;
         rename_all(&swap::complete(&self.dir, group.base_offset()))?;
         self.swapping = None;
         self.dir_changes += 1;
+
+        // Swap the segments in memory.
         let cleaned = Segment::existing(&self.dir, group.base_offset(), group.size(), &self.config, 0);
         self.segments.splice(place, [cleaned]);
         self.replace_producer_files(&base_offsets, group.has_txn_index);
@@ -251,7 +278,7 @@ impl Log {
         Ok(())
     }
 
-    /// Notes the offset up to which the log was cleaned. Does nothing if the log was truncated in the meantime.
+    /// Records the offset up to which the log was cleaned, unless it was truncated in the meantime.
     pub(crate) fn complete_cleaning(&mut self, job: &CleaningJob, end_offset: i64) {
         if self.generation == job.generation {
             self.clean_offset = end_offset;

@@ -1,7 +1,7 @@
 //! Collects the leader epochs from the headers of batches.
 //!
-//! No checksum covers the epoch of a batch, but epochs never decrease within a log. An epoch that is out of order is left out,
-//! and its batch counts as part of the epoch before it.
+//! The CRC does not cover a batch's leader epoch, but epochs never decrease within a log. An out-of-order epoch is
+//! therefore ignored, and its batch is treated as part of the preceding epoch.
 
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ use crate::segment::Segment;
 pub(super) struct EpochScan {
     /// In increasing order of epochs and offsets.
     pub(super) runs: Vec<EpochRun>,
-    /// Covers the offsets of all batches whose epoch is too high. A follower would refuse to copy them.
+    /// A range that covers all batches whose epoch is too high. A follower would reject them.
     pub(super) damaged: Option<Range<i64>>,
     last_base_offset: i64,
 }
@@ -46,7 +46,8 @@ impl EpochScan {
             return self.add_damaged(offsets);
         }
 
-        // The previous batch is the wrong one if it is alone in its epoch, and this batch fits the run before it.
+        // The epoch has gone down. The previous batch is the corrupted one if it is the only batch of its epoch, and
+        // this batch is consistent with the run before it.
         let previous = std::mem::replace(&mut self.last_base_offset, header.base_offset);
         if let [before @ .., last] = &self.runs[..]
             && last.offsets.start == previous
@@ -56,6 +57,7 @@ impl EpochScan {
             self.runs.pop();
         }
 
+        // Extend the current run or start a new one. Lower and negative epochs are ignored.
         match self.runs.last_mut() {
             Some(run) if run.epoch == epoch => run.offsets.end = offsets.end,
             Some(run) if run.epoch > epoch => {}

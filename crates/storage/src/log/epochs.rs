@@ -1,14 +1,14 @@
-//! The leader epochs of a log and their file.
+//! The leader epochs of a log, and their checkpoint file.
 //!
-//! The file is written when an epoch is assigned, and synced together with the data. If a crash brings an older file
-//! back, recovery corrects it with the batch headers that it checks. A file that cannot be read, or that contradicts the
-//! last batch of a segment, is rebuilt from the headers of all batches ([`super::epoch_scan`]).
+//! The checkpoint is written when an epoch is assigned, and synced together with the records. If a crash brings back an
+//! older version, recovery corrects it from the batch headers that it reads. A checkpoint that is unreadable, or
+//! contradicts the last batch of a segment, is rebuilt from all batch headers ([`super::epoch_scan`]).
 //!
-//! An epoch without a batch is not needed to compare logs. But it shows that the log was once complete in this epoch,
-//! so it stays in the file until the log changes.
+//! An epoch without batches is not needed to compare logs. However, it shows that the log was once complete in that
+//! epoch, so it stays in the checkpoint until the log changes.
 //!
-//! If all records of a replica were deleted, the epoch of the last one stays. Without it, an old replica with a longer log
-//! would seem to have more.
+//! When all records of a replica have been deleted, the epoch of the last one is kept. Otherwise, an outdated replica
+//! with a longer log would appear to be ahead.
 
 use std::fs;
 use std::io;
@@ -27,15 +27,15 @@ use crate::leader_epochs::{EpochEntry, EpochRun, LEADER_EPOCH_FILE, LeaderEpochs
 use crate::names::FileKind;
 use crate::segment::Segment;
 
-/// The epochs, and whether the file has them.
+/// The leader epoch cache, and the state of its checkpoint file.
 #[derive(Debug)]
 pub(super) struct Epochs {
     pub(super) known: LeaderEpochs,
-    /// The content of the file when the log was opened. It may have epochs from the log end on.
+    /// The checkpoint's content when the log was opened. It may include epochs that start at or beyond the log end.
     at_open: LeaderEpochs,
-    /// The file differs from `known`. It is written before the log grows.
+    /// The checkpoint differs from `known`, and must be written before the next append.
     is_file_behind: bool,
-    /// `at_open` was collected from the batches, so it cannot confirm their epochs.
+    /// `at_open` was rebuilt from the batches, so it is no independent evidence for their epochs.
     is_rebuilt: bool,
 }
 
@@ -57,18 +57,19 @@ impl Epochs {
         Ok(Some(Epochs { at_open: known.clone(), known, is_file_behind: false, is_rebuilt: false }))
     }
 
-    /// Where the first epoch begins.
+    /// The start offset of the earliest epoch.
     pub(super) fn start(&self) -> Option<i64> {
         self.known.earliest().map(|entry| entry.start_offset)
     }
 
-    /// Whether the file has another epoch for the last batch of a segment. It may begin after that batch.
+    /// Whether the checkpoint disagrees with the epoch of a segment's last batch. A checkpoint that starts after that
+    /// batch does not contradict it, but an empty one does.
     pub(super) fn contradicts(&self, end: &End) -> bool {
         let known = self.known.epoch_for_offset(end.next_offset - 1);
         end.epoch != NO_EPOCH && (self.start().is_none() || known.is_some_and(|epoch| epoch != end.epoch))
     }
 
-    /// The epochs that the batches have. `has_file` says that they replace a file.
+    /// Builds the epochs from a scan of the batches. `has_file` is true if they replace an existing checkpoint.
     pub(super) fn rebuilt(scan: &EpochScan, has_file: bool) -> Epochs {
         let mut known = LeaderEpochs::new();
         for run in &scan.runs {
@@ -79,10 +80,10 @@ impl Epochs {
     }
 }
 
-/// The epoch of a batch that no leader has given one.
+/// The leader epoch field of a batch that has no epoch.
 const NO_EPOCH: i32 = -1;
 
-/// A batch, and its place in the log.
+/// A batch header, and its position in the log.
 struct StoredBatch<'a> {
     segment: &'a Segment,
     position: u64,
@@ -90,6 +91,7 @@ struct StoredBatch<'a> {
 }
 
 impl StoredBatch<'_> {
+    /// Overwrites the batch's leader epoch on disk. The CRC does not cover this field.
     fn write_epoch(&self, epoch: i32) -> Result<(), StorageError> {
         let file = self.segment.file()?;
         let mut header = [0; HEADER_SIZE];
@@ -101,25 +103,31 @@ impl StoredBatch<'_> {
 }
 
 impl Log {
-    /// Adapts the epochs to the log that was opened. `found` has the epochs of the batches that recovery checked.
+    /// Reconciles the epochs with the log after it was opened. `found` has the epochs of the batches that recovery
+    /// read.
     pub(super) fn restore_epochs(&mut self, found: &[EpochRun]) -> Result<(), StorageError> {
         let kind = self.kind;
+
+        // An empty replica keeps the epoch at its log end, as the module documentation explains.
         let was_emptied = kind == Kind::Replica && self.log_start_offset == self.log_end_offset;
         let end = self.log_end_offset + i64::from(was_emptied);
-        // An epoch below the first segment would make the next open warn again that segments are missing.
+
+        // An epoch below the first segment would make the next startup warn again that segments are missing.
         let is_below = self.epochs.start().is_some_and(|start| start < self.first_segment_base_offset());
         let mut must_write = self.epochs.is_file_behind || is_below && kind == Kind::Replica;
-        // The next open repeats these two truncations, as long as the log does not grow.
+
+        // These truncations need not be written yet: until the log grows, the next startup would repeat them.
         self.epochs.is_file_behind |= self.epochs.known.truncate_from_end(end);
         self.epochs.known.truncate_from_start(self.log_start_offset);
+
         for run in found {
             must_write |= self.epochs.known.agree_with(run);
         }
         if must_write { self.write_epochs() } else { Ok(()) }
     }
 
-    /// Drops the epochs above `leader_epoch`, the current one of the partition, unless they show that the metadata is older
-    /// than the log. Returns the offset of the first batch whose epoch is damaged.
+    /// Drops the epochs above `leader_epoch`, the partition's current epoch, unless they are genuine and the metadata
+    /// is older than the log. Returns the offset of the first batch with a corrupted epoch.
     pub fn check_epochs(
         &mut self,
         leader_epoch: i32,
@@ -141,13 +149,15 @@ impl Log {
         if let Some(damaged) = &damaged {
             self.remember_missing(damaged)?;
         }
+
         self.epochs = Epochs::rebuilt(&scan, true);
         self.write_epochs()?;
         Ok(damaged.map(|damaged| damaged.start))
     }
 
-    /// Whether an epoch has a witness besides its first batch: the next batch, or the file if the metadata `is_restored`.
-    /// Otherwise the file proves nothing, because an earlier open may have copied a damaged epoch into it.
+    /// Whether anything besides its first batch confirms an epoch: the next batch, or the checkpoint if the metadata
+    /// `is_restored`. The checkpoint alone is normally no evidence, because an earlier recovery may have copied a
+    /// corrupted epoch into it.
     fn is_confirmed(&self, entry: EpochEntry, is_restored: bool) -> Result<bool, StorageError> {
         let has_epoch = |batch: &StoredBatch<'_>| batch.header.partition_leader_epoch >= entry.epoch;
         let Some(first) = self.first_batch_from(entry.start_offset)?.filter(has_epoch) else {
@@ -169,6 +179,7 @@ impl Log {
                 Err(ReadError::Io(error)) => return Err(error),
                 Ok(None) | Err(_) => continue,
             };
+
             let segment = &self.segments[at];
             let header = segment.file()?.header_at(found.position, found.end);
             let header = header.map_err(segment.failed("read", FileKind::Log))?;
@@ -177,8 +188,9 @@ impl Log {
         Ok(None)
     }
 
-    /// Gives each batch in `offsets` whose epoch is too high the epoch that the checkpoint has for it. This is for a damaged batch
-    /// that no replica could replace: followers would refuse it, and consumers would commit its epoch.
+    /// Rewrites each batch in `offsets` whose leader epoch is higher than the checkpoint says. This repairs a corrupted
+    /// epoch that no other replica could replace: followers would reject the batch, and consumers would commit its
+    /// epoch.
     pub(super) fn correct_epochs(&self, offsets: &Range<i64>) -> Result<(), StorageError> {
         let Some(earliest) = self.epochs.known.earliest() else { return Ok(()) };
         let mut offset = offsets.start;
@@ -195,14 +207,14 @@ impl Log {
         Ok(())
     }
 
-    /// Notes that the leader of `epoch` begins at `start_offset`: the log end at the moment when it becomes leader.
+    /// Records that `epoch` starts at `start_offset`, which is the log end offset at the time its leader was elected.
     pub fn assign_leader_epoch(&mut self, epoch: i32, start_offset: i64) -> Result<(), StorageError> {
         self.note_leader_epoch(epoch, start_offset);
         if self.epochs.is_file_behind { self.write_epochs() } else { Ok(()) }
     }
 
-    /// Like [`Log::assign_leader_epoch`], but the file gets the epoch only before the next record. This is enough for a log
-    /// that is never compared with another one.
+    /// Like [`Log::assign_leader_epoch`], but defers writing the checkpoint until the next append. This is enough for a
+    /// log that is never compared with another replica.
     pub fn note_leader_epoch(&mut self, epoch: i32, start_offset: i64) {
         if self.latest_epoch() != Some(epoch) && self.epochs.known.assign(epoch, start_offset) {
             self.epochs.is_file_behind = true;
@@ -225,14 +237,14 @@ impl Log {
         self.epochs.known.epoch_for_offset(offset)
     }
 
-    /// Kafka's end offset of an epoch: the greatest known epoch that is not above `epoch`, and the offset where it
-    /// ends. `None` if that is undefined.
+    /// As in OffsetForLeaderEpoch: the largest known epoch at or below `epoch`, and its end offset. `None` if that is
+    /// undefined.
     pub fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
         self.epochs.known.end_offset_for(epoch, self.log_end_offset)
     }
 
-    /// The leader epochs before the log was opened. They include those without a record, and those whose records are
-    /// missing now.
+    /// The leader epochs as they were before the log was opened, including those without records and those whose
+    /// records are now missing.
     pub fn epochs_before_open(&self) -> &LeaderEpochs {
         &self.epochs.at_open
     }
@@ -245,7 +257,7 @@ impl Log {
         }
     }
 
-    /// Forgets the epochs below `start`. Their records are gone for good, or are in a snapshot.
+    /// Drops the epochs below `start`, whose records have been deleted or are covered by a snapshot.
     pub fn truncate_epochs_to(&mut self, start: i64) -> Result<(), StorageError> {
         if self.epochs.known.truncate_from_start(start) { self.write_epochs() } else { Ok(()) }
     }
@@ -254,14 +266,16 @@ impl Log {
         if self.epochs.known.clear() { self.write_epochs() } else { Ok(()) }
     }
 
-    /// Replaces the file. The next flush syncs it.
+    /// Replaces the checkpoint file. The next flush syncs it.
     fn write_epochs(&mut self) -> Result<(), StorageError> {
         self.dir_changes += 1;
         self.epochs.is_file_behind = true;
+
         let path = self.dir.join(LEADER_EPOCH_FILE);
         let temporary = path.with_extension("tmp");
         fs::write(&temporary, self.epochs.known.encode()).map_err(StorageError::of("write", &temporary))?;
         fs::rename(&temporary, &path).map_err(StorageError::of("rename", temporary))?;
+
         self.epochs.is_file_behind = false;
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Why a log cannot be opened, and why nothing is appended.
+//! Errors from opening a log and from appending to it.
 
 use std::path::PathBuf;
 
@@ -10,11 +10,11 @@ use crate::producer_state::ProducerError;
 /// Why a log could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// IO error: take the directory offline.
+    /// IO error. The caller takes the log directory offline.
     #[error(transparent)]
     Io(#[from] StorageError),
-    /// Bytes that were on the disk are missing, in a log that must not lose anything
-    /// ([`crate::OpenArgs::durable_end`]). Nothing was changed.
+    /// Synced data is missing or damaged in a log that must not lose records ([`crate::OpenArgs::durable_end`]). No
+    /// file was changed.
     #[error(
         "{path} is damaged or truncated at byte {position}: offset {first_offset} cannot be read; nothing was changed"
     )]
@@ -26,24 +26,24 @@ pub enum OpenError {
         /// First offset that is missing.
         first_offset: i64,
     },
-    /// The folder has an entry that cannot be part of a replica log.
+    /// The directory contains an entry that cannot be part of a replica's log.
     #[error("{path}: {reason}")]
     NotALog {
-        /// The folder or file.
+        /// The directory or file.
         path: PathBuf,
         /// What is wrong with it.
         reason: String,
     },
 }
 
-/// Why nothing was appended.
+/// Why an append failed.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
     /// IO error: nothing was acknowledged. The caller takes the directory offline (KAFKA_STORAGE_ERROR).
     #[error(transparent)]
     Io(#[from] StorageError),
-    /// An earlier sync failed. Only a restart helps, since it reads the bytes that are really on the
-    /// disk (KAFKA_STORAGE_ERROR).
+    /// An earlier sync failed (KAFKA_STORAGE_ERROR). Only a restart clears this, because recovery reads what is really
+    /// on the disk.
     #[error("the log rejects writes after a failed fsync: {0}")]
     Poisoned(String),
     /// All batches together are larger than `segment.bytes` (RECORD_LIST_TOO_LARGE).
@@ -54,7 +54,7 @@ pub enum AppendError {
         /// `segment.bytes`.
         limit: u32,
     },
-    /// In an append as follower, offsets do not increase or begin below the log end (UNKNOWN_SERVER_ERROR).
+    /// The offsets of a follower's append do not increase, or start below the log end offset (UNKNOWN_SERVER_ERROR).
     #[error("offset {found} where at least {expected} was expected")]
     OffsetOrder {
         /// Smallest offset that is allowed here.
@@ -62,10 +62,10 @@ pub enum AppendError {
         /// Offset of the batch.
         found: i64,
     },
-    /// The bytes are not whole batches (CORRUPT_MESSAGE).
+    /// The bytes are not a sequence of complete batches (CORRUPT_MESSAGE).
     #[error("malformed batch: {0}")]
     Malformed(String),
-    /// A producer's epoch, sequence or transaction does not fit.
+    /// The producer's epoch, sequence number or transaction state is invalid.
     #[error(transparent)]
     Producer(#[from] ProducerError),
 }

@@ -1,12 +1,14 @@
-//! Syncing what was appended, and closing the log.
+//! Flushing and closing a log.
 //!
-//! A sync takes milliseconds, so it runs without the lock of the log. [`Log::prepare_flush`] collects open files,
-//! [`FlushJob::run`] syncs them, and [`Log::complete_flush`] raises the recovery point. A failed sync is final: the
-//! log takes no more appends. The kernel may have dropped the pages, and would report the next sync as a success. A
-//! file that could not be opened, because too many files are open, is synced by the next flush.
+//! A sync takes milliseconds, so it runs without the log's lock: [`Log::prepare_flush`] collects the files,
+//! [`FlushJob::run`] syncs them, and [`Log::complete_flush`] advances the recovery point.
 //!
-//! Invariant: every file of a segment that ends at or below the recovery point is synced, with its folder. The indexes of the
-//! other segments need not be, because recovery rebuilds them.
+//! After a failed sync, the log rejects all appends, because the kernel may have dropped the dirty pages and would
+//! report the next sync as successful. If a file could not be opened because too many files are open, the next flush
+//! retries it.
+//!
+//! Invariant: if a segment ends at or below the recovery point, all its files and their directory entries are synced.
+//! The indexes of other segments need not be, because recovery rebuilds them.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,16 +22,16 @@ use crate::names::FileKind;
 use crate::segment::Segment;
 use crate::segment_file::SegmentFile;
 
-/// Files to sync. This can be done without the lock of the log ([`Log::prepare_flush`]).
+/// The files to sync for one flush. The job runs without the log's lock ([`Log::prepare_flush`]).
 #[derive(Debug)]
 pub struct FlushJob {
-    /// The folder of the log. Its pointer shows whether another log has replaced this one.
-    of: Arc<Path>,
+    /// The log's directory. The pointer identifies the log, which a replica move may replace while the job runs.
+    dir: Arc<Path>,
     up_to: i64,
-    /// The log's generation when the job was made. If the log is truncated after that, the
-    /// result of the job is not used.
+    /// The log's generation when the job was created. If the log is truncated later, the job does not advance the
+    /// recovery point.
     generation: u64,
-    /// Changes of the folder that the job makes durable.
+    /// The log's count of directory changes when the job was created.
     dir_changes: u64,
     logs: Vec<(Arc<SegmentFile>, PathBuf)>,
     /// Indexes and producer snapshots of sealed segments. A file that was deleted in the meantime is skipped.
@@ -42,7 +44,7 @@ pub struct FlushJob {
 
 const INDEXES: [FileKind; 3] = [FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex];
 
-/// Syncs those of the files that exist.
+/// Syncs the files, skipping those that do not exist.
 pub(super) fn sync_files(paths: &[PathBuf]) -> Result<(), StorageError> {
     paths.iter().try_for_each(|path| match std::fs::File::open(path) {
         Ok(file) => durable::sync_data(&file, path).map_err(|e| StorageError::of("sync", path)(e).lasting()),
@@ -52,9 +54,9 @@ pub(super) fn sync_files(paths: &[PathBuf]) -> Result<(), StorageError> {
 }
 
 impl FlushJob {
-    /// Syncs the files.
+    /// Syncs the files, then records the synced segments in the manifest.
     pub fn run(&self) -> Result<(), StorageError> {
-        if durable::is_kept(&self.of) {
+        if durable::is_kept(&self.dir) {
             self.sync()?;
         }
         self.listing.as_ref().map_or(Ok(()), |listing| listing.write(self.sealed_to))
@@ -66,6 +68,7 @@ impl FlushJob {
                 file.with_file(|file| Ok(file.sync_data())).map_err(StorageError::of("open", path))?;
             synced.map_err(|e| StorageError::of("sync", path)(e).lasting())?;
         }
+
         sync_files(&self.others)?;
         for dir in &self.dirs {
             durable::sync_dir(dir)?;
@@ -75,18 +78,19 @@ impl FlushJob {
 }
 
 impl Log {
-    /// Collects the files to sync so that everything below `up_to` becomes durable; `None` if it already is. The
-    /// caller runs the job without the lock of the log, and then hands it to [`Log::complete_flush`].
+    /// Collects the files that must be synced to make everything below `up_to` durable, or returns `None` if it already
+    /// is. The caller runs the job without the log's lock, then passes it to [`Log::complete_flush`].
     pub fn prepare_flush(&mut self, up_to: i64) -> Result<Option<FlushJob>, StorageError> {
         let up_to = up_to.min(self.log_end_offset);
         if up_to <= self.recovery_point {
             return Ok(None);
         }
+
         self.flushing_to = self.flushing_to.max(up_to);
         let last = self.segment_index(up_to);
         let sealed_to = self.segments[last].base_offset();
         let mut job = FlushJob {
-            of: self.dir.clone(),
+            dir: self.dir.clone(),
             up_to,
             generation: self.generation,
             dir_changes: self.dir_changes,
@@ -96,6 +100,8 @@ impl Log {
             sealed_to,
             listing: if last > 0 && sealed_to > self.listed_to { self.listing(sealed_to) } else { None },
         };
+
+        // Collect the segments from the recovery point up to `up_to`.
         let first = self.segment_index(self.recovery_point.max(self.segments[0].base_offset()));
         let active = self.segments.len() - 1;
         for at in first..self.segments.len() {
@@ -103,10 +109,10 @@ impl Log {
             if segment.base_offset() >= up_to && at > first {
                 break;
             }
+
             job.logs.push((segment.file()?, segment.path(FileKind::Log)));
             if at < active {
-                // Only sealed segments need their indexes here. After a crash the active
-                // segment is scanned in any case.
+                // Only sealed segments need durable indexes. After a crash, the active segment is recovered anyway.
                 segment.write_indexes()?;
                 let next = self.segments[at + 1].path(FileKind::Snapshot);
                 let segment = &self.segments[at];
@@ -114,6 +120,8 @@ impl Log {
                 job.others.push(next);
             }
         }
+
+        // A new file is only durable once its directory is synced, and a new directory once its parent is.
         if self.dir_changes > self.dir_synced {
             job.others.push(self.dir.join(LEADER_EPOCH_FILE));
             job.dirs.push(self.dir.to_path_buf());
@@ -123,27 +131,33 @@ impl Log {
         {
             job.dirs.push(parent.to_path_buf());
         }
+
         Ok(Some(job))
     }
 
-    /// Raises the recovery point after a successful flush. After a failed one the log takes no more writes.
+    /// Advances the recovery point after a successful flush. After a failed sync, the log rejects further writes.
     ///
-    /// Does nothing if the job belongs to another log, which this one has replaced after a move.
+    /// Does nothing if the job belongs to the log that this one replaced in a replica move.
     pub fn complete_flush(
         &mut self,
         job: FlushJob,
         result: Result<(), StorageError>,
     ) -> Result<(), StorageError> {
-        if !Arc::ptr_eq(&job.of, &self.dir) {
+        if !Arc::ptr_eq(&job.dir, &self.dir) {
             return Ok(());
         }
+
+        // A shortage of resources, such as file descriptors, loses no data, so the next flush can retry.
         if let Err(e) = result {
             if !is_shortage(&e) {
                 self.poisoned = Some(e.to_string().into());
             }
             return Err(e);
         }
+
         self.dir_synced = self.dir_synced.max(job.dir_changes);
+
+        // After a truncation, the offsets below `up_to` may hold records that this job did not sync.
         if job.generation == self.generation {
             self.recovery_point = self.recovery_point.max(job.up_to);
             self.unsynced_parent &= job.dirs.len() < 2;
@@ -161,24 +175,26 @@ impl Log {
         Ok(())
     }
 
-    /// The error of the failed sync after which the log takes no appends; `None` if there was none.
+    /// The error of the failed sync that made the log reject appends, if any.
     pub fn poisoned(&self) -> Option<&str> {
         self.poisoned.as_deref()
     }
 
-    /// Writes a producer snapshot and completes the indexes, so that the next open reads
-    /// almost nothing. Syncs only the manifest, if that has changed.
+    /// Writes a producer snapshot and completes the indexes, so that the next startup has almost nothing to read. Only
+    /// the manifest is synced, and only if it changed.
     ///
-    /// To stop many logs cleanly, the caller makes these steps: [`Log::seal`] each log,
-    /// [`crate::dirs::LogDir::sync_filesystem`] once, [`Log::set_flushed`] each log, write the checkpoints,
-    /// write the clean-shutdown mark.
+    /// To shut down many logs cleanly, call [`Log::seal`] on each, then [`crate::dirs::LogDir::sync_filesystem`] once,
+    /// then [`Log::set_flushed`] on each. Finally, write the checkpoints and the clean shutdown marker.
     pub fn seal(&mut self) -> Result<(), StorageError> {
         if let Some(reason) = &self.poisoned {
             let reason = std::io::Error::other(reason.to_string());
             return Err(StorageError::of("close", &*self.dir)(reason));
         }
+
         self.snapshot_producers(self.log_end_offset)?;
         self.segments.iter_mut().try_for_each(Segment::seal)?;
+
+        // A log with one segment and no aborted transactions does not need a manifest.
         let has_entries = self.segments.len() > 1 || !self.producers.txn_indexes.all().is_empty();
         if (has_entries || self.manifest.is_some())
             && let Some(listing) = self.listing(i64::MAX)
@@ -188,7 +204,7 @@ impl Log {
         Ok(())
     }
 
-    /// Notes that the caller has synced everything that was appended so far.
+    /// Records that the caller has synced everything appended so far.
     pub fn set_flushed(&mut self) {
         self.recovery_point = self.log_end_offset;
         self.flushing_to = self.log_end_offset;
@@ -197,7 +213,7 @@ impl Log {
         self.unsynced_parent = false;
     }
 
-    /// [`Log::seal`], and a sync of every file that the next open trusts after a clean shutdown.
+    /// Seals the log, and syncs every file that the next startup trusts after a clean shutdown.
     pub fn close(&mut self) -> Result<(), StorageError> {
         self.seal()?;
         self.flush(i64::MAX)?;
@@ -213,10 +229,10 @@ impl Log {
         self.indexes_synced_at != self.log_end_offset && self.active().size() > 0
     }
 
-    /// Syncs what a flush leaves out for the active segment, and the producer snapshot at `snapshot_offset`.
+    /// Syncs the active segment with its indexes, which a flush skips, and the producer snapshot at `snapshot_offset`.
     pub(super) fn sync_active_indexes(&mut self, snapshot_offset: i64) -> Result<(), StorageError> {
         if self.has_unsynced_indexes() {
-            // A truncation changes the `.log` file below the recovery point.
+            // The `.log` file is included because a truncation modifies it below the recovery point.
             sync_files(&FileKind::SEGMENT.map(|kind| self.active().path(kind)))?;
             sync_files(&[self.dir.join(FileKind::Snapshot.name(snapshot_offset))])?;
             durable::sync_dir(&self.dir)?;

@@ -1,7 +1,8 @@
-//! Finds gaps between two segments without reading the records, and decides what a gap means.
+//! Finds gaps between segments without reading their records, and classifies them.
 //!
-//! A segment normally ends where the next one begins. The [manifest](super::manifest) lists each exception before the
-//! exception exists. So any other gap is a hole. Without a manifest, another program may have compacted the log.
+//! A segment normally ends where the next one begins. Each legitimate gap is recorded in the
+//! [manifest](super::manifest) before it is created, so any other gap means lost records. Without a manifest, the gap
+//! may come from Kafka's log cleaner.
 
 use std::ops::Range;
 
@@ -22,42 +23,42 @@ pub(super) struct End {
     pub(super) epoch: i32,
 }
 
-/// The meaning of a gap.
+/// The cause of a gap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
-    /// Nothing is lost.
+pub(super) enum GapKind {
+    /// The gap is legitimate, and no records were lost.
     Expected,
     /// The end of the segment never reached the disk. The log ends here.
     LostWrite,
-    /// The oldest segments were emptied, which is a way to free disk space.
+    /// The oldest segments were emptied externally, for example to free disk space.
     Emptied,
-    /// Records that were on the disk are gone.
+    /// Records were lost from the middle of the log.
     Hole,
 }
 
-/// Offsets between two segments that neither of them has.
+/// A range of offsets between two segments that neither of them contains.
 pub(super) struct Gap {
     pub(super) offsets: Range<i64>,
     /// The log has no batch before the gap.
     pub(super) is_at_start: bool,
-    /// Leftover files show that a cleaner has worked on the segment before the gap, so that segment was synced.
+    /// Leftover files show that the cleaner was working on the segment before the gap, so that segment had been synced.
     pub(super) is_cleaned: bool,
 }
 
-/// Decides what a gap means. `manifest` is the file that the open has found.
-pub(super) fn judge(gap: &Gap, manifest: Option<&Entries>, synced_to: i64) -> Verdict {
+/// Determines the cause of a gap. `manifest` is the one that was found when the log was opened.
+pub(super) fn classify(gap: &Gap, manifest: Option<&Entries>, synced_to: i64) -> GapKind {
     let is_synced = gap.offsets.end <= synced_to;
     match manifest {
-        Some(manifest) if manifest.has_gap(&gap.offsets) => Verdict::Expected,
-        None if is_synced => Verdict::Expected,
-        Some(_) if is_synced && gap.is_at_start => Verdict::Emptied,
-        Some(_) if gap.offsets.start >= synced_to && !gap.is_cleaned => Verdict::LostWrite,
-        _ => Verdict::Hole,
+        Some(manifest) if manifest.has_gap(&gap.offsets) => GapKind::Expected,
+        None if is_synced => GapKind::Expected,
+        Some(_) if is_synced && gap.is_at_start => GapKind::Emptied,
+        Some(_) if gap.offsets.start >= synced_to && !gap.is_cleaned => GapKind::LostWrite,
+        _ => GapKind::Hole,
     }
 }
 
-/// The offset below which no write can be lost. The checkpoint of the recovery point may be a minute old, so the manifest and the
-/// cleaner, which works on synced segments, often know more.
+/// The offset below which all writes are known to be synced. The checkpointed recovery point may be a minute old, so
+/// the manifest or the cleaner's offset is often higher. The cleaner only works on synced segments.
 pub(super) fn synced_to(manifest: Option<&Entries>, args: &OpenArgs) -> i64 {
     if args.clean_shutdown {
         return i64::MAX;
@@ -65,11 +66,13 @@ pub(super) fn synced_to(manifest: Option<&Entries>, args: &OpenArgs) -> i64 {
     args.recovery_point.max(args.clean_offset).max(manifest.map_or(0, |manifest| manifest.synced_to))
 }
 
-/// Finds the end of a segment. `None` if its last bytes are no whole batches. Without a usable index, all headers are read.
+/// Finds the end of a segment, or returns `None` if it does not end with a complete batch.
 pub(super) fn end_of(segment: &Segment) -> Result<Option<End>, StorageError> {
     if segment.size() == 0 {
         return Ok(Some(End { next_offset: segment.base_offset(), epoch: -1 }));
     }
+
+    // Start at the last index entry, so that only a few headers are read.
     let entry = OffsetIndex::last_on_disk(&segment.path(FileKind::Index));
     let entry = entry.map_err(segment.failed("read", FileKind::Index))?.flatten();
     if let Some(position) = entry.map(|entry| u64::from(entry.position)).filter(|at| *at < segment.size())
@@ -77,9 +80,12 @@ pub(super) fn end_of(segment: &Segment) -> Result<Option<End>, StorageError> {
     {
         return Ok(Some(end));
     }
+
+    // There is no usable index entry, so read all headers.
     end_from(segment, 0)
 }
 
+/// Reads the batch headers from `position` to the end. Returns `None` if one is invalid or out of order.
 fn end_from(segment: &Segment, position: u64) -> Result<Option<End>, StorageError> {
     let file = segment.file()?;
     let mut scan = BatchScan::new(&file, position, segment.size(), Depth::Header);

@@ -1,7 +1,7 @@
-//! Lists the files in a replica's folder, and tidies them up before the log is opened.
+//! Lists the files in a replica's directory, and cleans them up before the log is opened.
 //!
-//! The order is Kafka's. First, files of an unfinished deletion or compaction are removed. Then a compaction that had
-//! finished (`.swap`) is completed. Finally, indexes without a segment are removed.
+//! The steps are in the same order as in Kafka. First, files of an unfinished deletion or compaction are removed. Then,
+//! a compaction that reached the `.swap` stage is completed. Finally, indexes without a segment are removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -17,7 +17,7 @@ use crate::scan::{BatchScan, Depth, Step};
 use crate::segment::doom_file;
 use crate::segment_file::SegmentFile;
 
-/// The files in the folder.
+/// The files in a replica's directory.
 #[derive(Debug, Default)]
 pub(super) struct Inventory {
     /// Base offset and size of the `.log` files.
@@ -28,17 +28,20 @@ pub(super) struct Inventory {
     pub(super) txn_indexes: BTreeMap<i64, u64>,
     /// Base offsets of the segments with records but without an offset index.
     pub(super) without_index: BTreeSet<i64>,
-    /// The base offset of the last segment that has files of a cleaning beside it.
+    /// Base offset of the last segment for which compaction left temporary files behind.
     pub(super) cleaned_to: Option<i64>,
     /// Number of files that were removed.
     pub(super) removed: usize,
 }
 
 impl Inventory {
-    /// Completes what was unfinished in the folder, which has the entries `names`, and removes files that belong to nothing.
+    /// Completes interrupted operations, removes orphaned files, and lists what remains. `names` are the entries of
+    /// `dir`.
     pub(super) fn take(dir: &Path, mut names: Vec<OsString>) -> Result<Inventory, OpenError> {
         let mut inventory = Inventory::default();
         names.retain(|name| name != MANIFEST_FILE);
+
+        // Complete interrupted operations first, but remember which segments the cleaner was working on.
         if names.iter().any(is_unfinished) {
             let replaced = &logs_named(&names, ".deleted") & &logs_named(&names, "");
             let cleaned = [replaced, logs_named(&names, ".cleaned"), logs_named(&names, ".swap")];
@@ -46,6 +49,7 @@ impl Inventory {
             inventory.removed = finish(dir, &names)?;
             names = list(dir)?;
         }
+
         let files: Vec<_> = names.iter().filter_map(|name| file_of(name.to_str()?)).collect();
         let of = |kind| files.iter().filter(move |file| file.0 == kind).map(|file| file.1);
         let [logs, indexed, with_txn_index] = [FileKind::Log, FileKind::Index, FileKind::TxnIndex]
@@ -54,6 +58,8 @@ impl Inventory {
             let path = dir.join(kind.name(offset));
             fs::metadata(&path).map_err(StorageError::of("stat", path))
         };
+
+        // Collect the segments and the sizes of their files.
         for &offset in &logs {
             let log = stat(FileKind::Log, offset)?;
             if !log.is_file() {
@@ -68,8 +74,11 @@ impl Inventory {
                 inventory.without_index.insert(offset);
             }
         }
+
         inventory.snapshots = of(FileKind::Snapshot).collect();
         inventory.snapshots.sort_unstable();
+
+        // Remove indexes whose `.log` file is gone.
         for &(kind, offset) in
             files.iter().filter(|(kind, at)| *kind != FileKind::Snapshot && !logs.contains(at))
         {
@@ -80,13 +89,14 @@ impl Inventory {
     }
 }
 
-/// The base offsets of the `.log` files whose names have this further suffix.
+/// The base offsets of the files named `<offset>.log<suffix>`.
 pub(super) fn logs_named(names: &[OsString], suffix: &str) -> BTreeSet<i64> {
     let files = names.iter().filter_map(|name| FileKind::parse(name.to_str()?.strip_suffix(suffix)?));
     files.filter(|(kind, _)| *kind == FileKind::Log).map(|(_, offset)| offset).collect()
 }
 
-/// The kind and the offset of a file. An index or snapshot counts only under the name that the log would give it.
+/// Parses a file name into its kind and offset. Indexes and snapshots are ignored unless they have their canonical
+/// name.
 fn file_of(name: &str) -> Option<(FileKind, i64)> {
     FileKind::parse(name).filter(|&(kind, offset)| kind == FileKind::Log || kind.name(offset) == name)
 }
@@ -101,7 +111,7 @@ fn is_unfinished(name: &OsString) -> bool {
     [".deleted", ".cleaned", ".swap", ".log.tmp"].iter().any(|suffix| name.ends_with(suffix))
 }
 
-/// Completes or drops an interrupted deletion or compaction. Returns the number of removed files.
+/// Completes or rolls back an interrupted deletion or compaction. Returns the number of removed files.
 fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
     let offset_of = |name: &str, suffix: &str| FileKind::parse(name.strip_suffix(suffix)?);
     let mut smallest_cleaned = i64::MAX;
@@ -118,16 +128,20 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
             swaps.push((kind, offset, dir.join(&*name)));
         }
     }
-    // The highest segment is swapped first. So a `.swap` above a `.cleaned` belongs to a swap that did not happen.
+
+    // Files are renamed from `.cleaned` to `.swap` in descending order of offsets. So a `.swap` file at or above the
+    // lowest `.cleaned` file belongs to an incomplete swap.
     let (dropped, mut swaps): (Vec<_>, Vec<_>) =
         swaps.into_iter().partition(|(_, offset, _)| *offset >= smallest_cleaned);
     let mut removed = dropped.len() + leftovers.len();
     if !dropped.is_empty() {
-        // These go first: without the `.cleaned` files, they would look like a complete swap.
+        // Remove these first: without the `.cleaned` files, they would look like a complete swap.
         dropped.iter().try_for_each(|(_, _, path)| remove(path))?;
         durable::sync_dir(dir)?;
     }
     leftovers.iter().try_for_each(remove)?;
+
+    // The remaining swaps are complete. Delete the old segments that each of them replaces.
     for (_, offset, path) in swaps.iter().filter(|(kind, ..)| *kind == FileKind::Log) {
         let next_offset = next_offset_of(path, *offset)?;
         for name in names {
@@ -141,7 +155,9 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
             }
         }
     }
-    // The `.log` file is renamed first. Once it has its final name, the files below it are not taken for old ones.
+
+    // Rename the `.log` file first. If a crash left it as `.swap`, the next startup would delete the already renamed
+    // indexes as those of the old segment.
     swaps.sort_unstable_by_key(|(kind, ..)| *kind != FileKind::Log);
     for (kind, offset, path) in swaps {
         fs::rename(&path, dir.join(kind.name(offset))).map_err(StorageError::of("rename", &path))?;
@@ -163,7 +179,7 @@ pub(super) fn next_offset_of(path: &Path, base_offset: i64) -> Result<i64, Stora
     read().map_err(StorageError::of("read", path))
 }
 
-/// Removes a file. A file that does not exist is no error.
+/// Removes a file, and succeeds if it does not exist.
 pub(super) fn remove(path: &PathBuf) -> Result<(), StorageError> {
     match fs::remove_file(path) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(StorageError::of("remove", path)(e)),

@@ -1,4 +1,4 @@
-//! The manifest ([`MANIFEST_FILE`]): what recovery needs to know about a log, and Kafka's own files do not say.
+//! The manifest ([`MANIFEST_FILE`]) holds what recovery needs to know about a log beyond Kafka's own files.
 //!
 //! ```text
 //! 0                     version
@@ -9,8 +9,9 @@
 //! crc 3735928559        CRC32C of everything above
 //! ```
 //!
-//! A log gets the file when it first has something to record, and loses it when another program opens the log. Without the
-//! file, or with a damaged one, recovery accepts the transaction indexes and the synced gaps that it finds, as Kafka does.
+//! The file is created when the log first has something to record, and is deleted when Apache Kafka opens the log. If
+//! it is absent or damaged, recovery trusts the transaction indexes and the gaps between synced segments, as Kafka
+//! does.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -29,16 +30,17 @@ use crate::error::StorageError;
 use crate::names::{FileKind, MANIFEST_FILE};
 
 const VERSION: &str = "0";
-/// No segment has these sizes, so the next open rebuilds its transaction index.
+/// An impossible pair of sizes, which makes the next startup rebuild the segment's transaction index.
 pub(super) const MUST_REBUILD: [u64; 2] = [0, 1];
 
-/// The lines of the file.
+/// The contents of the manifest.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Entries {
     pub(super) synced_to: i64,
-    /// The start of each gap, by its end: the base offset of the segment after it.
+    /// Maps the end of each gap, which is the base offset of the next segment, to its start.
     pub(super) gaps: BTreeMap<i64, i64>,
-    /// The sizes of `.log` and `.txnindex`, by base offset. The active segment is here only if it has the latter.
+    /// The sizes of the `.log` and `.txnindex` files, by base offset. The active segment is listed only if it has a
+    /// `.txnindex`.
     pub(super) segments: BTreeMap<i64, [u64; 2]>,
     /// See [`super::missing`].
     pub(super) missing: Option<Range<i64>>,
@@ -56,6 +58,7 @@ impl Entries {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             read => read.map_err(StorageError::of("read", &path))?,
         };
+
         let entries = str::from_utf8(&bytes).ok().and_then(Self::parse);
         if entries.is_none() {
             tracing::warn!("{} cannot be read, and is rebuilt from the log", path.display());
@@ -69,6 +72,7 @@ impl Entries {
         if crc.trim_end().parse() != Ok(crc32c::crc32c(body.as_bytes())) || lines.next()? != VERSION {
             return None;
         }
+
         let mut entries = Self::default();
         for line in lines {
             let (name, numbers) = line.split_once(' ')?;
@@ -100,7 +104,7 @@ impl Entries {
         self.gaps.range(gap.end..).any(|(_, start)| *start <= gap.start)
     }
 
-    /// Records a gap, together with one that ends where it begins.
+    /// Records a gap, merging it with a gap that ends where this one begins.
     pub(super) fn add_gap(&mut self, gap: &Range<i64>) {
         if !gap.is_empty() {
             let start = self.gaps.get(&gap.start).copied().unwrap_or(gap.start);
@@ -108,7 +112,7 @@ impl Entries {
         }
     }
 
-    /// Forgets the segments after the one at `active_base`. Other records may come to their offsets.
+    /// Forgets the segments after the one at `active_base`, because their offsets may be reused.
     pub(super) fn forget_after(&mut self, active_base: i64) {
         self.synced_to = self.synced_to.min(active_base);
         self.gaps.retain(|end, _| *end <= active_base);
@@ -116,12 +120,12 @@ impl Entries {
     }
 }
 
-/// The manifest of an open log. Flushes and the cleaner write it without the lock of the log.
+/// The manifest of an open log. Flushes and the cleaner write it without holding the log's lock.
 #[derive(Debug)]
 pub(super) struct Manifest {
     path: PathBuf,
     entries: Mutex<Entries>,
-    /// Whether the file has `entries`.
+    /// Whether the file exists and matches `entries`.
     is_written: AtomicBool,
     /// See [`Log::detach`]. Locked during each write.
     is_detached: Mutex<bool>,
@@ -146,12 +150,14 @@ impl Manifest {
         read(&self.entries.lock())
     }
 
-    /// Changes the entries, and syncs the file. After an error they are unchanged.
+    /// Changes the entries and syncs the file. On error, the entries are unchanged.
     pub(super) fn update(&self, change: impl FnOnce(&mut Entries)) -> Result<(), StorageError> {
         let is_detached = self.is_detached.lock();
         if *is_detached {
             return Err(StorageError::of("write", &self.path)(io::Error::other("the log was deleted")));
         }
+
+        // Change a copy, and adopt it only once it is on disk.
         let mut entries = self.entries.lock();
         let mut changed = entries.clone();
         change(&mut changed);
@@ -163,7 +169,7 @@ impl Manifest {
         Ok(())
     }
 
-    /// Like [`Manifest::update`], but creates no file. A later update does that.
+    /// Like [`Manifest::update`], but if there is no file yet, changes only the entries in memory.
     pub(super) fn update_if_written(&self, change: impl FnOnce(&mut Entries)) -> Result<(), StorageError> {
         if self.is_written() {
             return self.update(change);
@@ -192,7 +198,11 @@ impl Listing {
 
     fn apply(&self, entries: &mut Entries, synced_to: i64) {
         entries.synced_to = entries.synced_to.max(synced_to);
+
+        // Forget the gaps before segments that have been deleted.
         entries.gaps.retain(|end, _| *end > self.end || self.logs.contains_key(end));
+
+        // Replace the recorded sizes of all listed segments.
         entries.segments.retain(|base_offset, _| *base_offset >= self.end);
         for (&base_offset, &size) in self.logs.range(..self.end) {
             if self.txn_indexes.binary_search(&base_offset).is_ok() {
@@ -207,7 +217,7 @@ impl Listing {
 }
 
 impl Log {
-    /// Most logs of a node with many partitions never need a manifest, so it is created here.
+    /// Returns the manifest, creating it on first use. On a node with many partitions, most logs never need one.
     pub(super) fn manifest(&mut self) -> Arc<Manifest> {
         self.manifest.get_or_insert_with(|| Manifest::new(&self.dir, Entries::default(), false)).clone()
     }
@@ -223,8 +233,8 @@ impl Log {
         })
     }
 
-    /// Prepares for a new segment after `gap`, which is usually empty. Only a manifest lets recovery tell a lost write from
-    /// a gap that Kafka's cleaner has left, so the first roll waits for the file.
+    /// Prepares for a new segment after `gap`, which is usually empty. Recovery needs a manifest to tell a lost write
+    /// from a gap left by Kafka's cleaner, so the first roll always writes and syncs one.
     pub(super) fn record_roll(&mut self, gap: &Range<i64>) -> Result<(), StorageError> {
         if self.kind == Kind::Metadata || gap.is_empty() && self.manifest().is_written() {
             return Ok(());
@@ -232,8 +242,8 @@ impl Log {
         self.manifest().update(|entries| entries.add_gap(gap))
     }
 
-    /// Must precede the rename of a deleted log's folder. A new log may get the same path, and a flush or a cleaning that
-    /// is still running must not change its files.
+    /// Must be called before the directory of a deleted log is renamed. A new log may reuse the path, and a flush or
+    /// cleaning that is still running must not modify its files.
     pub fn detach(&mut self) {
         self.generation += 1;
         *self.manifest().is_detached.lock() = true;
@@ -245,7 +255,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_read_as_it_was_written_or_not_at_all() {
+    fn manifest_round_trips_and_rejects_any_corruption() {
         let mut entries = Entries { synced_to: 900, missing: Some(650..700), ..Entries::default() };
         entries.add_gap(&(410..420));
         entries.segments.insert(420, [9000, 68]);
@@ -259,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_expected_only_within_a_recorded_one() {
+    fn gap_is_known_only_if_a_recorded_gap_covers_it() {
         let mut entries = Entries::default();
         [10..20, 20..30, 35..40].iter().for_each(|gap| entries.add_gap(gap));
         let expected = [10..30, 12..15, 35..40, 9..20, 10..40, 40..41].map(|gap| entries.has_gap(&gap));

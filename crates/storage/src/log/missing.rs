@@ -1,8 +1,8 @@
-//! Remembers across restarts that the log lacks records which other replicas may have.
+//! Remembers across restarts that the log has lost records which other replicas may still have.
 //!
-//! Recovery removes damage from the log. After that, nothing in the log shows the loss, and the node can die again before it
-//! has asked the other replicas. So the [manifest](super::manifest) gets the range of the lost offsets before the damage is
-//! removed, and keeps it until the replica leads or is in sync.
+//! Once recovery has removed the damage, nothing in the log shows the loss, and the node may crash again before it has
+//! contacted the other replicas. So the lost range is written to the [manifest](super::manifest) before the damage is
+//! removed. It stays there until the replica becomes the leader or is back in sync.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use super::manifest::Entries;
 use crate::error::StorageError;
 use crate::names::FileKind;
 
-/// The range if records are missing only after the log end, wherever that is by now.
+/// An empty range, which means that records are missing only beyond the current log end.
 pub(super) const AFTER_THE_END: Range<i64> = Range { start: i64::MAX, end: 0 };
 
 impl Entries {
@@ -22,14 +22,14 @@ impl Entries {
         self.missing = Some(known.start.min(lost.start)..known.end.max(lost.end));
     }
 
-    /// Notes that the log has no hole from `offset` on.
+    /// Records that no records are missing between `offset` and the log end.
     pub(super) fn set_whole_from(&mut self, offset: i64) {
         if self.missing.as_ref().is_some_and(|missing| missing.start >= offset) {
             self.missing = Some(AFTER_THE_END);
         }
     }
 
-    /// Notes that the records below `log_start` are deleted, and so cannot be missing.
+    /// Trims the missing range to `log_start`, because the records below it are deleted anyway.
     pub(super) fn set_log_start(&mut self, log_start: i64) {
         if let Some(missing) = &mut self.missing {
             let rest = missing.start.max(log_start)..missing.end;
@@ -55,7 +55,7 @@ impl Log {
         missing.is_some_and(|missing| !missing.is_empty() && missing.end <= offset)
     }
 
-    /// Settles the loss: the log has the records again, or no replica has them.
+    /// Clears the loss, because the log has the records again or no replica has them.
     pub fn forget_missing(&mut self) -> Result<(), StorageError> {
         if self.lacks_records {
             if let Some(missing) = self.manifest().get(|entries| entries.missing.clone()) {
@@ -67,15 +67,16 @@ impl Log {
         Ok(())
     }
 
-    /// Updates the manifest after the log has become shorter. It has no hole from `whole_from` on.
+    /// Updates the manifest after a truncation. No records are missing between `whole_from` and the log end.
     pub(super) fn record_truncation(&mut self, whole_from: i64) -> Result<(), StorageError> {
         if self.lacks_records {
-            // Otherwise a power loss could bring back a hole that the manifest has forgotten.
+            // Sync the truncation first, or a power loss could bring back a hole that the manifest has forgotten.
             sync_files(&[self.active().path(FileKind::Log)])?;
         }
 
         let active_base = self.active().base_offset();
         self.listed_to = self.listed_to.min(active_base);
+
         let Some(manifest) = &self.manifest else { return Ok(()) };
         manifest.update_if_written(|entries| {
             entries.forget_after(active_base);

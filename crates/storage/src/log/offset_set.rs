@@ -1,4 +1,5 @@
-//! The offsets in the names of one kind of files. Most logs have one such file, for which a tree would take 100 bytes.
+//! A small sorted set of the offsets in file names. Most logs have only one file of each kind, for which a `BTreeSet`
+//! would take 100 bytes.
 
 /// A set of offsets, in ascending order.
 #[derive(Debug)]
@@ -32,6 +33,7 @@ impl OffsetSet {
 
     pub(super) fn insert(&mut self, offset: i64) {
         if let Err(at) = self.0.binary_search(&offset) {
+            // Allocate room for just one element at first, instead of the default four.
             self.0.reserve_exact(usize::from(self.0.is_empty()));
             self.0.insert(at, offset);
         }
@@ -54,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_stay_in_order_and_bounds_include_their_offset() {
+    fn offsets_stay_sorted_and_range_queries_are_inclusive() {
         let mut set = OffsetSet::new(vec![30, 10, 30]);
         [20, 10, 40].into_iter().for_each(|offset| set.insert(offset));
         [40, 15].into_iter().for_each(|offset| set.remove(offset));

@@ -1,7 +1,7 @@
-//! Opens a log: finds its files, checks them, and finds out where the log starts and ends.
+//! Opens a log: lists its files, recovers them if necessary, and determines the log start and end offsets.
 //!
-//! After a clean stop, only headers near the end of each segment are read ([`super::holes`]). Otherwise every byte is
-//! checked too, beginning with the segment that contains the recovery point ([`super::recovery`]).
+//! After a clean shutdown, only the batch headers near the end of each segment are read ([`super::holes`]). Otherwise,
+//! every byte is also validated, starting with the segment that contains the recovery point ([`super::recovery`]).
 //!
 //! The rules are in the table "Recovery" of `docs/how-it-works/08-failures.md`.
 
@@ -17,7 +17,7 @@ use super::api::{Kind, OpenArgs, Quarantined, RecoveryReport};
 use super::epoch_scan::EpochScan;
 use super::epochs::Epochs;
 use super::error::OpenError;
-use super::holes::{self, End, Gap, Verdict};
+use super::holes::{self, End, Gap, GapKind};
 use super::inventory::{Inventory, list, logs_named, remove};
 use super::manifest::{Entries, Manifest};
 use super::missing::AFTER_THE_END;
@@ -33,7 +33,7 @@ use crate::names::{FileKind, MANIFEST_FILE, missing_offset, quarantine_path};
 use crate::scan::{Bounds, is_unknown_format};
 use crate::segment::Segment;
 
-/// The check of a segment with this many bytes takes long enough for a line in the log.
+/// Recovering a segment of this size takes long enough to deserve a log message.
 const LARGE_SEGMENT_BYTES: u64 = 16 << 20;
 
 impl Log {
@@ -48,12 +48,15 @@ impl Log {
         if created {
             fs::create_dir(dir).map_err(StorageError::of("create", dir))?;
         }
+
+        // Finish a segment replacement that an older release left incomplete.
         let mut names = list(dir)?;
         if replaced::is_interrupted(&names) {
             replaced::recover(dir, &mut args)?;
             names = list(dir)?;
         }
 
+        // List the segments, after completing any interrupted deletion or compaction.
         let mut opening = Opening::new(dir, config.into(), args, &names)?;
         let mut inventory = Inventory::take(dir, names)?;
         opening.set_segments(&inventory);
@@ -64,6 +67,8 @@ impl Log {
 
         let epochs = Epochs::load(dir)?;
         opening.warn_of_missing_start(epochs.as_ref());
+
+        // Find the log end offset. This recovers the segments that may contain torn writes.
         let mut found_epochs = Vec::new();
         let log_end_offset = opening.find_end(&mut found_epochs)?;
         opening.check_end(log_end_offset)?;
@@ -71,13 +76,15 @@ impl Log {
             opening.wipe(log_end_offset)?;
         }
 
+        // The epoch checkpoint and the producer files are trusted only below the first recovered segment. From there
+        // on, the batches are authoritative.
         let trusted_to = opening.scanned_from.unwrap_or(log_end_offset).min(log_end_offset);
         let epochs = opening.check_epochs(epochs, trusted_to)?;
         let (mut log, report) = opening.into_log(log_end_offset, epochs, &inventory, created)?;
         log.record_truncation(log.log_end_offset)?;
         log.restore_epochs(&found_epochs)?;
 
-        // The files about producers may know of records that are gone.
+        // If records were lost, producer snapshots and transaction indexes may still refer to them.
         let trusted_to =
             if report.proved_loss { trusted_to.min(log.active().base_offset()) } else { trusted_to };
         log.open_producers(trusted_to, &inventory, args.now_ms)?;
@@ -85,30 +92,30 @@ impl Log {
     }
 }
 
-/// Checks a segment as if it were the last one.
+/// Validates a segment without an upper bound on its offsets, as if it were the last one.
 fn check_all(segment: &Segment, synced_to: i64) -> Result<Checked, StorageError> {
     let bounds = Bounds { base_offset: segment.base_offset(), limit: i64::MAX };
     recovery::check(&*segment.file()?, bounds, synced_to)
         .map_err(StorageError::of("read", segment.path(FileKind::Log)))
 }
 
-/// The state of a log while it is opened.
+/// The state of a log while it is being opened.
 struct Opening {
     dir: Arc<Path>,
     config: Arc<LogConfig>,
     args: OpenArgs,
     report: RecoveryReport,
     segments: Vec<Segment>,
-    /// Base offset of the first segment that was checked.
+    /// Base offset of the first segment that was recovered to find the log end.
     scanned_from: Option<i64>,
     /// See [`Inventory::cleaned_to`].
     cleaned_to: Option<i64>,
-    /// The manifest as it was found.
+    /// The manifest as it was on disk, if there was a valid one.
     found: Option<Entries>,
     manifest: Arc<Manifest>,
     /// See [`holes::synced_to`].
     synced_to: i64,
-    /// The ends of the sealed segments that look whole.
+    /// The ends of the segments that look intact, to be compared with the leader epoch checkpoint.
     ends: Vec<End>,
 }
 
@@ -120,14 +127,19 @@ impl Opening {
         names: &[OsString],
     ) -> Result<Self, StorageError> {
         let found = if names.iter().any(|name| name == MANIFEST_FILE) { Entries::read(dir)? } else { None };
-        // Any gap among these segments may be the work of another program's cleaner, so none may count as a lost write.
+
+        // Without a manifest, a gap between the existing segments may come from Kafka's log cleaner. Treat them as
+        // synced, so that no such gap is later mistaken for a lost write.
         let synced_to = logs_named(names, "").last().copied().unwrap_or(0);
         let entries = found.clone().unwrap_or_else(|| Entries::synced_to(synced_to));
         let manifest = Manifest::new(dir, entries, found.is_some());
+
+        // Older releases recorded missing records in marker files. Move those into the manifest.
         for (name, offset) in names.iter().filter_map(|name| Some((name, missing_offset(name)?))) {
             manifest.update(|entries| entries.add_missing(&(offset..i64::MAX)))?;
             remove(&dir.join(name))?;
         }
+
         Ok(Opening {
             dir: Arc::from(dir),
             config,
@@ -151,6 +163,7 @@ impl Opening {
         self.report.removed_files = inventory.removed;
     }
 
+    /// Builds the log from the recovered segments. Creates the first segment if there is none.
     fn into_log(
         self,
         mut log_end_offset: i64,
@@ -165,18 +178,23 @@ impl Opening {
         }
         // Most logs of a node with many partitions never get a second segment.
         segments.shrink_to_fit();
+
         let log_start_offset = args.log_start_offset.max(segments[0].base_offset());
         let txn_indexes = inventory.txn_indexes.keys().copied().collect();
         let producers = Producers::new(log_start_offset, &config, inventory.snapshots.clone(), txn_indexes);
+
+        // Report any lost records, except those below the log start offset.
         report.proved_loss |= args.proves_loss(log_end_offset);
         manifest.update_if_written(|entries| entries.set_log_start(log_start_offset))?;
         report.missing_from =
             manifest.get(|entries| Some(entries.missing.as_ref()?.start.min(log_end_offset)));
+
         let recovery_point =
             if args.clean_shutdown { log_end_offset } else { args.recovery_point.min(log_end_offset) };
-        // After a crash of the process, the folder may still be only in the page cache.
-        let is_folder_unsynced = created || !args.clean_shutdown;
+        // After a process crash, the directory entries may still exist only in the page cache.
+        let is_dir_unsynced = created || !args.clean_shutdown;
         let is_intact = args.clean_shutdown && report == RecoveryReport::default();
+
         let log = Log {
             dir,
             kind: Kind::of(&args),
@@ -192,15 +210,15 @@ impl Opening {
             epochs,
             producers,
             poisoned: None,
-            dir_changes: u64::from(is_folder_unsynced),
+            dir_changes: u64::from(is_dir_unsynced),
             dir_synced: 0,
-            unsynced_parent: is_folder_unsynced,
+            unsynced_parent: is_dir_unsynced,
             lacks_records: report.missing_from.is_some(),
             listed_to: 0,
             had_manifest: self.found.is_some(),
             generation: 0,
-            // In a copy of a running node, the checkpoint may be newer than the segments. The cleaner would then remove a
-            // tombstone and leave the value that it deletes.
+            // In a backup of a running node, the cleaner checkpoint may be newer than the segments. The cleaner would
+            // then remove a tombstone but keep the value that it deletes.
             clean_offset: if is_intact { args.clean_offset } else { 0 },
             appended_ms: args.now_ms,
             swapping: None,
@@ -212,12 +230,14 @@ impl Opening {
         Ok((log, report))
     }
 
-    /// The log starts with its first segment, as in Kafka. Retention also moves the first leader epoch up, so an earlier
-    /// epoch shows that something else has removed segments.
+    /// Warns if the oldest segments were removed externally. Retention advances the leader epoch checkpoint together
+    /// with the log, so an epoch that starts below the first segment reveals this. As in Kafka, the log then starts at
+    /// its first segment.
     fn warn_of_missing_start(&self, epochs: Option<&Epochs>) {
         let (Some(epoch_start), Some(first)) = (epochs.and_then(Epochs::start), self.segments.first()) else {
             return;
         };
+
         let old_start = epoch_start.max(self.args.log_start_offset);
         if old_start < first.base_offset() && Kind::of(&self.args) == Kind::Replica {
             tracing::warn!(
@@ -227,17 +247,19 @@ impl Opening {
         }
     }
 
-    /// Compares the end of each of the first `count` segments with the base of the next one. They are below the recovery
-    /// point, so one is read in full only if its end is damaged.
+    /// Checks that each of the first `count` segments ends where the next one begins. These segments are below the
+    /// recovery point, so one is read in full only if its end is damaged.
     fn check_synced(&mut self, count: usize) -> Result<(), OpenError> {
         for at in 0..count {
             let limit = self.segments[at + 1].base_offset();
             if limit <= self.args.log_start_offset {
                 continue;
             }
+
             let end = holes::end_of(&self.segments[at])?.filter(|end| end.next_offset <= limit);
             self.segments[at].release()?;
             self.ends.extend(end);
+
             match end.map(|end| end.next_offset..limit) {
                 Some(gap) if gap.is_empty() => {}
                 Some(gap) => self.check_gap(at, gap)?,
@@ -247,7 +269,7 @@ impl Opening {
         Ok(())
     }
 
-    /// Acts on the gap after the segment at `at`.
+    /// Handles a gap in the offsets after the segment at index `at`.
     fn check_gap(&mut self, at: usize, offsets: Range<i64>) -> Result<(), StorageError> {
         let gap = Gap {
             offsets,
@@ -257,31 +279,37 @@ impl Opening {
         let Range { start: first_offset, end: next_offset } = gap.offsets;
         let log = self.dir.display();
 
-        match holes::judge(&gap, self.found.as_ref(), self.synced_to) {
-            Verdict::Expected => {}
-            Verdict::LostWrite => return self.end_log_with(at, first_offset),
-            Verdict::Emptied => {
+        match holes::classify(&gap, self.found.as_ref(), self.synced_to) {
+            GapKind::Expected => {}
+            GapKind::LostWrite => return self.end_log_with(at, first_offset),
+            GapKind::Emptied => {
                 tracing::warn!(%log, first_offset, next_offset, "an old segment was emptied, so its records are gone");
             }
-            Verdict::Hole => {
+            GapKind::Hole => {
                 tracing::error!(%log, first_offset, next_offset, "records are missing: a segment is truncated or missing");
                 self.remember_missing(gap.offsets.clone())?;
             }
         }
+
         self.record_gap(&gap.offsets)
     }
 
-    /// The records after the gap stay, so a later open must not judge it again.
+    /// Records a gap that stays in the log, so that the next startup does not report it again.
     fn record_gap(&self, gap: &Range<i64>) -> Result<(), StorageError> {
         self.manifest.update_if_written(|entries| entries.add_gap(gap))
     }
 
-    /// Returns the epochs of the file, or those of the batches if there is no file or it contradicts them below `trusted_to`.
+    /// Returns the epochs from the checkpoint `file`. Rebuilds them from the batch headers if there is no checkpoint,
+    /// or if it contradicts the batches below `trusted_to`.
     fn check_epochs(&mut self, file: Option<Epochs>, trusted_to: i64) -> Result<Epochs, StorageError> {
         let kind = Kind::of(&self.args);
-        if let Some(active) = self.segments.last().filter(|_| self.scanned_from.is_none()) {
+        if self.scanned_from.is_none()
+            && let Some(active) = self.segments.last()
+        {
             self.ends.extend(holes::end_of(active)?);
         }
+
+        // The last batch of each segment serves as a spot check of the checkpoint.
         let is_trusted =
             |end: &&End| end.next_offset > self.args.log_start_offset && end.next_offset <= trusted_to;
         let is_wrong = |file: &Epochs| self.ends.iter().filter(is_trusted).any(|end| file.contradicts(end));
@@ -289,6 +317,7 @@ impl Opening {
             Some(file) if kind == Kind::Metadata || !is_wrong(&file) => return Ok(file),
             old => old,
         };
+
         if old.is_some() {
             tracing::warn!(log = %self.dir.display(), "the leader epoch checkpoint does not match the batches, rebuilding it");
         }
@@ -297,18 +326,25 @@ impl Opening {
         Ok(Epochs::rebuilt(&scan, old.is_some()))
     }
 
-    /// The records of such a batch are good, so they stay. A follower fetches them again.
+    /// Reports batches with a corrupted leader epoch. Their records are valid and stay in the log, but they are marked
+    /// as missing so that a follower fetches them again.
     fn report_damaged_epoch(&self, scan: &EpochScan) -> Result<(), StorageError> {
         let Some(damaged) = scan.damaged.clone() else { return Ok(()) };
         tracing::error!(log = %self.dir.display(), offset = damaged.start, "the leader epoch of a batch is damaged");
         self.remember_missing(damaged)
     }
 
-    /// Finds the log end. Checks the segments that may have incomplete or damaged writes.
+    /// Finds the log end offset, recovering the segments that may contain torn writes. Adds the leader epochs of the
+    /// recovered batches to `epochs`.
     fn find_end(&mut self, epochs: &mut Vec<EpochRun>) -> Result<i64, OpenError> {
-        let joined = self.drop_false_ends()?;
+        let is_contiguous = self.drop_stray_segments()?;
         let Some(active) = self.segments.last_mut() else { return Ok(self.args.log_start_offset) };
-        let known_end = if self.args.clean_shutdown && joined { active.next_offset()? } else { None };
+
+        // After a clean shutdown, the last batch headers normally give the end without a scan.
+        let known_end = if self.args.clean_shutdown && is_contiguous { active.next_offset()? } else { None };
+
+        // Recovery would start at the segment that contains the recovery point. If the last two segments may overlap,
+        // it must cover both.
         let newest = self.segments.len() - 1;
         let first = if self.args.clean_shutdown {
             newest
@@ -316,13 +352,16 @@ impl Opening {
             let point = self.args.recovery_point;
             self.segments.partition_point(|segment| segment.base_offset() <= point).saturating_sub(1)
         };
-        let first = if joined { first } else { first.min(newest - 1) };
+        let first = if is_contiguous { first } else { first.min(newest - 1) };
+
         if Kind::of(&self.args) == Kind::Replica {
             self.check_synced(first)?;
         }
         if let Some(next_offset) = known_end {
             return Ok(next_offset);
         }
+
+        // Recovering a segment can remove the later ones, so the length is checked on each iteration.
         let mut next_offset = self.segments[first].base_offset();
         self.scanned_from = Some(next_offset);
         let mut at = first;
@@ -333,15 +372,16 @@ impl Opening {
         Ok(next_offset)
     }
 
-    /// Removes last segments that cannot belong to this log. Returns whether the last segment begins at or above the
-    /// end of the segment before it; false also if that end is unknown.
+    /// Removes trailing segments that cannot belong to this log. Returns true if the last segment starts at or above
+    /// the end of the previous one, and false if they overlap or that end is unknown.
     ///
-    /// Kafka trusts the clean-shutdown mark and the names of files. A `.log` file that does not belong to this log
-    /// would then hide all records from its base offset on, and new records would get offsets that are already used.
-    /// So a last segment without any good batch is removed, if the segment before it has no damage and no gap.
-    fn drop_false_ends(&mut self) -> Result<bool, OpenError> {
+    /// Kafka trusts the clean shutdown marker and the file names. A stray `.log` file would then hide all records from
+    /// its base offset on, and new records would reuse offsets. So an overlapping last segment without a valid batch is
+    /// removed, provided that the previous segment has neither damage nor gaps.
+    fn drop_stray_segments(&mut self) -> Result<bool, OpenError> {
         loop {
             let [.., before, last] = &mut self.segments[..] else { return Ok(true) };
+
             let next_offset = match before.next_offset() {
                 Err(error) if is_unknown_format(&error) && last.base_offset() > self.synced_to => None,
                 found => found?,
@@ -351,26 +391,32 @@ impl Opening {
                 Some(next_offset) if next_offset > last.base_offset() => {}
                 found => return Ok(found.is_some()),
             }
-            let (path, file) = (last.path(FileKind::Log), last.file()?);
-            let beside = check_all(last, self.synced_to)?;
-            let whole = check_all(before, self.synced_to)?;
+
+            // The two segments overlap. Validate both to find out whether the last one is a stray file.
+            let path = last.path(FileKind::Log);
+            let file = last.file()?;
+            let last_checked = check_all(last, self.synced_to)?;
+            let before_checked = check_all(before, self.synced_to)?;
             before.release()?;
-            let is_false = beside.next_offset == last.base_offset();
-            let is_sound = whole.damage.is_empty() && whole.first_gap.is_none();
-            if self.args.durable_end.is_some() || !is_false || !is_sound {
+
+            let is_stray = last_checked.next_offset == last.base_offset();
+            let is_before_intact = before_checked.damage.is_empty() && before_checked.first_gap.is_none();
+            if self.args.durable_end.is_some() || !is_stray || !is_before_intact {
                 return Ok(false);
             }
+
+            // Quarantine whatever bytes the stray segment has, then remove it.
             tracing::error!(log = %path.display(), "removing a segment without records that begins below the log end");
-            if let Some(damage) = beside.damage.first() {
+            if let Some(damage) = last_checked.damage.first() {
                 self.remember_missing(damage.first_offset..i64::MAX)?;
-                let quarantined = quarantine::take_out_damage(&path, &file, &beside)?;
+                let quarantined = quarantine::remove_damage(&path, &file, &last_checked)?;
                 self.report_damage(&path, quarantined);
             }
             self.drop_segments_after(self.segments.len() - 2)?;
         }
     }
 
-    /// Refuses a log that was longer before ([`OpenArgs::durable_end`]).
+    /// Fails if the log ends below [`OpenArgs::durable_end`].
     fn check_end(&self, log_end_offset: i64) -> Result<(), OpenError> {
         match self.args.durable_end {
             Some(durable_end) if log_end_offset < durable_end => Err(OpenError::Damaged {
@@ -382,20 +428,25 @@ impl Opening {
         }
     }
 
-    /// Checks a segment, removes what is bad and writes its indexes. Returns the offset after its last record.
+    /// Validates a segment, removes its torn and damaged batches, and rebuilds its indexes. Returns the offset after
+    /// its last record.
     fn recover_segment(&mut self, at: usize, epochs: &mut Vec<EpochRun>) -> Result<i64, OpenError> {
         let segment = &self.segments[at];
         let base_offset = segment.base_offset();
         let limit = self.segments.get(at + 1).map_or(i64::MAX, Segment::base_offset);
         let path = segment.path(FileKind::Log);
         let file = segment.file()?;
+
         if segment.size() >= LARGE_SEGMENT_BYTES {
             tracing::info!("Recovering segment {} ({} MiB)", path.display(), segment.size() >> 20);
         }
+
+        // Make sure that the disk really holds what the scan will read from the page cache.
         if segment.size() > 0 {
             durable::sync_and_verify(&path).map_err(StorageError::of("verify", &path))?;
         }
 
+        // The segment ends at the first torn write. Any damage before that is corruption.
         let mut checked = recovery::check(&file, Bounds { base_offset, limit }, self.synced_to)
             .map_err(StorageError::of("read", &path))?;
         let torn = checked.damage.iter().position(|damage| self.is_torn(at, damage));
@@ -403,15 +454,18 @@ impl Opening {
         if self.args.durable_end.is_some() {
             self.refuse_damage(at, &checked)?;
         }
+
         self.report_damaged_epoch(&checked.epochs)?;
         self.report.scanned_segments += 1;
         self.report.rebuilt_indexes.push(base_offset);
 
-        // The manifest learns of the damage before the files stop showing it.
+        // Record the loss in the manifest before removing the damage, so that a crash cannot hide it.
         if let (Some(first), Some(last)) = (checked.damage.first(), checked.damage.last()) {
             let end = if last.bytes.end == checked.file_size { limit } else { last.next_offset };
             self.remember_missing(first.first_offset..end)?;
         }
+
+        // Truncate the log at a torn write. Otherwise, check that the segment reaches the next one.
         let gap = checked.next_offset..limit;
         if let Some(torn) = torn {
             self.cut_torn(at, &torn)?;
@@ -420,10 +474,13 @@ impl Opening {
                 checked.damage.last().is_some_and(|damage| damage.bytes.end == checked.file_size);
             if ends_damaged { self.record_gap(&gap)? } else { self.check_gap(at, gap)? }
         }
-        let removed_bytes = self.take_out_damage(at, &checked)?;
+
+        let removed_bytes = self.remove_damage(at, &checked)?;
 
         let latest = epochs.last().map_or(-1, |run| run.epoch);
         epochs.extend(checked.epochs.runs.drain(..).filter(|run| run.epoch >= latest));
+
+        // Replace the segment with one that has the new size and fresh indexes.
         let size = checked.file_size - removed_bytes;
         let mut segment = Segment::existing(&self.dir, base_offset, size, &self.config, self.args.now_ms);
         segment.recover(checked.damage.is_empty() || removed_bytes > 0)?;
@@ -435,7 +492,7 @@ impl Opening {
     }
 
     /// Rewrites the segment at `at` without its damaged batches, if the disk has room. Returns the number of removed bytes.
-    fn take_out_damage(&mut self, at: usize, checked: &Checked) -> Result<u64, StorageError> {
+    fn remove_damage(&mut self, at: usize, checked: &Checked) -> Result<u64, StorageError> {
         let Some(first) = checked.damage.first() else { return Ok(0) };
         let path = self.segments[at].path(FileKind::Log);
         if !quarantine::has_room(&self.dir, checked.file_size) {
@@ -448,29 +505,38 @@ impl Opening {
             return Ok(0);
         }
 
-        let quarantined = quarantine::take_out_damage(&path, &*self.segments[at].file()?, checked)?;
+        let quarantined = quarantine::remove_damage(&path, &*self.segments[at].file()?, checked)?;
         let removed_bytes = quarantined.iter().map(|range| range.bytes).sum();
         self.report_damage(&path, quarantined);
         Ok(removed_bytes)
     }
 
-    /// Whether damage in the segment at `at` is a write that did not reach the disk completely.
+    /// Whether damage in the segment at index `at` is a torn write, that is, one that only partly reached the disk.
     fn is_torn(&self, at: usize, damage: &Damage) -> bool {
         let later = &self.segments[at + 1..];
+
+        // Synced data cannot be torn.
+        if damage.first_offset < self.synced_to {
+            return false;
+        }
+        let settled_to = self.synced_to.max(self.args.log_start_offset);
+        if later.first().is_some_and(|next| next.base_offset() <= settled_to) {
+            return false;
+        }
+
+        // A torn write is either the last data in the log, or visibly unwritten.
         let is_last =
             damage.bytes.end == self.segments[at].size() && later.iter().all(|next| next.size() == 0);
-        let is_settled =
-            |next: &Segment| next.base_offset() <= self.synced_to.max(self.args.log_start_offset);
-        damage.first_offset >= self.synced_to
-            && !later.first().is_some_and(is_settled)
-            && (is_last || damage.is_unwritten)
+        is_last || damage.is_unwritten
     }
 
-    /// Prepares the cut of the segment at `at` before a torn write. Bytes that may be whole batches are copied if there is room.
+    /// Prepares to truncate the segment at index `at` at a torn write, and drops the later segments.
     fn cut_torn(&mut self, at: usize, torn: &Damage) -> Result<(), StorageError> {
         let segment = &self.segments[at];
         let rest = torn.bytes.start..segment.size();
         self.report.torn_bytes += rest.end - rest.start;
+
+        // The truncated bytes may contain complete batches, so keep a copy if the disk has room.
         if torn.keep || torn.bytes != rest {
             self.remember_missing(AFTER_THE_END)?;
             if quarantine::has_room(&self.dir, rest.end - rest.start) {
@@ -479,10 +545,12 @@ impl Opening {
                 tracing::warn!("The data after an incomplete write is kept in {}", copy.display());
             }
         }
+
         self.end_log_with(at, torn.first_offset)
     }
 
-    /// Takes the segments after `at` out of the log, which ends at `log_end`. Those with data are renamed, and not removed.
+    /// Drops the segments after index `at`, so that the log ends at `log_end`. Those with data are quarantined instead
+    /// of deleted.
     fn end_log_with(&mut self, at: usize, log_end: i64) -> Result<(), StorageError> {
         let later = &self.segments[at + 1..];
         for segment in later.iter().rev().filter(|segment| segment.size() > 0) {
@@ -493,6 +561,7 @@ impl Opening {
             tracing::warn!("The data after an incomplete write is kept in {}", copy.display());
             self.report.torn_bytes += segment.size();
         }
+
         tracing::warn!(
             log = %self.dir.display(), bytes = self.report.torn_bytes, segments = later.len(),
             "truncating an incomplete write: the log now ends at offset {log_end}"
@@ -500,8 +569,8 @@ impl Opening {
         if later.is_empty() { Ok(()) } else { self.drop_segments_after(at) }
     }
 
-    /// Refuses a log that must not lose anything, if records are missing or damaged. A torn
-    /// write is not in `checked` any more.
+    /// Fails if the segment has missing or damaged records, which the metadata log does not tolerate. Any torn write
+    /// has already been cut from `checked`.
     fn refuse_damage(&self, at: usize, checked: &Checked) -> Result<(), OpenError> {
         let limit = self.segments.get(at + 1).map(Segment::base_offset);
         let is_short = limit.is_some_and(|limit| checked.next_offset < limit);
@@ -533,7 +602,8 @@ impl Opening {
         self.report.quarantined.extend(quarantined);
     }
 
-    /// Removes the files of the segments after `at`. They must not come back once new records have their offsets.
+    /// Deletes the segments after index `at`. The directory is synced so that they cannot reappear after their offsets
+    /// are reused.
     fn drop_segments_after(&mut self, at: usize) -> Result<(), StorageError> {
         for segment in self.segments.drain(at + 1..).rev() {
             segment.doom()?.iter().try_for_each(remove)?;
@@ -541,7 +611,7 @@ impl Opening {
         durable::sync_dir(&self.dir)
     }
 
-    /// Removes all segments: the log ends below its start, so none of its records counts.
+    /// Deletes all segments, because the log ends below its start offset and none of its records can be read.
     fn wipe(&mut self, log_end_offset: i64) -> Result<(), StorageError> {
         self.report.wiped_at = Some(log_end_offset);
         self.report.proved_loss = true;

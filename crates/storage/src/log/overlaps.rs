@@ -1,8 +1,9 @@
-//! Recovers the records of a segment that overlaps later ones.
+//! Recovers the records of a segment that overlaps later segments.
 //!
-//! A cleaning merges segments under the name of the first. A copy of a running node can therefore have the merged segment, and
-//! only some of the old ones that it replaced. Recovery ends each segment where the next one begins, so the batches that no
-//! old segment has are first copied to segments of their own. Nothing is removed here: a damaged offset looks like an overlap too.
+//! Compaction merges several segments into one, which keeps the name of the first. A backup taken from a running node
+//! may therefore contain the merged segment and only some of the old ones. Recovery ends each segment where the next
+//! one begins, so batches that exist only in the merged segment are first copied to new segments. Nothing is removed
+//! here, because a corrupted offset also looks like an overlap.
 
 use std::fs;
 use std::io;
@@ -18,15 +19,17 @@ use crate::scan::{BatchScan, Depth, Step};
 use crate::segment::Segment;
 use crate::segment_file::SegmentFile;
 
-/// Fills each gap between `segments` from an earlier segment that reaches into it, and adds the new files to `inventory`.
+/// Fills each gap between `segments` from an earlier segment that overlaps it, and adds the new files to `inventory`.
 pub(super) fn fill_gaps(segments: &mut [Segment], inventory: &mut Inventory) -> Result<(), StorageError> {
-    // The end offset and the index of the segment that reaches furthest.
+    // The highest end offset so far, and the index of the segment that has it.
     let mut furthest = (i64::MIN, 0);
+
     for at in 0..segments.len().saturating_sub(1) {
         let end = holes::end_of(&segments[at]);
         segments[at].release()?;
-        // The recovery that follows reports a segment that cannot be read.
+        // An unreadable segment is skipped here. Recovery will report it.
         let Ok(Some(end)) = end else { continue };
+
         let gap = end.next_offset..segments[at + 1].base_offset();
         if !gap.is_empty() && furthest.0 > gap.start {
             fill(&gap, &segments[furthest.1], inventory)?;
@@ -36,22 +39,26 @@ pub(super) fn fill_gaps(segments: &mut [Segment], inventory: &mut Inventory) -> 
     Ok(())
 }
 
+/// Creates a segment for `gap` from the batches that `merged` has in that range.
 fn fill(gap: &Range<i64>, merged: &Segment, inventory: &mut Inventory) -> Result<(), StorageError> {
     let file = merged.file()?;
     let bytes = batches_in(gap, &file, merged.size()).map_err(merged.failed("read", FileKind::Log))?;
     let Some(bytes) = bytes else { return Ok(()) };
+
     let source = merged.path(FileKind::Log);
     let path = source.with_file_name(FileKind::Log.name(gap.start));
     tracing::warn!("Rebuilding {} from {}, which overlaps later segments", path.display(), source.display());
     inventory.logs.insert(gap.start, bytes.end - bytes.start);
     inventory.without_index.insert(gap.start);
+
+    // Write under a temporary name, so that a crash cannot leave a partial segment.
     let temporary = path.with_added_extension("tmp");
     write_ranges(&temporary, &file, &[bytes])?;
     fs::rename(&temporary, &path).map_err(StorageError::of("rename", &temporary))?;
     path.parent().map_or(Ok(()), durable::sync_dir)
 }
 
-/// The bytes of the first run of batches that lie within `offsets`.
+/// The byte range of the first consecutive batches that lie within `offsets`.
 fn batches_in(offsets: &Range<i64>, file: &SegmentFile, size: u64) -> io::Result<Option<Range<u64>>> {
     let mut scan = BatchScan::new(file, 0, size, Depth::Header);
     let mut bytes = None;

@@ -1,8 +1,8 @@
-//! The files with a log's producers: snapshots and transaction indexes.
+//! Persists a log's producer state in snapshots and transaction indexes.
 //!
-//! A snapshot is written when a segment is rolled and when the log is closed. After a clean stop the snapshot at the
-//! log end is complete. Otherwise the log loads the newest usable snapshot and replays the batches after it. A
-//! snapshot that cannot be read is removed, and an older one is used.
+//! A snapshot is written when a segment is rolled and when the log is closed. After a clean shutdown, the snapshot at
+//! the log end has the complete state. Otherwise, the log loads the newest usable snapshot and replays the batches
+//! after it. An unreadable snapshot is deleted, and an older one is used instead.
 
 use std::fs;
 use std::path::Path;
@@ -32,7 +32,7 @@ pub(super) struct Producers {
 }
 
 impl Producers {
-    /// The producers of a log that starts at `log_start_offset` and whose folder has these files.
+    /// Creates an empty state, given the offsets of the existing snapshot and transaction index files.
     pub(super) fn new(
         log_start_offset: i64,
         config: &LogConfig,
@@ -52,18 +52,21 @@ impl Producers {
 }
 
 impl Log {
-    /// Restores the state of the producers at the log end. Snapshots and transaction indexes are trusted up to
-    /// `trusted_to`; above it the state comes from the batches. These batches count as appended at `now_ms`, because
-    /// the real time of their append is not stored.
+    /// Restores the producer state as of the log end. Snapshots and transaction indexes are trusted up to `trusted_to`,
+    /// and later batches are replayed. They are treated as appended at `now_ms`, because their real append time is not
+    /// stored.
     pub(super) fn restore_producers(&mut self, trusted_to: i64, now_ms: i64) -> Result<(), StorageError> {
+        // Delete the snapshots beyond the log end, and the transaction indexes that are not trusted.
         for offset in self.producers.snapshots_from(self.log_end_offset + 1) {
             self.remove_snapshot(offset)?;
         }
         for base_offset in self.producers.txn_indexes.split_off(trusted_to) {
             remove(&self.dir.join(FileKind::TxnIndex.name(base_offset)))?;
         }
+
+        // Load the newest readable snapshot. One at or below the log start offset says nothing about the remaining
+        // records.
         self.producers.states.clear(self.log_start_offset);
-        // A snapshot at or below the log start knows nothing about the records that are left.
         let usable = self.producers.snapshots.at_most(trusted_to).iter().rev();
         let candidates: Vec<i64> = usable.copied().filter(|offset| *offset > self.log_start_offset).collect();
         for offset in candidates {
@@ -77,6 +80,8 @@ impl Log {
                 }
             }
         }
+
+        // Replay the batches that the snapshot does not cover.
         let from = self.producers.states.map_end_offset();
         if from < self.log_end_offset {
             self.replay_producers(from, now_ms)?;
@@ -86,8 +91,8 @@ impl Log {
         Ok(())
     }
 
-    /// Removes the snapshots of earlier stops. The newest one stays. Snapshots at the base of a segment stay too,
-    /// since a truncation may need them.
+    /// Deletes the snapshots left by earlier shutdowns. The newest snapshot is kept, and so are those at segment
+    /// boundaries, which a truncation may need.
     pub(super) fn remove_stray_snapshots(&mut self) -> Result<(), StorageError> {
         let newest = self.producers.snapshots.all().last().copied();
         let is_stray = |offset: &i64| {
@@ -98,25 +103,28 @@ impl Log {
         strays.into_iter().try_for_each(|offset| self.remove_snapshot(offset))
     }
 
-    /// Replays the batches from `from` on, and adds what the transaction indexes lack.
+    /// Replays the batches from offset `from` on, and adds their aborted transactions to the transaction indexes.
     fn replay_producers(&mut self, from: i64, now_ms: i64) -> Result<(), StorageError> {
         for at in self.segment_index(from)..self.segments.len() {
             let segment = &self.segments[at];
             let base_offset = segment.base_offset();
             let path = segment.path(FileKind::Log);
             let file = segment.file()?;
-            // If the batch with `from` is damaged, the whole segment is read.
-            let start = match from > base_offset {
-                true => match segment.find(from, i64::MAX) {
+
+            // Find the position to start at. If the batch at `from` is damaged, read the whole segment.
+            let start = if from > base_offset {
+                match segment.find(from, i64::MAX) {
                     Ok(found) => found.map_or(segment.size(), |found| found.position),
                     Err(ReadError::Io(e)) => return Err(e),
                     Err(_) => 0,
-                },
-                false => 0,
+                }
+            } else {
+                0
             };
-            let limit = self.segments.get(at + 1).map_or(i64::MAX, Segment::base_offset);
+            let limit = self.offset_limit(at);
             let begin = if start > 0 { None } else { Some(base_offset) };
             let mut walk = segment.walk(&file, start, begin, limit);
+
             let mut bytes = Vec::new();
             let mut aborted = Vec::new();
             while let Some(batch) = walk.step().map_err(StorageError::of("read", &path))? {
@@ -124,7 +132,8 @@ impl Log {
                 if !header.has_producer_id() || header.last_offset() < from {
                     continue;
                 }
-                // Only the records of transaction markers are needed.
+
+                // The header is enough, except for transaction markers, whose record says commit or abort.
                 bytes.resize(if header.is_control() { header.size() } else { HEADER_SIZE }, 0);
                 file.read_at(&mut bytes, batch.position).map_err(StorageError::of("read", &path))?;
                 match self.producers.states.replay(&RawBatch { position: 0, bytes: &bytes }, now_ms) {
@@ -134,6 +143,7 @@ impl Log {
                     }
                 }
             }
+
             for txn in aborted {
                 self.index_aborted(base_offset, &txn)?;
             }
@@ -141,7 +151,7 @@ impl Log {
         Ok(())
     }
 
-    /// Applies the change of an append as leader, whose batches are now in the active segment.
+    /// Updates the producer state after the leader has written batches to the active segment.
     pub(super) fn commit_producers(
         &mut self,
         update: ProducerUpdate,
@@ -154,7 +164,7 @@ impl Log {
         Ok(())
     }
 
-    /// Applies batches of a leader, which are now in the active segment.
+    /// Updates the producer state after a follower has written batches to the active segment.
     pub(super) fn follow_producers(&mut self, records: &[u8], now_ms: i64) -> Result<(), StorageError> {
         let base_offset = self.active().base_offset();
         for batch in protocol::batch::batches(records).flatten() {
@@ -169,6 +179,7 @@ impl Log {
                 }
             }
         }
+
         self.producers.states.set_map_end_offset(self.log_end_offset);
         Ok(())
     }
@@ -181,13 +192,15 @@ impl Log {
         Ok(())
     }
 
-    /// The aborted transactions with a marker at or above `from` and a first offset below `to`.
-    /// For read_committed fetches.
+    /// For read_committed fetches: the aborted transactions that start below `to` and whose marker is at or above
+    /// `from`.
     pub fn aborted_transactions(&self, from: i64, to: i64) -> Result<Vec<AbortedTxn>, ReadError> {
         let mut found = Vec::new();
         if self.producers.txn_indexes.all().is_empty() {
             return Ok(found);
         }
+
+        // A transaction is indexed in the segment of its marker, so the search may have to continue beyond `to`.
         let first = self.segments[self.segment_index(from)].base_offset();
         for &base_offset in self.producers.txn_indexes.at_least(first) {
             let path = self.dir.join(FileKind::TxnIndex.name(base_offset));
@@ -205,13 +218,14 @@ impl Log {
         Ok(found)
     }
 
-    /// Writes a snapshot for `offset`, where a new segment begins or the log ends. Does nothing if nothing was
-    /// appended since the last snapshot. The snapshot is synced together with the segments below it.
+    /// Writes a snapshot at `offset`, the base of a new segment or the log end. Does nothing if nothing was appended
+    /// since the last snapshot. The snapshot is synced later, together with the segments below it.
     pub(super) fn snapshot_producers(&mut self, offset: i64) -> Result<(), StorageError> {
         self.producers.states.set_map_end_offset(offset);
         if !self.producers.states.needs_snapshot() {
             return Ok(());
         }
+
         let path = self.dir.join(FileKind::Snapshot.name(offset));
         fs::write(&path, self.producers.states.snapshot()).map_err(StorageError::of("write", path))?;
         self.producers.states.set_snapshot_offset(offset);
@@ -219,7 +233,7 @@ impl Log {
         Ok(())
     }
 
-    /// Updates the producers after a truncation of the log.
+    /// Rolls back the transaction index and the producer state after the log was truncated.
     pub(super) fn truncate_producers(&mut self) -> Result<(), StorageError> {
         let base_offset = self.active().base_offset();
         if self.producers.txn_indexes.contains(base_offset) {
@@ -227,16 +241,17 @@ impl Log {
             let mut index = TransactionIndex::open(path.clone()).map_err(|e| corrupt_index(&path, e))?;
             index.truncate_to(self.log_end_offset).map_err(|e| corrupt_index(&path, e))?;
             if index.is_empty() {
-                // The next open would take an empty file for a lost write.
+                // The next startup would mistake an empty file for a lost write.
                 remove(&path)?;
                 self.forget_txn_index(base_offset);
             }
         }
+
         self.restore_producers(self.log_end_offset, self.appended_ms)
     }
 
-    /// Copies the state of the producers from another log with the same records. That log knows more than the files
-    /// here: the last batches of each producer, and producers whose records are deleted.
+    /// Takes over the producer state of another log with the same records. That state is more complete than what this
+    /// log can rebuild: it has the last batches of each producer, and producers whose records were deleted.
     pub fn take_producers(&mut self, from: &mut Log) -> Result<(), StorageError> {
         let end = self.log_end_offset;
         if end > self.log_start_offset {
@@ -245,14 +260,15 @@ impl Log {
             self.producers.snapshots.insert(end);
             self.dir_changes += 1;
         }
+
         std::mem::swap(&mut self.producers.states, &mut from.producers.states);
         self.producers.states.set_snapshot_offset(end);
         self.ages = from.ages.take();
         Ok(())
     }
 
-    /// Forgets producers that have no record from the log start on, in the snapshots too. Records below the log start
-    /// were not compared with the leader's log, and may never have been committed.
+    /// Removes the producers that have no records at or above the log start offset, and deletes all snapshots. Records
+    /// below that offset were not compared with the leader's log, and may never have been committed.
     pub fn forget_producers_below_start(&mut self) -> Result<(), StorageError> {
         let snapshots = self.producers.snapshots_from(i64::MIN);
         if !snapshots.is_empty() {
@@ -260,10 +276,11 @@ impl Log {
             // Without this sync, a power loss could bring the snapshots back.
             durable::sync_dir(&self.dir)?;
         }
+
         self.restore_producers(self.log_end_offset, self.appended_ms)
     }
 
-    /// Removes the files after the log was emptied.
+    /// Clears the producer state and deletes its snapshots, after the log was emptied.
     pub(super) fn clear_producers(&mut self, doomed: &mut DoomedFiles) -> Result<(), StorageError> {
         for offset in self.producers.snapshots_from(i64::MIN) {
             doomed.paths.extend(doom_file(&self.dir.join(FileKind::Snapshot.name(offset)))?);
@@ -273,19 +290,20 @@ impl Log {
         Ok(())
     }
 
-    /// Removes the files of segments that were removed at the front.
+    /// Deletes the snapshots below the first segment, after retention has deleted older segments.
     pub(super) fn trim_producers(&mut self, doomed: &mut DoomedFiles) -> Result<(), StorageError> {
         let first = self.segments[0].base_offset();
         while let Some(&offset) = self.producers.snapshots.all().first().filter(|offset| **offset < first) {
             doomed.paths.extend(doom_file(&self.dir.join(FileKind::Snapshot.name(offset)))?);
             self.producers.snapshots.remove(offset);
         }
+
         let latest = self.producers.snapshots.all().last().copied();
         self.producers.states.on_log_start_offset(self.log_start_offset, latest);
         Ok(())
     }
 
-    /// Notes that a segment was removed together with its transaction index.
+    /// Records that a segment was deleted together with its transaction index.
     pub(super) fn forget_txn_index(&mut self, base_offset: i64) {
         self.producers.txn_indexes.remove(base_offset);
     }
@@ -298,7 +316,8 @@ impl Log {
                 self.producers.snapshots.remove(*base_offset);
             }
         }
-        if let Some(&base_offset) = base_offsets.first().filter(|_| has_txn_index) {
+
+        if has_txn_index && let Some(&base_offset) = base_offsets.first() {
             self.producers.txn_indexes.insert(base_offset);
         }
     }
@@ -314,18 +333,18 @@ impl Log {
         Ok(())
     }
 
-    /// First offset of the earliest transaction that is open, or whose end is not below the high watermark yet.
+    /// First offset of the earliest transaction that is still open, or whose marker is not yet below the high
+    /// watermark.
     pub fn first_unstable_offset(&self) -> Option<i64> {
         self.producers.states.first_unstable_offset()
     }
 
-    /// The state of the producers, for DescribeProducers and for verification.
+    /// The producer state, for DescribeProducers and transaction verification.
     pub fn producers(&self) -> &ProducerStates {
         &self.producers.states
     }
 
-    /// The state of the producers, to begin a verification or to remove expired producers.
-    /// Appends update it by themselves.
+    /// The producer state, for starting a verification or expiring producers. Appends update it automatically.
     pub fn producers_mut(&mut self) -> &mut ProducerStates {
         &mut self.producers.states
     }

@@ -1,4 +1,4 @@
-//! Keeps the bytes that leave a log while no other replica is known to have them, as `*.quarantined`.
+//! Keeps copies of data that is removed from a log while no other replica is known to have it, as `*.quarantined`.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -18,32 +18,37 @@ use crate::names::{FileKind, parse_quarantine_name, quarantine_path};
 use crate::segment::Segment;
 use crate::segment_file::SegmentFile;
 
-/// Bytes that are copied in one step.
+/// Size of the copy buffer.
 const COPY_CHUNK: usize = 1 << 20;
 
 impl Log {
-    /// Keeps the segments with the records from `offset` on in a subfolder, before the log is truncated there.
+    /// Copies the segments with records at or above `offset` to a subdirectory, before the log is truncated there.
     pub fn quarantine_from(&mut self, offset: i64) -> Result<(), StorageError> {
         if offset >= self.log_end_offset {
             return Ok(());
         }
-        let folder = self.dir.join(folder_name(&self.dir));
-        durable::create_dir_all(&folder).map_err(StorageError::of("create", &folder))?;
+
+        let subdir = self.dir.join(unused_dir_name(&self.dir));
+        durable::create_dir_all(&subdir).map_err(StorageError::of("create", &subdir))?;
+
         for (at, segment) in self.segments[self.segment_index(offset)..].iter().enumerate() {
-            let (from, to) =
-                (segment.path(FileKind::Log), folder.join(FileKind::Log.name(segment.base_offset())));
-            // The truncation changes only the first file, and removes the others.
+            let from = segment.path(FileKind::Log);
+            let to = subdir.join(FileKind::Log.name(segment.base_offset()));
+
+            // The truncation modifies the first file, so it needs a real copy. The others are only deleted, so a hard
+            // link is enough.
             if at == 0 || fs::hard_link(&from, &to).is_err() {
                 fs::copy(&from, &to).map_err(StorageError::of("copy", &from))?;
             }
             sync_files(&[to])?;
         }
-        tracing::warn!("The records from offset {offset} on are kept in {}", folder.display());
-        durable::sync_dir(&folder)
+
+        tracing::warn!("The records from offset {offset} on are kept in {}", subdir.display());
+        durable::sync_dir(&subdir)
     }
 
-    /// Like [`Log::quarantine_from`], for records that will be fetched again. All such copies together, which `kept_bytes`
-    /// counts, get at most a tenth of the free space. Without that much room, nothing is kept.
+    /// Like [`Log::quarantine_from`], for records that will be refetched. `kept_bytes` is the total size of all such
+    /// copies. Nothing is kept if that would exceed a tenth of the free space.
     pub fn quarantine_if_small(&mut self, offset: i64, kept_bytes: &AtomicU64) -> Result<(), StorageError> {
         let bytes: u64 = self.segments[self.segment_index(offset)..].iter().map(Segment::size).sum();
         let limit = VolumeSpace::of(&self.dir).map_or(0, |space| space.usable / 10);
@@ -54,7 +59,7 @@ impl Log {
         }
     }
 
-    /// Deletes what recovery has quarantined from beyond the log end, to make room for the leader's records.
+    /// Deletes the files that recovery quarantined from beyond the log end, to make room for the leader's records.
     pub fn remove_quarantined_tail(&mut self) -> Result<(), StorageError> {
         let end = (self.active().base_offset(), self.active().size());
         for name in list(&self.dir)? {
@@ -68,21 +73,21 @@ impl Log {
     }
 }
 
-/// Whether a copy of this size leaves a tenth of the free space. Recovery must not fill the disk.
+/// Whether a copy of this size would leave at least a tenth of the free space. Recovery must not fill the disk.
 pub(super) fn has_room(dir: &Path, bytes: u64) -> bool {
     VolumeSpace::of(dir).is_none_or(|space| bytes <= space.usable / 10 * 9)
 }
 
-/// An unused name for a subfolder that only an administrator removes.
-pub(super) fn folder_name(dir: &Path) -> String {
+/// An unused name for a quarantine subdirectory. Only an administrator deletes these.
+pub(super) fn unused_dir_name(dir: &Path) -> String {
     let mut names = (1..u32::MAX).map(|number| format!("replaced.{number}.quarantined"));
     names.find(|name| !dir.join(name).exists()).unwrap_or_default()
 }
 
 /// Copies the damaged bytes to files beside the segment, and rewrites the `.log` file without them.
 ///
-/// After a crash in between, the old file is still there and the next open does the same again.
-pub(super) fn take_out_damage(
+/// After a crash in between, the old file still exists and the next startup repeats the work.
+pub(super) fn remove_damage(
     path: &Path,
     file: &SegmentFile,
     checked: &Checked,
@@ -99,6 +104,7 @@ pub(super) fn take_out_damage(
         });
     }
 
+    // Everything between the damaged ranges is kept.
     let mut good = Vec::new();
     let mut from = 0;
     for damage in &checked.damage {
@@ -107,6 +113,7 @@ pub(super) fn take_out_damage(
     }
     good.push(from..checked.file_size);
 
+    // Replace the segment atomically.
     let temporary = path.with_extension("log.tmp");
     write_ranges(&temporary, file, &good)?;
     fs::rename(&temporary, path).map_err(StorageError::of("rename", &temporary))?;
@@ -116,11 +123,12 @@ pub(super) fn take_out_damage(
     Ok(quarantined)
 }
 
-/// Copies parts of a segment to a new file, and syncs that.
+/// Copies byte ranges of a segment to a new file, and syncs it.
 pub(super) fn write_ranges(to: &Path, from: &SegmentFile, ranges: &[Range<u64>]) -> Result<(), StorageError> {
     let mut out = File::create(to).map_err(StorageError::of("create", to))?;
     let longest = ranges.iter().map(|range| range.end - range.start).max().unwrap_or(0);
     let mut buffer = vec![0; longest.min(COPY_CHUNK as u64) as usize];
+
     for range in ranges {
         let mut at = range.start;
         while at < range.end {
@@ -133,5 +141,6 @@ pub(super) fn write_ranges(to: &Path, from: &SegmentFile, ranges: &[Range<u64>])
             at += n as u64;
         }
     }
+
     durable::sync_all(&out, to).map_err(StorageError::of("sync", to))
 }

@@ -1,4 +1,4 @@
-//! Reads: finds the file position of an offset.
+//! Reads from a log, by translating offsets to file positions.
 
 use std::sync::atomic::Ordering;
 
@@ -9,12 +9,12 @@ use crate::error::{ReadError, StorageError};
 use crate::segment::{Found, Segment};
 
 impl Log {
-    /// Finds the batches from the one with `offset` on. The result is at most `max_bytes` of one segment, and below
-    /// `upper_bound`: an exclusive offset, namely the high watermark, the last stable offset or the log end.
+    /// Returns up to `max_bytes` from one segment, starting with the batch that contains `offset`. `upper_bound` is
+    /// exclusive, and is the high watermark, the last stable offset or the log end offset.
     ///
-    /// With `min_one_batch` the first batch is returned whole even if it is larger than `max_bytes`. Without it, the
-    /// slice is empty if the first batch does not fit, since a reader cannot use a part of a batch. The slice is also
-    /// empty if `offset` is at or above the bound but not above the log end.
+    /// With `min_one_batch`, the first batch is returned even if it exceeds `max_bytes`. Otherwise, the slice is empty
+    /// in that case, since a partial batch is of no use to the reader. The slice is also empty if `offset` lies between
+    /// the bound and the log end offset.
     pub fn read(
         &self,
         offset: i64,
@@ -27,6 +27,8 @@ impl Log {
         if offset >= bound {
             return self.empty_slice(offset);
         }
+
+        // Find the first batch that ends at or after `offset`.
         let mut at = self.segment_index(offset);
         let found = loop {
             match self.find_in(at, offset)? {
@@ -40,12 +42,16 @@ impl Log {
         if found.base_offset >= bound {
             return self.empty_slice(offset);
         }
+
+        // Return nothing if even the first batch is too large, unless the caller insists on one batch.
         let first_bytes = (found.end - found.position) as usize;
         if max_bytes < first_bytes && !min_one_batch {
             return self.empty_slice(offset);
         }
-        let end_of_segment = self.segments.get(at + 1).map_or(self.log_end_offset, Segment::base_offset);
         let limit = max_bytes.max(first_bytes);
+
+        // Stop at the end of the segment, or at the bound if that lies within it.
+        let end_of_segment = self.segment_end_offset(at);
         let mut end = segment.size();
         let mut upper_offset = end_of_segment;
         if bound < end_of_segment {
@@ -54,21 +60,24 @@ impl Log {
             }
             upper_offset = bound;
         }
-        let limit_of_segment = self.segments.get(at + 1).map_or(i64::MAX, Segment::base_offset);
+
+        // Batches from before the log was opened may be corrupt, so check their headers before serving them.
         let wanted = end.min(found.position.saturating_add(limit as u64));
-        let good_end = segment.plausible_end(&found, wanted, limit_of_segment)?;
-        if good_end < wanted {
-            let len = (good_end - found.position) as usize;
-            return Ok(LogSlice { segment: segment.file()?, position: found.position, len, upper_offset });
-        }
-        if limit as u64 >= end.saturating_sub(found.position) {
-            let len = end.saturating_sub(found.position) as usize;
-            return Ok(LogSlice { segment: segment.file()?, position: found.position, len, upper_offset });
-        }
-        if let Some(bound) = segment.offset_bound(found.position + limit as u64) {
-            upper_offset = upper_offset.min(bound);
-        }
-        Ok(LogSlice { segment: segment.file()?, position: found.position, len: limit, upper_offset })
+        let good_end = segment.plausible_end(&found, wanted, self.offset_limit(at))?;
+
+        let available = end.saturating_sub(found.position);
+        let len = if good_end < wanted {
+            (good_end - found.position) as usize
+        } else if available <= limit as u64 {
+            available as usize
+        } else {
+            // The size limit ends the slice early, so the index may give a tighter upper offset.
+            if let Some(bound) = segment.offset_bound(found.position + limit as u64) {
+                upper_offset = upper_offset.min(bound);
+            }
+            limit
+        };
+        Ok(LogSlice { segment: segment.file()?, position: found.position, len, upper_offset })
     }
 
     fn empty_slice(&self, offset: i64) -> Result<LogSlice, ReadError> {
@@ -77,7 +86,7 @@ impl Log {
     }
 
     fn check_range(&self, offset: i64) -> Result<(), ReadError> {
-        let (log_start_offset, log_end_offset) = (self.log_start_offset, self.log_end_offset);
+        let Log { log_start_offset, log_end_offset, .. } = *self;
         if offset < log_start_offset || offset > log_end_offset {
             return Err(ReadError::OutOfRange { offset, log_start_offset, log_end_offset });
         }
@@ -86,19 +95,19 @@ impl Log {
 
     /// Index of the segment whose range of offsets contains `offset`.
     pub(super) fn segment_index(&self, offset: i64) -> usize {
+        // Most reads are near the log end, and need no search.
         if offset >= self.active().base_offset() {
             return self.segments.len() - 1;
         }
         self.segments.partition_point(|segment| segment.base_offset() <= offset).saturating_sub(1)
     }
 
-    /// Calls [`Segment::find`], and notes that a sealed segment was opened.
+    /// Calls [`Segment::find`] on the segment at index `at`.
     pub(super) fn find_in(&self, at: usize, offset: i64) -> Result<Option<Found>, ReadError> {
-        let limit = self.segments.get(at + 1).map_or(i64::MAX, Segment::base_offset);
-        self.opened(at).find(offset, limit)
+        self.opened(at).find(offset, self.offset_limit(at))
     }
 
-    /// The segment at `at`. Notes that a sealed segment is opened.
+    /// Returns the segment at index `at`. If it is sealed, [`Log::release_idle`] will close its files again.
     pub(super) fn opened(&self, at: usize) -> &Segment {
         if at + 1 < self.segments.len() {
             self.opened_sealed.store(true, Ordering::Relaxed);
@@ -106,9 +115,10 @@ impl Log {
         &self.segments[at]
     }
 
-    /// The position of the batch with `offset`. For the log end this is the end of the active segment.
+    /// The position of the batch that contains `offset`. For the log end offset, this is the end of the active segment.
     pub fn position_of(&self, offset: i64) -> Result<OffsetPosition, ReadError> {
         self.check_range(offset)?;
+
         if offset < self.log_end_offset {
             for at in self.segment_index(offset)..self.segments.len() {
                 if let Some(found) = self.find_in(at, offset)? {
@@ -117,12 +127,13 @@ impl Log {
                 }
             }
         }
+
         let active = self.active();
         Ok(OffsetPosition { segment_base_offset: active.base_offset(), position: active.size() })
     }
 
-    /// The part that a read of `max_bytes` from `offset` on would have to read from the disk. A caller that must not
-    /// wait asks this before [`Log::read`].
+    /// The data that a read of `max_bytes` at `offset` would have to load from disk, if any. Callers that must not
+    /// block check this before [`Log::read`].
     pub fn cold_part(&self, offset: i64, max_bytes: usize) -> Result<Option<ColdPart>, ReadError> {
         if !(self.log_start_offset..self.log_end_offset).contains(&offset) {
             return Ok(None);
@@ -130,8 +141,8 @@ impl Log {
         self.opened(self.segment_index(offset)).cold_part(offset, max_bytes)
     }
 
-    /// Closes the files and indexes of sealed segments that reads have opened. Does all of [`Log::release`] if nothing was
-    /// appended since the last call. The caller does this from time to time.
+    /// Closes the files and indexes of the sealed segments that reads have opened. If nothing was appended since the
+    /// last call, the active segment is released too. Meant to be called periodically.
     pub fn release_idle(&mut self) -> Result<(), StorageError> {
         let is_idle = std::mem::replace(&mut self.idle_end, self.log_end_offset) == self.log_end_offset;
         if is_idle { self.release() } else { self.release_sealed() }
@@ -140,14 +151,17 @@ impl Log {
     /// Closes the files and frees the indexes of all segments. The next use opens them again.
     pub fn release(&mut self) -> Result<(), StorageError> {
         self.release_sealed()?;
-        // The next roll or close may come without the indexes.
+
+        // Complete the indexes now, because the next roll or close does not reload them.
         self.active_mut().complete_indexes()?;
-        // A close needs the file to give reserved space back.
+
+        // Keep the file open while it has unsynced data, so that no write error is missed. With `preallocate`, sealing
+        // needs the open file to free the reserved space.
         let keeps_file = self.recovery_point < self.log_end_offset || self.config.preallocate;
         if keeps_file { self.active_mut().release_indexes() } else { self.active_mut().release() }
     }
 
-    /// Bytes of the active segment. After [`Log::release`], the next append reads its indexes again.
+    /// Size of the active segment in bytes. After [`Log::release`], the next append has to reload its indexes.
     pub fn active_segment_size(&self) -> u64 {
         self.active().size()
     }

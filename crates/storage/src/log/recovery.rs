@@ -1,11 +1,11 @@
-//! Checks a segment that may have incomplete writes: which bytes are good, torn or damaged.
+//! Validates a segment that may contain incomplete writes, and finds its torn and damaged byte ranges.
 //!
-//! A write that never reached the disk leaves a file that ends early, or zeros. Above the recovery point, the log ends at the
-//! first such place, as in Kafka. So a power loss always leaves a prefix of the log.
+//! A write that never reached the disk leaves a short file or zeros. Above the recovery point, the log is truncated at
+//! the first such place, as in Kafka. A power loss therefore always leaves a prefix of the log.
 //!
-//! Any other bad batch that is followed by good ones, or that lies below the recovery point, was complete once and has changed
-//! since. It is taken out of the segment ([`super::quarantine`]). This leaves a gap in the offsets, as compaction does, and no good
-//! batch is lost.
+//! Any other invalid batch that is followed by valid ones, or lies below the recovery point, was corrupted after it was
+//! written. It is removed from the segment ([`super::quarantine`]). Like compaction, this leaves a gap in the offsets,
+//! and no valid batch is lost.
 
 use std::io;
 use std::ops::Range;
@@ -18,7 +18,7 @@ use crate::segment_file::SegmentFile;
 
 /// The kernel writes a file back in pages of at least this size, in any order.
 const PAGE_BYTES: u64 = 4096;
-/// The reason for a batch that looks like one of a later format.
+/// The [`Step::Bad`] reason for a batch that seems to have a newer message format.
 const LATER_FORMAT: &str = "unknown magic";
 
 /// A range of bytes that is not a valid part of the log.
@@ -29,19 +29,19 @@ pub(super) struct Damage {
     pub(super) first_offset: i64,
     /// First offset after the range; equal to `first_offset` at the end of a segment.
     pub(super) next_offset: i64,
-    /// Keep a copy even if the range is cut off as a torn write. It may be a whole batch: of another format, or with a
-    /// wrong offset.
+    /// Keep a copy even if the range is truncated as a torn write, because it may be a complete batch with another
+    /// format or a corrupted offset.
     pub(super) keep: bool,
     /// The file ends within the batch, or a part of the batch is zeros.
     pub(super) is_unwritten: bool,
 }
 
-/// The result of a check.
+/// The result of validating a segment.
 #[derive(Debug, Default)]
 pub(super) struct Checked {
-    /// Bytes of the file.
+    /// Size of the file in bytes.
     pub(super) file_size: u64,
-    /// In order; the last one may reach the end of the file.
+    /// Sorted by position. The last range may extend to the end of the file.
     pub(super) damage: Vec<Damage>,
     /// The offset after the last good record, or the base offset if there is none.
     pub(super) next_offset: i64,
@@ -51,7 +51,7 @@ pub(super) struct Checked {
 }
 
 impl Checked {
-    /// Ends the segment before the damage with this index. Returns that damage.
+    /// Ends the segment where `damage[at]` begins, and returns that damage.
     pub(super) fn cut_before(&mut self, at: usize) -> Damage {
         let torn = self.damage[at].clone();
         self.damage.truncate(at);
@@ -63,15 +63,17 @@ impl Checked {
     }
 }
 
-/// Reads and checks every byte of a segment. Writes may be incomplete from the offset `synced_to` on.
+/// Reads and validates every byte of a segment. Writes at or above the offset `synced_to` may be incomplete.
 pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::Result<Checked> {
     let file_size = file.len()?;
     let mut checked = Checked { file_size, next_offset: bounds.base_offset, ..Checked::default() };
     let mut scan = BatchScan::new(file, 0, file_size, Depth::Checked);
     let mut search = Search::new(file, file_size, bounds);
-    // The previous batch, if there is a gap before it: its bytes, and the first offset of the gap.
-    let mut leap: Option<(Range<u64>, i64)> = None;
+    // Set if the previous batch followed a gap in the offsets: its byte range, and the first offset of that gap.
+    let mut after_gap: Option<(Range<u64>, i64)> = None;
+
     loop {
+        // In unsynced data, an unknown magic is treated as a torn write and not as a newer format.
         let step = match scan.step() {
             Err(error) if checked.next_offset >= synced_to && is_unknown_magic(&error) => {
                 Step::Bad(LATER_FORMAT)
@@ -86,13 +88,14 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::R
             Step::Batch(_) | Step::Bad(_) => None,
         };
         let position = scan.position();
+
+        // This batch goes backwards, but fits into the gap before the previous one. The CRC does not cover the base
+        // offset, so it is the previous batch whose offset is corrupted, and this batch is valid.
         if let Some(header) = &header
             && header.base_offset < checked.next_offset
-            && let Some((bytes, before)) = leap.take()
+            && let Some((bytes, before)) = after_gap.take()
             && header.base_offset >= before
         {
-            // This batch fits before the previous one. A checksum does not cover the offset, so the offset of the
-            // previous batch is wrong, and this batch is good.
             checked.epochs.truncate_to(before);
             checked.damage.push(Damage {
                 bytes,
@@ -103,21 +106,25 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::R
             });
             checked.next_offset = before;
         }
+
         match header {
             Some(header) if header.base_offset >= checked.next_offset => {
-                leap = (header.base_offset > checked.next_offset)
+                after_gap = (header.base_offset > checked.next_offset)
                     .then(|| (position..scan.next_position(), checked.next_offset));
-                note(&mut checked, &header);
+                add_batch(&mut checked, &header);
             }
             _ => {
-                leap = None;
+                // Everything up to the next valid batch, or to the end of the file, is damage.
+                after_gap = None;
                 let found = search.next_good(position + 1, checked.next_offset)?;
                 let (end, next_offset) = found.unwrap_or((file_size, checked.next_offset));
                 let first_offset = checked.next_offset;
-                // The last page of a file is shorter.
+
+                // Look for signs that the write never reached the disk. The last page of the file may be partial.
                 let pages_end = if found.is_some() { end } else { end.next_multiple_of(PAGE_BYTES) };
                 let is_unwritten =
                     is_cut_off && found.is_none() || has_unwritten_page(file, position..pages_end)?;
+
                 checked.damage.push(Damage {
                     bytes: position..end,
                     first_offset,
@@ -131,13 +138,14 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::R
     }
 }
 
-/// Whether `bytes` has a page of zeros. Of the first page, an earlier part may have been written.
+/// Whether `bytes` contains a page of zeros. In the first page, only the part within `bytes` is examined.
 fn has_unwritten_page(file: &SegmentFile, bytes: Range<u64>) -> io::Result<bool> {
     let mut page = [0; PAGE_BYTES as usize];
     for end in ((bytes.start + 1).next_multiple_of(PAGE_BYTES)..=bytes.end).step_by(PAGE_BYTES as usize) {
         let start = bytes.start.max(end - PAGE_BYTES);
         let filled = file.read_at(&mut page[..(end - start) as usize], start)?;
-        // A good batch begins with a few zeros too: the upper bytes of its offset.
+
+        // A few zeros prove nothing, because a valid batch also starts with some: the high bytes of its offset.
         if filled >= size_of::<i64>() && page[..filled].iter().all(|byte| *byte == 0) {
             return Ok(true);
         }
@@ -145,7 +153,8 @@ fn has_unwritten_page(file: &SegmentFile, bytes: Range<u64>) -> io::Result<bool>
     Ok(false)
 }
 
-fn note(checked: &mut Checked, header: &BatchHeader) {
+/// Adds a valid batch to the result.
+fn add_batch(checked: &mut Checked, header: &BatchHeader) {
     if header.base_offset > checked.next_offset {
         checked.first_gap.get_or_insert(checked.next_offset);
     }

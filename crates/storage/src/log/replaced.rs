@@ -1,13 +1,13 @@
-//! Migrates the `replaced*` subfolders of data format 4, in which a follower kept its old segments while it fetched their
-//! records again. This version does not create them.
+//! Migrates the `replaced*` subdirectories of data format 4, in which a follower kept its old segments while it refetched
+//! their records. This version does not create them.
 //!
-//! | subfolder | meaning | what opening the log does |
+//! | Subdirectory | Meaning | Action when the log is opened |
 //! |---|---|---|
-//! | `replaced.moving` | the old segments are on their way out or back | moves them back |
-//! | `replaced` | the log has new segments in their place | moves the old ones back, unless the new ones reach as far |
-//! | `replaced.done` | the new segments are synced | removes the old ones |
+//! | `replaced.moving` | The old segments were being moved out or back | Move them back |
+//! | `replaced` | New segments have taken their place | Move the old ones back, unless the new ones have caught up |
+//! | `replaced.done` | The new segments are synced | Delete the old ones |
 //!
-//! Old segments that may have records which the new ones lack stay, as `replaced.<number>.quarantined`.
+//! Old segments that may contain records missing from the new ones are kept in `replaced.<number>.quarantined`.
 
 use std::ffi::OsString;
 use std::fs;
@@ -26,38 +26,46 @@ const MOVING: &str = "replaced.moving";
 const REPLACED: &str = "replaced";
 const DONE: &str = "replaced.done";
 
-/// Whether a folder with these entries has a replacement that did not end.
+/// Whether these directory entries show an unfinished replacement.
 pub(super) fn is_interrupted(names: &[OsString]) -> bool {
     names.iter().any(|name| name == MOVING || name == REPLACED || name == DONE)
 }
 
-/// Ends an interrupted replacement before the log is opened.
+/// Completes or rolls back an interrupted replacement before the log is opened.
 pub(super) fn recover(dir: &Path, args: &mut OpenArgs) -> Result<(), StorageError> {
     let [moving, replaced, done] = [MOVING, REPLACED, DONE].map(|name| dir.join(name));
     if done.exists() {
         remove_dir(&done)?;
     }
+
     if replaced.exists() {
-        let (old, new) = (logs_named(&list(&replaced)?, ""), logs_named(&list(dir)?, ""));
+        let old = logs_named(&list(&replaced)?, "");
+        let new = logs_named(&list(dir)?, "");
         let end = |dir: &Path, base_offset: Option<&i64>| {
             base_offset.map_or(Ok(0), |base| next_offset_of(&dir.join(FileKind::Log.name(*base)), *base))
         };
+
+        // If the new segments have caught up, the old ones are not restored.
         let old_end = end(&replaced, old.last())?;
         let is_complete = end(dir, new.last())? >= old_end;
         let Some(&old_start) = old.first().filter(|_| !is_complete) else {
             retire(dir, args.recovery_point >= old_end)?;
             return remove_dir(&done);
         };
+
         tracing::warn!(log = %dir.display(), "the records were not all fetched again, so the old segments are restored");
-        // A checkpoint has no log start that the name of the first segment shows.
+        // The checkpoint omits a log start offset that equals the first base offset, so preserve it here.
         args.log_start_offset = args.log_start_offset.max(new.first().copied().unwrap_or(0));
+
+        // Delete the new segments that overlap the old ones, then start moving the old ones back.
         let before = new.range(..old_start).next_back();
         let overlaps = end(dir, before)? > old_start;
         let from = before.copied().filter(|_| overlaps).unwrap_or(old_start);
         files_from(dir, from)?.iter().try_for_each(|name| remove(&dir.join(name)))?;
         durable::sync_dir(dir)?;
-        rename_folder(dir, REPLACED, MOVING)?;
+        rename_subdir(dir, REPLACED, MOVING)?;
     }
+
     if moving.exists() {
         move_files(&list(&moving)?, &moving, dir)?;
         remove_dir(&moving)?;
@@ -65,21 +73,23 @@ pub(super) fn recover(dir: &Path, args: &mut OpenArgs) -> Result<(), StorageErro
     Ok(())
 }
 
-/// Renames the folder of the old segments, so that they never come back.
+/// Renames the directory of the old segments, so that they are never restored.
 fn retire(dir: &Path, is_all_replaced: bool) -> Result<(), StorageError> {
     if is_all_replaced {
         remove_dir(&dir.join(DONE))?;
-        return rename_folder(dir, REPLACED, DONE);
+        return rename_subdir(dir, REPLACED, DONE);
     }
-    let kept = quarantine::folder_name(dir);
+
+    let kept = quarantine::unused_dir_name(dir);
     tracing::warn!(
         "Some records may not have been refetched, so the old segments are kept in {}",
         dir.join(&kept).display()
     );
-    rename_folder(dir, REPLACED, &kept)
+    rename_subdir(dir, REPLACED, &kept)
 }
 
-/// The files of the segments from `base_offset` on, last first. The producer snapshot at that offset describes earlier records.
+/// The files of the segments from `base_offset` on, newest first. The producer snapshot at exactly that offset is
+/// excluded, because it describes earlier records.
 fn files_from(dir: &Path, base_offset: i64) -> Result<Vec<OsString>, StorageError> {
     let mut names = list(dir)?;
     names.retain(|name| match name.to_str().and_then(FileKind::parse) {
@@ -98,7 +108,7 @@ fn move_files(names: &[OsString], from: &Path, to: &Path) -> Result<(), StorageE
     durable::sync_dir(from)
 }
 
-fn rename_folder(dir: &Path, from: &str, to: &str) -> Result<(), StorageError> {
+fn rename_subdir(dir: &Path, from: &str, to: &str) -> Result<(), StorageError> {
     fs::rename(dir.join(from), dir.join(to)).map_err(StorageError::of("rename", dir.join(from)))?;
     durable::sync_dir(dir)
 }

@@ -1,5 +1,5 @@
-//! Lookups by timestamp. A lookup may have to read the headers of a whole segment. So the lock of the log is held
-//! only to find out where to read, and not during the read.
+//! Lookups by timestamp. A lookup may have to read all batch headers of a segment, so the log's lock is held only to
+//! find out where to read, and not during the read.
 
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
@@ -17,13 +17,13 @@ use crate::scan::{BatchScan, Depth, Step};
 use crate::segment::Segment;
 use crate::segment_file::SegmentFile;
 
-/// What a lookup learns from a segment before it reads records.
-enum Offer {
+/// What a segment's indexes say about its largest timestamp.
+enum MaxTimestamp {
     /// The indexes are not in memory. The caller loads them and asks again.
     Cold(ColdPart),
-    /// No timestamp is larger than this.
-    UpTo(i64),
-    Nothing,
+    Known(i64),
+    /// The segment has no records.
+    Empty,
 }
 
 /// The bytes of a segment to search for a record.
@@ -34,16 +34,16 @@ struct SearchRange {
     end: u64,
     /// Records below this offset are skipped.
     first_offset: i64,
-    /// Number of truncations of the log. If it has changed, the bytes may have changed too.
+    /// The log's generation. If it changes, the log was truncated and the bytes may have changed.
     generation: u64,
-    /// The folder of the log. Its pointer shows whether another log has replaced this one.
-    of: Arc<Path>,
+    /// The log's directory. The pointer identifies the log, which a replica move may replace during the search.
+    dir: Arc<Path>,
 }
 
 /// Finds the first record with a timestamp of at least `timestamp`; `None` if there is none. Decompresses
 /// one batch, up to a size limit.
 ///
-/// `lock` gives access to the log and is held for short moments only.
+/// `lock` returns the log, and is only held briefly.
 pub fn offset_for_timestamp<G, E>(
     lock: impl Fn() -> Result<G, E>,
     timestamp: i64,
@@ -52,6 +52,7 @@ where
     G: Deref<Target = Log>,
     E: From<ReadError>,
 {
+    // Visit the segments by offset and not by index, because the list may change while the lock is released.
     let mut next = Some(i64::MIN);
     while let Some(from) = next {
         let (largest, after) = largest_timestamp(&lock, from)?;
@@ -65,13 +66,14 @@ where
     Ok(None)
 }
 
-/// Finds the record with the largest timestamp (ListOffsets -3); `None` if the log is empty. `lock` gives access to
-/// the log and is held for short moments only.
+/// Finds the record with the largest timestamp (ListOffsets -3), or returns `None` if the log is empty. `lock` returns
+/// the log, and is only held briefly.
 pub fn offset_of_max_timestamp<G, E>(lock: impl Fn() -> Result<G, E>) -> Result<Option<TimestampOffset>, E>
 where
     G: Deref<Target = Log>,
     E: From<ReadError>,
 {
+    // Find the first segment with the largest timestamp, then search only that one.
     let mut best: Option<(i64, i64)> = None;
     let mut next = Some(i64::MIN);
     while let Some(from) = next {
@@ -83,6 +85,7 @@ where
         }
         next = after;
     }
+
     match best {
         Some((timestamp, from)) => search(&lock, from, timestamp, false),
         None => Ok(None),
@@ -100,31 +103,31 @@ where
     E: From<ReadError>,
 {
     loop {
-        let (offer, after) = lock()?.offer(from)?;
-        match offer {
+        let (max_timestamp, after) = lock()?.max_timestamp_at(from)?;
+        match max_timestamp {
             // The lock is not held here, so the load delays nobody.
-            Offer::Cold(cold) => cold.load(),
-            Offer::UpTo(largest) => return Ok((Some(largest), after)),
-            Offer::Nothing => return Ok((None, after)),
+            MaxTimestamp::Cold(cold) => cold.load(),
+            MaxTimestamp::Known(largest) => return Ok((Some(largest), after)),
+            MaxTimestamp::Empty => return Ok((None, after)),
         }
     }
 }
 
-/// Searches the segment that contains `from`. With `in_log`, records below the log start are skipped.
+/// Searches the segment that contains `from`. With `skip_below_start`, records below the log start are skipped.
 fn search<G, E>(
     lock: &impl Fn() -> Result<G, E>,
     from: i64,
     timestamp: i64,
-    in_log: bool,
+    skip_below_start: bool,
 ) -> Result<Option<TimestampOffset>, E>
 where
     G: Deref<Target = Log>,
     E: From<ReadError>,
 {
     loop {
-        let place = lock()?.place(from, timestamp, in_log)?;
-        let found = place.search(timestamp);
-        if found.is_err() && !lock()?.is_as_in(&place) {
+        let range = lock()?.search_range(from, timestamp, skip_below_start)?;
+        let found = range.search(timestamp);
+        if found.is_err() && !lock()?.is_unchanged_since(&range) {
             // The log was truncated or replaced during the search, so the bytes have changed. Search again.
             continue;
         }
@@ -143,7 +146,8 @@ impl Log {
         offset_of_max_timestamp(|| Ok::<_, ReadError>(self))
     }
 
-    /// The first offset and the file of each segment, in order. Version 0 of ListOffsets goes by the times of these files.
+    /// The first offset and the file of each segment, in order. ListOffsets v0 uses the modification times of these
+    /// files.
     pub fn segment_starts(&self) -> impl DoubleEndedIterator<Item = (i64, PathBuf)> {
         let start = self.log_start_offset;
         self.segments
@@ -151,32 +155,41 @@ impl Log {
             .map(move |segment| (segment.base_offset().max(start), segment.path(FileKind::Log)))
     }
 
-    /// What the segment that contains `from` (or the log start, if that is higher) offers to a lookup, and the base
-    /// offset of the next segment.
-    fn offer(&self, from: i64) -> Result<(Offer, Option<i64>), ReadError> {
+    /// Returns the largest timestamp of the segment that contains `from` (or the log start offset, if higher), and the
+    /// base offset of the next segment.
+    fn max_timestamp_at(&self, from: i64) -> Result<(MaxTimestamp, Option<i64>), ReadError> {
         let at = self.segment_index(from.max(self.log_start_offset));
         let segment = &self.segments[at];
         let next = self.segments.get(at + 1).map(Segment::base_offset);
-        let offer = match segment.size() {
-            0 => Offer::Nothing,
-            _ => match segment.cold_indexes() {
-                Some(cold) => Offer::Cold(cold),
-                None => Offer::UpTo(self.opened(at).largest()?.timestamp),
-            },
+
+        let max_timestamp = if segment.size() == 0 {
+            MaxTimestamp::Empty
+        } else if let Some(cold) = segment.cold_indexes() {
+            MaxTimestamp::Cold(cold)
+        } else {
+            MaxTimestamp::Known(self.opened(at).largest()?.timestamp)
         };
-        Ok((offer, next))
+        Ok((max_timestamp, next))
     }
 
     /// The bytes to search in the segment that contains `from`.
-    fn place(&self, from: i64, timestamp: i64, in_log: bool) -> Result<SearchRange, ReadError> {
+    fn search_range(
+        &self,
+        from: i64,
+        timestamp: i64,
+        skip_below_start: bool,
+    ) -> Result<SearchRange, ReadError> {
         let at = self.segment_index(from.max(self.log_start_offset));
         let segment = self.opened(at);
-        let first_offset = if in_log { self.log_start_offset } else { segment.base_offset() };
+        let first_offset = if skip_below_start { self.log_start_offset } else { segment.base_offset() };
+
+        // Start where the time index points, but not before the first wanted offset.
         let mut start = segment.time_floor(timestamp)?;
         if first_offset > segment.base_offset() {
             let first = self.find_in(at, first_offset)?;
             start = start.max(first.map_or(segment.size(), |first| first.position));
         }
+
         Ok(SearchRange {
             file: segment.file()?,
             path: segment.path(FileKind::Log),
@@ -184,13 +197,13 @@ impl Log {
             end: segment.size(),
             first_offset,
             generation: self.generation,
-            of: self.dir.clone(),
+            dir: self.dir.clone(),
         })
     }
 
-    /// Whether this is still the log of `place`, and it was not truncated since then.
-    fn is_as_in(&self, place: &SearchRange) -> bool {
-        self.generation == place.generation && Arc::ptr_eq(&self.dir, &place.of)
+    /// Whether `range` was taken from this log, and the log has not been truncated since.
+    fn is_unchanged_since(&self, range: &SearchRange) -> bool {
+        self.generation == range.generation && Arc::ptr_eq(&self.dir, &range.dir)
     }
 }
 
@@ -199,6 +212,7 @@ impl SearchRange {
     fn search(&self, timestamp: i64) -> Result<Option<TimestampOffset>, ReadError> {
         let failed = || StorageError::of("read", &self.path);
         let corrupt = |position| ReadError::Corrupt { base_offset: self.file.base_offset(), position };
+
         let mut scan = BatchScan::new(&self.file, self.start, self.end, Depth::Header);
         loop {
             let header = match scan.step().map_err(failed())? {
@@ -206,12 +220,15 @@ impl SearchRange {
                 Step::End => return Ok(None),
                 Step::Bad(_) => return Err(corrupt(scan.position())),
             };
+
+            // The header is enough to skip most batches.
             let is_wanted = header.max_timestamp >= timestamp
                 && header.last_offset() >= self.first_offset
                 && header.records_count > 0;
             if !is_wanted {
                 continue;
             }
+
             let mut bytes = vec![0; (scan.next_position() - scan.position()) as usize];
             let n = self.file.read_at(&mut bytes, scan.position()).map_err(failed())?;
             bytes.truncate(n);
@@ -224,8 +241,8 @@ impl SearchRange {
     }
 }
 
-/// Finds the first record of a batch whose offset and timestamp are `wanted`. The outer `None` means that
-/// the batch cannot be decoded.
+/// Finds the first record of a batch whose offset and timestamp satisfy `wanted`. The outer `None` means that the batch
+/// cannot be decoded.
 fn first_record(
     header: &BatchHeader,
     bytes: &[u8],
@@ -237,6 +254,8 @@ fn first_record(
         let leader_epoch = header.partition_leader_epoch;
         wanted(offset, timestamp).then_some(TimestampOffset { timestamp, offset, leader_epoch })
     };
+
+    // Message formats 0 and 1 are decompressed as a whole.
     if header.magic < MAGIC {
         let mut scratch = Vec::new();
         let limit = max_decompressed(bytes.len(), LOG_RATIO);
@@ -245,7 +264,10 @@ fn first_record(
             records.flatten().find_map(|record| if_wanted(record.offset_delta, record.timestamp_delta)),
         );
     }
-    let (codec, body) = (header.codec()?, bytes.get(HEADER_SIZE..)?);
+
+    // The current format is streamed, so decompression stops at the first match.
+    let codec = header.codec()?;
+    let body = bytes.get(HEADER_SIZE..)?;
     with_decompressor(|decompressor| {
         let mut pieces = decompressor.pieces(codec, body, max_decompressed(body.len(), LOG_RATIO));
         let mut records = RecordStream::new(&mut pieces);

@@ -1,4 +1,4 @@
-//! Makes the log shorter at either end (truncation, retention, log start), and begins new segments.
+//! Rolls segments, and shortens the log at either end: truncation, retention and advancing the log start offset.
 
 use super::Log;
 use super::api::DoomedFiles;
@@ -7,39 +7,44 @@ use crate::error::StorageError;
 use crate::names::FileKind;
 use crate::segment::Segment;
 
-/// A timestamp that is less far in the future is ordinary clock skew, and not worth a warning.
+/// A timestamp up to this far in the future is ordinary clock skew, and does not deserve a warning.
 const CLOCK_SKEW_MS: i64 = 60_000;
 
 impl Log {
-    /// Begins a new segment at the log end, unless the active one is empty; returns its base offset.
+    /// Rolls a new segment at the log end, unless the active one is empty. Returns the base offset of the active
+    /// segment.
     pub fn roll(&mut self, now_ms: i64) -> Result<i64, StorageError> {
         self.roll_at(self.log_end_offset, now_ms)?;
         Ok(self.active().base_offset())
     }
 
-    /// Begins a new segment with the base offset `base_offset`, which is at or above the log end.
+    /// Rolls a new segment at `base_offset`, which must be at or above the log end offset.
     pub(super) fn roll_at(&mut self, base_offset: i64, now_ms: i64) -> Result<(), StorageError> {
         let active = self.active_mut();
         if active.base_offset() == base_offset && active.size() == 0 {
             return Ok(());
         }
+
         active.seal()?;
         self.snapshot_producers(base_offset)?;
+
         if self.flushing_to >= self.log_end_offset {
-            // The recovery point may already be at the new segment. Then neither a flush nor recovery comes back to this one.
+            // The recovery point may already be at the new segment. In that case, neither a flush nor recovery will
+            // visit the old one again, so sync its indexes now.
             self.sync_active_indexes(base_offset)?;
         }
-        // A follower copies the gaps of its leader.
+
+        // The base offset is above the log end if a follower copies a gap from its leader.
         self.record_roll(&(self.log_end_offset..base_offset))?;
         self.begin_segment(base_offset, now_ms)
     }
 
     /// Creates a new segment and makes it the active one.
     fn begin_segment(&mut self, base_offset: i64, now_ms: i64) -> Result<(), StorageError> {
-        // The new segment comes first: if it cannot be created, the log stays as it is.
+        // Create the new segment first, so that the log is unchanged if this fails.
         let segment = Segment::create(&self.dir, base_offset, &self.config, now_ms)?;
         if self.active().size() == 0 {
-            // The empty segment must go: its name would not match the first batch any more.
+            // Drop the empty segment, because its name would not match the first batch.
             let empty = std::mem::replace(self.active_mut(), segment);
             for path in empty.doom()? {
                 super::inventory::remove(&path)?;
@@ -47,37 +52,43 @@ impl Log {
         } else {
             self.segments.push(segment);
         }
-        // If the new segment is the first one, the log has no record below it. The next open
-        // would find the same offsets.
+
+        // If the new segment is now the first one, the log has no records below it. Move the offsets up to match what
+        // reopening the log would find.
         let first = self.segments[0].base_offset();
         self.log_start_offset = self.log_start_offset.max(first);
         self.log_end_offset = self.log_end_offset.max(first);
         self.high_watermark = self.high_watermark.max(first);
+
         self.dir_changes += 1;
         self.opened_sealed.store(true, std::sync::atomic::Ordering::Relaxed);
-        // An epoch below the first segment would make the next open warn that segments are missing.
+
+        // An epoch below the first segment would make the next startup warn that segments are missing.
         if self.segments.len() == 1 { self.truncate_epochs_to(first) } else { Ok(()) }
     }
 
-    /// Removes all records from `offset` on, in a follower whose log differs from the leader's. A batch that has
-    /// `offset` in its middle is removed as a whole. Returns the files of removed segments.
+    /// Removes all records at or above `offset`, for a follower whose log has diverged from the leader's. A batch that
+    /// contains `offset` is removed entirely. Returns the files of the removed segments.
     pub fn truncate_to(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
         if offset >= self.log_end_offset {
-            // No record is removed, but an epoch may be. A leader notes its epoch at the log end before it writes
-            // anything. If it is replaced before its first write, the log of the next leader may not have that epoch
-            // (Kafka's `UnifiedLog.truncateTo`).
+            // There are no records to remove, but there may be an epoch. A leader assigns its epoch at the log end
+            // before it writes anything. If it is replaced before its first write, the next leader's log may not have
+            // that epoch. Kafka's `UnifiedLog.truncateTo` does the same.
             self.truncate_epochs_from(self.log_end_offset)?;
             return Ok(DoomedFiles::default());
         }
+
         if offset <= self.segments[0].base_offset() {
             return self.truncate_fully_and_start_at(offset);
         }
-        self.cut_off(offset).map_err(StorageError::lasting)
+        self.truncate_suffix(offset).map_err(StorageError::lasting)
     }
 
-    fn cut_off(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
+    fn truncate_suffix(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
         self.generation += 1;
         self.cancel_swap()?;
+
+        // Delete the segments that lie entirely at or above the offset, newest first.
         let mut doomed = DoomedFiles::default();
         while self.active().base_offset() >= offset && self.segments.len() > 1 {
             if let Some(segment) = self.segments.pop() {
@@ -85,16 +96,21 @@ impl Log {
             }
         }
         if !doomed.paths.is_empty() {
-            // Without this sync, a power loss could bring back a segment after the cut, and the log would have a gap.
+            // Without this sync, a power loss could bring back a deleted segment and leave a gap in the log.
             durable::sync_dir(&self.dir)?;
         }
+
+        // Truncate the remaining active segment.
         let end = self.active_mut().truncate_to(offset)?;
         self.record_truncation(end)?;
         if let Some(next_offset) = self.active_mut().next_offset()?.filter(|next_offset| *next_offset < end) {
-            // The cut is in a gap of the offsets. Only the name of a new segment can store where the log ends now.
+            // The new end lies in an offset gap, so no batch marks it. The name of a new segment preserves it across a
+            // restart.
             self.record_roll(&(next_offset..end))?;
             self.begin_segment(end, 0)?;
         }
+
+        // Move all offsets, epochs and producer state back to the new end.
         self.dir_changes += 1;
         self.indexes_synced_at = -1;
         self.flushing_to = self.flushing_to.min(end);
@@ -103,6 +119,7 @@ impl Log {
         self.high_watermark = self.high_watermark.clamp(self.log_start_offset, end);
         self.recovery_point = self.recovery_point.min(end);
         self.clean_offset = self.clean_offset.min(end);
+
         self.truncate_epochs_from(end)?;
         self.truncate_producers()?;
         Ok(doomed)
@@ -110,24 +127,28 @@ impl Log {
 
     /// Empties the log. It then starts and ends at `offset`.
     pub fn truncate_fully_and_start_at(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
-        self.begin_anew(offset.max(0)).map_err(StorageError::lasting)
+        self.restart_at(offset.max(0)).map_err(StorageError::lasting)
     }
 
-    fn begin_anew(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
+    fn restart_at(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
         self.generation += 1;
         self.cancel_swap()?;
+
+        // Delete the newest segment first, so that a crash leaves a prefix of the log. Deleting the oldest first would
+        // advance the log start offset.
         let mut doomed = DoomedFiles::default();
-        // Newest first, so that a crash leaves a prefix of the log. Missing oldest segments would raise its start.
         for segment in std::mem::take(&mut self.segments).into_iter().rev() {
             self.doom_segment(&segment, &mut doomed)?;
         }
         if doomed.log_bytes > 0 {
-            // Without this sync, a power loss could bring back old records next to the new start.
+            // Without this sync, a power loss could bring back old segments beside the new one.
             durable::sync_dir(&self.dir)?;
         }
-        // The time of creation (0) does not matter: an empty segment is not rolled by age.
+
+        // The creation time does not matter, because an empty segment is never rolled by age.
         self.segments.push(Segment::create(&self.dir, offset, &self.config, 0)?);
         self.dir_changes += 1;
+
         self.log_start_offset = offset;
         self.log_end_offset = offset;
         self.high_watermark = offset;
@@ -135,19 +156,20 @@ impl Log {
         self.clean_offset = 0;
         self.indexes_synced_at = -1;
         self.flushing_to = self.flushing_to.min(offset);
+
         self.record_truncation(0)?;
         self.clear_epochs()?;
         self.clear_producers(&mut doomed)?;
         Ok(doomed)
     }
 
-    /// Raises the log start, but not above the high watermark. Returns true if it changed. Used for DeleteRecords,
-    /// for the log start of a follower's leader, and for snapshots. The next [`Log::apply_retention`] removes the
-    /// segments below the log start.
+    /// Advances the log start offset, but not beyond the high watermark, and returns whether it changed. This is used
+    /// for DeleteRecords, for following the leader's log start offset, and after Raft snapshots. The next
+    /// [`Log::apply_retention`] deletes the segments below it.
     ///
-    /// Nothing is written: after a crash the log starts where `log-start-offset-checkpoint` says. The
-    /// leader epochs stay as long as the records do, so that other replicas can still find the offset where
-    /// their logs differ from this one.
+    /// Nothing is written here, so after a crash the value from `log-start-offset-checkpoint` applies. Leader epochs
+    /// are kept as long as their records are on disk, so that other replicas can still find the offset where their logs
+    /// diverge.
     pub fn advance_log_start(&mut self, offset: i64) -> bool {
         let offset = offset.min(self.high_watermark);
         let is_higher = offset > self.log_start_offset;
@@ -157,12 +179,14 @@ impl Log {
         is_higher
     }
 
-    /// Removes old segments: below the log start always, by time and size only if `cleanup.policy` contains
-    /// `delete`. Segments at or above the high watermark stay. The files are renamed, and the caller removes them
-    /// after `file.delete.delay.ms`.
+    /// Deletes the segments below the log start offset. If `cleanup.policy` contains `delete`, also applies
+    /// `retention.ms` and `retention.bytes`. Segments with records at or above the high watermark are kept. The files
+    /// are only renamed, and the caller removes them after `file.delete.delay.ms`.
     pub fn apply_retention(&mut self, now_ms: i64) -> Result<DoomedFiles, StorageError> {
         let mut doomed = DoomedFiles::default();
+
         if self.config.cleanup_delete {
+            // Time-based retention. A negative limit disables it.
             let limit = self.config.retention_ms;
             if limit >= 0 {
                 let end = self.deletable(|log, at| {
@@ -173,6 +197,9 @@ impl Log {
                 })?;
                 self.remove_front(end, now_ms, &mut doomed)?;
             }
+
+            // Size-based retention. A segment is deleted only if the rest of the log is still at least as large as the
+            // limit.
             if let Ok(limit) = u64::try_from(self.config.retention_bytes) {
                 let mut size = self.size();
                 let end = self.deletable(|log, at| {
@@ -184,6 +211,8 @@ impl Log {
                 self.remove_front(end, now_ms, &mut doomed)?;
             }
         }
+
+        // Segments below the log start offset are deleted under every cleanup policy.
         let end = self.deletable(|log, at| {
             Ok(log.segments.get(at + 1).is_some_and(|next| next.base_offset() <= log.log_start_offset))
         })?;
@@ -191,7 +220,8 @@ impl Log {
         Ok(doomed)
     }
 
-    /// Warns once when retention stops at a segment from the future, because all later segments stay too.
+    /// Warns once if retention stops at a segment with a future timestamp, because that also retains all later
+    /// segments.
     fn warn_of_future_timestamp(&mut self, at: usize, age_ms: i64) {
         let is_blocked = age_ms < -CLOCK_SKEW_MS;
         if is_blocked && !self.is_retention_blocked {
@@ -204,22 +234,23 @@ impl Log {
         self.is_retention_blocked = is_blocked;
     }
 
-    /// The number of segments, counted from the first one, that are below the high watermark and `wanted`.
+    /// Counts the leading segments that lie entirely below the high watermark and satisfy `should_delete`.
     fn deletable(
         &mut self,
-        mut wanted: impl FnMut(&mut Log, usize) -> Result<bool, StorageError>,
+        mut should_delete: impl FnMut(&mut Log, usize) -> Result<bool, StorageError>,
     ) -> Result<usize, StorageError> {
         for at in 0..self.segments.len() {
-            let end = self.segments.get(at + 1).map_or(self.log_end_offset, Segment::base_offset);
+            let end = self.segment_end_offset(at);
             let empty_active = at + 1 == self.segments.len() && self.segments[at].size() == 0;
-            if end > self.high_watermark || empty_active || !wanted(self, at)? {
+            if end > self.high_watermark || empty_active || !should_delete(self, at)? {
                 return Ok(at);
             }
         }
         Ok(self.segments.len())
     }
 
-    /// The time from which retention counts. A segment whose file was removed by hand expires with the next one.
+    /// The timestamp from which a segment's age is measured. A segment whose file was deleted externally expires with
+    /// the next one.
     fn retention_time(&self, mut at: usize) -> Result<i64, StorageError> {
         loop {
             match self.segment_time(at) {
@@ -229,13 +260,14 @@ impl Log {
         }
     }
 
-    /// The largest timestamp of a segment. If it has none: the time when its file was last changed.
+    /// The largest timestamp in a segment, or the modification time of its file if it has no timestamps.
     fn segment_time(&self, at: usize) -> Result<i64, StorageError> {
         let segment = &self.segments[at];
         let largest = segment.largest().map_err(|e| segment.as_storage_error(e))?;
         if largest.timestamp >= 0 {
             return Ok(largest.timestamp);
         }
+
         let path = segment.path(FileKind::Log);
         let modified =
             std::fs::metadata(&path).and_then(|m| m.modified()).map_err(StorageError::of("stat", path))?;
@@ -243,7 +275,7 @@ impl Log {
         Ok(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
     }
 
-    /// Removes the first `count` segments. If the active one is among them, a new one is begun first.
+    /// Deletes the first `count` segments. If that includes the active segment, a new one is rolled first.
     fn remove_front(
         &mut self,
         count: usize,
@@ -253,15 +285,18 @@ impl Log {
         if count == 0 {
             return Ok(());
         }
+
         self.cancel_swap()?;
         if count == self.segments.len() {
             self.roll_at(self.log_end_offset, now_ms)?;
         }
+
         let first = self.segments[count].base_offset();
         self.advance_log_start(first);
         for segment in self.segments.drain(..count).collect::<Vec<_>>() {
             self.doom_segment(&segment, doomed)?;
         }
+
         self.truncate_epochs_to(first)?;
         self.trim_producers(doomed)
     }
