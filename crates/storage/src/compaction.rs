@@ -1,22 +1,23 @@
-//! Log compaction: keeps the last record of every key, with its offset and in its place.
+//! Log compaction keeps the last record of every key, at its original offset.
 //!
-//! A cleaning has two steps. First it reads the dirty part of the log into a map from key to last offset. Then it
-//! copies the log up to the end of that map, without the records that the map replaces. It does this group by group,
-//! where a group is a few neighbouring segments, and swaps each copy in:
+//! A cleaning has two passes. The first reads the dirty part of the log into a map from key to last offset. The second
+//! copies the log up to the end of that map, leaving out superseded records. It copies one group of adjacent segments at
+//! a time, and swaps each copy in. Only the steps marked `lock` hold the log's lock:
 //!
 //! ```text
-//!   lock    snapshot of the segments                          Log::prepare_cleaning
-//!           map; then per group: 0.log.cleaned, synced        Cleaning
-//!   lock    remove snapshots that need a removed marker       Log::remove_snapshot
+//!   lock    list the segments                                 Log::prepare_cleaning
+//!           build the map; per group, write 0.log.cleaned     Cleaning
+//!   lock    delete snapshots that need a removed marker       Log::remove_snapshot
 //!   lock    .cleaned -> .swap                                 Log::begin_swap
-//!           sync of the folder
+//!           sync the directory
 //!   lock    old files -> .deleted, .swap -> final names       Log::complete_swap
 //! ```
 //!
-//! Invariants: after a crash each group is complete, either as it was or cleaned. A segment is replaced only if it
-//! still has the bytes that were read. A batch is rewritten only if its checksum is right. A reader that has an old
-//! file open can go on reading; the file is deleted after `file.delete.delay.ms`. No producer snapshot has an
-//! open transaction whose marker is gone.
+//! Invariants: after a crash, each group is either entirely old or entirely cleaned. A segment is replaced only if it
+//! has not changed since it was read. A batch is rewritten only if its CRC is valid. A reader can keep using an old
+//! file that it has open, which is deleted after `file.delete.delay.ms`. No producer snapshot has an open transaction
+//! whose marker has been removed.
+//!
 //! Source: Kafka's `LogCleaner`, `Cleaner`; KIP-534.
 
 mod filter;
@@ -39,20 +40,19 @@ use crate::error::StorageError;
 
 /// The arguments of a cleaning.
 pub struct CleanArgs<'a> {
-    /// Now, milliseconds since 1970.
+    /// The current time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
-    /// Every assigned replica has the records below this offset. Tombstones and transaction markers from here on stay,
-    /// however old they are.
+    /// Every assigned replica has the records below this offset. Tombstones and transaction markers at or above it are
+    /// kept regardless of their age.
     pub replicated_offset: i64,
-    /// `log.cleaner.dedupe.buffer.size`: bytes that the map may take.
+    /// `log.cleaner.dedupe.buffer.size`: the maximum size of the offset map.
     pub memory_bytes: u64,
-    /// `log.cleaner.io.buffer.load.factor`: how much of the map may be in use.
+    /// `log.cleaner.io.buffer.load.factor`: how full the offset map may get.
     pub load_factor: f64,
-    /// Keys of the hash, random.
+    /// Randomly seeded hashers for the offset map.
     pub hashers: [RandomState; 2],
-    /// The cleaning calls this between batches, with the number of bytes that it has read and written
-    /// since the last call. The function may block, to limit the rate. If it returns true, the cleaning
-    /// ends with [`CleanError::Stopped`].
+    /// Called between batches with the number of bytes read and written since the last call. It may block to throttle
+    /// the cleaner. If it returns true, the cleaning ends with [`CleanError::Stopped`].
     pub stop: &'a dyn Fn(usize) -> bool,
 }
 
@@ -65,11 +65,11 @@ pub struct Cleaned {
     pub bytes_before: u64,
     /// Bytes of the cleaned segments.
     pub bytes_after: u64,
-    /// The number of records that were removed, without transaction markers.
+    /// Number of removed records, not counting transaction markers.
     pub records_removed: u64,
 }
 
-/// Why a cleaning ended early. The log is complete in any case.
+/// Why a cleaning ended early. The log remains consistent in every case.
 #[derive(Debug, thiserror::Error)]
 pub enum CleanError {
     /// IO error. The caller takes the directory offline, unless the disk is only full.
@@ -80,7 +80,7 @@ pub enum CleanError {
     Corrupt {
         /// The segment.
         base_offset: i64,
-        /// Byte in its `.log` file.
+        /// Byte position in its `.log` file.
         position: u64,
         /// What is wrong.
         reason: String,

@@ -1,6 +1,6 @@
-//! The settings of one log: the topic configurations that storage uses.
+//! The configuration of one log: the topic properties that storage uses.
 
-/// Settings of one log, under Kafka's topic-level names; `_ms` are milliseconds, `_bytes` are bytes.
+/// The configuration of one log, named after Kafka's topic properties.
 ///
 /// A limit of -1 means "no limit" where Kafka says so (`retention_ms`, `retention_bytes`).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -9,12 +9,11 @@ pub struct LogConfig {
     pub segment_bytes: u32,
     /// `segment.ms`: a non-empty segment older than this is rolled by the next append.
     pub segment_ms: i64,
-    /// `segment.jitter.ms`: upper bound of the time by which `segment_ms` is shortened.
-    /// Each segment has its own value.
+    /// `segment.jitter.ms`: each segment rolls early by its own amount, up to this limit.
     pub segment_jitter_ms: i64,
     /// `segment.index.bytes`: size limit of an offset or time index; a full one rolls the segment.
     pub segment_index_bytes: u32,
-    /// `preallocate`: a new segment takes `segment_bytes` of the disk at once.
+    /// `preallocate`: a new segment reserves `segment_bytes` of disk space up front.
     pub preallocate: bool,
     /// `index.interval.bytes`: an index entry is added when more than this was appended since the last one.
     pub index_interval_bytes: u32,

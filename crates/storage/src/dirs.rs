@@ -1,11 +1,10 @@
-//! A log directory: its lock, its identity, the files that it has once for all of its logs,
-//! and the folders of replicas.
+//! A log directory: its lock, its identity, the files that all its logs share, and the replicas' directories.
 //!
-//! Invariants: the lock is taken before anything else in the directory is opened or written, and held until the
-//! [`LogDir`] is dropped. So a second process on the same directory does no harm. Small files are always replaced as
-//! a whole ([`crate::durable`]).
+//! Invariants: the lock is taken before anything else in the directory is opened or written, and is held until the
+//! [`LogDir`] is dropped. So a second process on the same directory does no harm. Small files are always replaced
+//! atomically ([`crate::durable`]).
 //!
-//! Each file is either synced with its directory before anything depends on it, or rebuilt:
+//! Each file is either synced with its directory before anything depends on it, or can be rebuilt:
 //!
 //! | file | synced | if it is missing, empty or zero-filled |
 //! |---|---|---|
@@ -41,7 +40,7 @@ pub use meta_properties::{MetaProperties, MetaPropertiesError};
 pub use partition_metadata::{read_partition_metadata, remove_partition_metadata, write_partition_metadata};
 pub use versions::{UNKNOWN_REMEDY, check_versions};
 
-/// Folder of the metadata log in the metadata log directory. It is no replica of a topic.
+/// The subdirectory of the metadata log, which is not a topic partition.
 pub const CLUSTER_METADATA_DIR: &str = "__cluster_metadata-0";
 /// The file that keeps other processes out of a log directory.
 const LOCK_FILE: &str = ".lock";
@@ -60,7 +59,7 @@ pub enum DirError {
     /// The content of a file in the directory is malformed.
     #[error("{path}: {reason}")]
     Malformed {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
         /// What is wrong with it.
         reason: String,
@@ -74,14 +73,14 @@ pub enum Checkpoint {
     RecoveryPoint,
     /// `replication-offset-checkpoint`: high watermarks.
     HighWatermark,
-    /// `log-start-offset-checkpoint`: holds only logs that start above the base offset of their first segment.
+    /// `log-start-offset-checkpoint`: only lists logs that start above the base offset of their first segment.
     LogStart,
     /// `cleaner-offset-checkpoint`: the offset where the next compaction begins.
     Cleaner,
 }
 
 impl Checkpoint {
-    /// All checkpoints, in the order in which they are written at a stop.
+    /// All checkpoints, in the order in which they are written at shutdown.
     pub const ALL: [Checkpoint; 4] =
         [Checkpoint::RecoveryPoint, Checkpoint::LogStart, Checkpoint::HighWatermark, Checkpoint::Cleaner];
 
@@ -129,18 +128,18 @@ impl LogDir {
         Ok(durable::replace(&self.path.join(meta_properties::FILE), properties.to_text().as_bytes())?)
     }
 
-    /// Reads the clean-shutdown mark, if there is one.
+    /// Reads the clean shutdown marker, if there is one.
     pub fn clean_shutdown(&self) -> Result<Option<CleanShutdown>, DirError> {
         clean_shutdown::read(&self.path)
     }
 
-    /// Removes the clean-shutdown mark durably. The caller does this before the first change to a log.
+    /// Durably removes the clean shutdown marker. The caller does this before the first change to any log.
     pub fn remove_clean_shutdown(&self) -> Result<(), DirError> {
         clean_shutdown::remove(&self.path)
     }
 
-    /// Writes the clean-shutdown mark. The caller does this last, after all logs are flushed
-    /// and all checkpoints written.
+    /// Writes the clean shutdown marker. The caller does this last, after flushing all logs and writing all
+    /// checkpoints.
     pub fn write_clean_shutdown(&self, broker_epoch: i64) -> Result<(), DirError> {
         clean_shutdown::write(&self.path, broker_epoch)
     }
@@ -150,10 +149,13 @@ impl LogDir {
     /// After [`DirError::Malformed`] the node can still start: a full scan of the logs finds all these offsets again.
     pub fn read_checkpoint(&self, kind: Checkpoint) -> Result<HashMap<TopicPartition, i64>, DirError> {
         let path = self.path.join(kind.file_name());
-        // Apache Kafka leaves this file empty until it cleans. Any other empty file may have lost its content.
+
+        // Apache Kafka leaves this file empty until its first cleaning. Any other empty checkpoint may have lost its
+        // content.
         if kind == Checkpoint::Cleaner && fs::metadata(&path).is_ok_and(|file| file.len() == 0) {
             return Ok(HashMap::new());
         }
+
         offset_checkpoint::read(&path)
     }
 
@@ -167,28 +169,28 @@ impl LogDir {
         Ok(durable::replace(&self.path.join(kind.file_name()), text.as_bytes())?)
     }
 
-    /// Lists the folders of replicas, without the folder of the metadata log, in no order.
+    /// Lists the replicas' directories in no particular order, excluding the metadata log.
     ///
-    /// A folder whose name Kafka does not know is an error, as in Kafka. Files and folders that
-    /// begin with a dot are skipped.
+    /// As in Kafka, a directory with an unrecognized name is an error. Plain files and hidden directories are skipped.
     pub fn partition_dirs(&self) -> Result<Vec<(PathBuf, PartitionDir)>, DirError> {
         let mut found = Vec::new();
         for entry in fs::read_dir(&self.path).map_err(StorageError::of("list", &self.path))? {
             let entry = entry.map_err(StorageError::of("list", &self.path))?;
             let name = entry.file_name().to_string_lossy().into_owned();
-            let passed = name.starts_with('.')
+            let is_ignored = name.starts_with('.')
                 || ["lost+found", "remote-log-index-cache", CLUSTER_METADATA_DIR].contains(&&*name);
-            if passed {
+            if is_ignored {
                 continue;
             }
 
-            // As in Kafka, a replica's folder may be a symbolic link.
+            // As in Kafka, a replica's directory may be a symbolic link.
             let kind = entry.file_type().map_err(StorageError::of("stat", entry.path()))?;
             let parsed = PartitionDir::parse(&name);
             let is_linked = kind.is_symlink() && parsed.is_some() && entry.path().is_dir();
             if !kind.is_dir() && !is_linked {
                 continue;
             }
+
             match parsed {
                 Some(dir) => found.push((entry.path(), dir)),
                 None => {
@@ -205,19 +207,20 @@ impl LogDir {
         Ok(found)
     }
 
-    /// The path of a replica's folder, which need not exist.
+    /// The path of a replica's directory, which need not exist.
     pub fn partition_path(&self, partition: &TopicPartition) -> PathBuf {
         self.path.join(partition.to_string())
     }
 
-    /// The name of the folder that is at the path of this replica, but belongs to a topic whose name differs in letter case.
-    /// There is such a folder only if the directory [`ignores_case`].
+    /// If this replica's path is taken by another topic whose name differs only in case, returns the name of that
+    /// directory. This can only happen if the log directory [`ignores_case`].
     pub fn namesake(&self, partition: &TopicPartition) -> Result<Option<String>, StorageError> {
         let wanted = partition.to_string();
         if !self.path.join(&wanted).exists() {
             return Ok(None);
         }
-        // Only the listing has the names as they were given.
+
+        // Only a listing shows the names in their original case.
         let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let entries = entries.map_err(StorageError::of("list", &self.path))?;
         let folders = entries.iter().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
@@ -226,9 +229,9 @@ impl LogDir {
         Ok(if alike.contains(&wanted) { None } else { alike.pop() })
     }
 
-    /// Renames the folder of a replica to mark it as deleted (`delete`), stray (`stray`) or being moved
-    /// (`future`). The caller removes a deleted folder later with [`remove_dir`]. `id` must be new. The new name
-    /// is durable after [`LogDir::sync`].
+    /// Renames a replica's directory to mark it as deleted (`delete`), stray (`stray`) or being moved (`future`). `id`
+    /// must be unique. The new name is durable after [`LogDir::sync`]. The caller later removes a deleted directory
+    /// with [`remove_dir`].
     pub fn mark_dir(
         &self,
         dir: &Path,
@@ -241,7 +244,8 @@ impl LogDir {
         Ok(to)
     }
 
-    /// Copies the checkpointed log start of a replica into its folder, before the checkpoint forgets the replica.
+    /// Copies a replica's checkpointed log start offset into its own directory, before the replica is dropped from the
+    /// checkpoint.
     pub fn save_log_start(&self, folder: &Path, partition: &TopicPartition) -> Result<(), DirError> {
         let log_starts = self.read_checkpoint(Checkpoint::LogStart).unwrap_or_default();
         let Some(&offset) = log_starts.get(partition) else { return Ok(()) };
@@ -249,7 +253,7 @@ impl LogDir {
         Ok(durable::replace(&folder.join(Checkpoint::LogStart.file_name()), text.as_bytes())?)
     }
 
-    /// Returns and removes what [`LogDir::save_log_start`] has left in a folder.
+    /// Returns and removes the offset that [`LogDir::save_log_start`] left in a replica's directory.
     pub fn take_log_start(folder: &Path, partition: &TopicPartition) -> Result<Option<i64>, DirError> {
         let path = folder.join(Checkpoint::LogStart.file_name());
         let Some(offset) = offset_checkpoint::read(&path).unwrap_or_default().remove(partition) else {
@@ -259,20 +263,20 @@ impl LogDir {
         Ok(Some(offset))
     }
 
-    /// Makes the logs of all replicas durable at once. At a stop this takes less time than one sync per file.
+    /// Syncs the logs of all replicas at once. At shutdown, this is faster than syncing each file.
     pub fn sync_filesystem(&self) -> Result<(), DirError> {
         if durable::is_kept(&self.path) { Ok(self.lock.sync_logs(&self.path)?) } else { Ok(()) }
     }
 
-    /// Whether [`LogDir::sync_filesystem`] is one call of the system, however many logs there are.
+    /// Whether [`LogDir::sync_filesystem`] is a single system call, regardless of the number of logs.
     pub const SYNCS_IN_ONE_CALL: bool = DirLock::SYNCS_IN_ONE_CALL;
 
-    /// [`write_partition_metadata`] for many folders of this directory. Syncs the whole file system, and no file alone.
+    /// Like [`write_partition_metadata`] for many replicas. Syncs the whole file system instead of each file.
     pub fn write_topic_ids(&self, folders: &[(PathBuf, Uuid)]) -> Result<(), DirError> {
         partition_metadata::write_many(folders, || self.sync_filesystem())
     }
 
-    /// Makes it durable that folders in the directory were created, renamed or removed.
+    /// Makes the creation, renaming and removal of subdirectories durable.
     pub fn sync(&self) -> Result<(), DirError> {
         Ok(durable::sync_dir(&self.path)?)
     }
@@ -283,7 +287,7 @@ impl LogDir {
 pub struct VolumeSpace {
     /// The capacity.
     pub total: u64,
-    /// What a process without privileges can still write.
+    /// The free space available to an unprivileged process.
     pub usable: u64,
 }
 
@@ -296,13 +300,13 @@ impl VolumeSpace {
     }
 }
 
-/// Whether names that differ only in letter case are the same file in a log directory, as is usual on macOS. The directory
-/// must have been locked once.
+/// Whether a log directory is on a case-insensitive file system, as is usual on macOS. This looks for the lock file, so
+/// the directory must have been locked before.
 pub fn ignores_case(dir: &Path) -> bool {
     dir.join(LOCK_FILE.to_ascii_uppercase()).exists()
 }
 
-/// Removes a folder with everything in it. A folder that does not exist is no error.
+/// Removes a directory recursively, and succeeds if it does not exist.
 pub fn remove_dir(path: &Path) -> Result<(), StorageError> {
     match fs::remove_dir_all(path) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(StorageError::of("remove", path)(e)),

@@ -1,6 +1,6 @@
-//! Syncs files and directories, and replaces files as a whole.
+//! Syncs files and directories, and replaces files atomically.
 //!
-//! Every sync of this crate goes through this module, which skips those below a [`ThrowAway`] directory.
+//! All syncs of this crate are controlled by this module, which skips them inside a [`ThrowAway`] directory.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -17,12 +17,12 @@ const VERIFY_CHUNK_BYTES: u64 = 4 << 20;
 
 static THROW_AWAY: RwLock<Vec<PathBuf>> = RwLock::new(Vec::new());
 
-/// A directory that does not outlive the process. Nothing in it is synced until this is dropped.
+/// Marks a temporary directory that does not outlive the process. Nothing in it is synced while this value exists.
 #[derive(Debug)]
 pub struct ThrowAway(PathBuf);
 
 impl ThrowAway {
-    /// Only paths that begin with `root` as it is written here count. No link is followed.
+    /// Disables syncs for all paths that start with `root`. Paths are compared literally, without resolving links.
     pub fn at(root: &Path) -> Self {
         THROW_AWAY.write().unwrap_or_else(PoisonError::into_inner).push(root.to_owned());
         Self(root.to_owned())
@@ -35,31 +35,33 @@ impl Drop for ThrowAway {
     }
 }
 
-/// Whether what is at `path` must survive a crash of the machine.
+/// Whether the file or directory at `path` must survive a machine crash.
 pub fn is_kept(path: &Path) -> bool {
     !THROW_AWAY.read().unwrap_or_else(PoisonError::into_inner).iter().any(|root| path.starts_with(root))
 }
 
-/// [`File::sync_all`] for the file at `path`, or in the directory `path`.
+/// Calls [`File::sync_all`], unless `path` (the file or its directory) is in a throwaway directory.
 pub fn sync_all(file: &File, path: &Path) -> io::Result<()> {
     if is_kept(path) { file.sync_all() } else { Ok(()) }
 }
 
-/// [`File::sync_data`] for the file at `path`, or in the directory `path`.
+/// Calls [`File::sync_data`], unless `path` (the file or its directory) is in a throwaway directory.
 pub fn sync_data(file: &File, path: &Path) -> io::Result<()> {
     if is_kept(path) { file.sync_data() } else { Ok(()) }
 }
 
-/// Syncs a file that an earlier process has written, and makes sure that the disk has what a read returns.
+/// Syncs a file written by an earlier process, and makes sure that the disk matches the page cache.
 ///
-/// After a failed sync, Linux keeps the pages in its cache as if they were written, and later syncs skip them. So each part of
-/// the file is read once more from the disk, and written again if it differs. Only dropping the pages would lose their data.
+/// After a failed sync, Linux marks the pages as clean but keeps them cached, so later syncs skip them. This function
+/// rereads each chunk from the disk, and rewrites it if it differs from the cache. Merely evicting the pages would lose
+/// their data.
 pub fn sync_and_verify(path: &Path) -> io::Result<()> {
     if !is_kept(path) {
         return Ok(());
     }
 
-    // Dirty pages cannot be evicted. An error here may be the late report of a write that the comparison finds anyway.
+    // Sync first, because dirty pages cannot be evicted. An error may just be the delayed report of an old write
+    // failure, which the comparison will find anyway, so try twice.
     let file = File::open(path)?;
     file.sync_data().or_else(|_| file.sync_data())?;
 
@@ -91,10 +93,12 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
     let temporary = PathBuf::from(temporary);
+
     let mut file = File::create(&temporary).map_err(StorageError::of("create", &temporary))?;
     file.write_all(content).map_err(StorageError::of("write", &temporary))?;
     sync_all(&file, path).map_err(StorageError::of("sync", &temporary))?;
     drop(file);
+
     fs::rename(&temporary, path).map_err(StorageError::of("rename", &temporary))?;
     match path.parent() {
         Some(parent) => sync_dir(parent),
@@ -106,12 +110,13 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
 pub fn create_dir_all(path: &Path) -> io::Result<()> {
     let missing: Vec<&Path> = path.ancestors().take_while(|dir| !dir.is_dir()).collect();
     fs::create_dir_all(path)?;
-    // The parent of a relative path with one component is empty.
+
+    // Joining with `.` handles a relative path of one component, whose parent is empty.
     let mut parents = missing.iter().filter(|dir| is_kept(dir)).filter_map(|dir| dir.parent());
     parents.try_for_each(|parent| File::open(Path::new(".").join(parent))?.sync_all())
 }
 
-/// Syncs a directory, so that files created, renamed or removed in it stay so after a crash.
+/// Syncs a directory, so that creations, renames and deletions in it survive a crash.
 pub fn sync_dir(path: &Path) -> Result<(), StorageError> {
     if !is_kept(path) {
         return Ok(());
@@ -125,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_below_a_throw_away_directory_is_not_kept() {
+    fn syncs_are_skipped_only_inside_a_throw_away_directory() {
         let kept =
             || ["/gone/a", "/gone/a/1/x.log", "/gone/ab", "/gone"].map(|path| is_kept(Path::new(path)));
         let root = ThrowAway::at(Path::new("/gone/a"));

@@ -29,8 +29,8 @@ impl StorageError {
         move |source| StorageError { operation, path: path.into(), source }
     }
 
-    /// Marks the error as one that is no shortage ([`is_shortage`]). For an operation that failed half way: it has
-    /// changed the log, so the caller cannot simply try it again.
+    /// Makes [`is_shortage`] false for this error. Use it when an operation failed halfway and has already changed the
+    /// log, so that the caller cannot simply retry.
     pub(crate) fn lasting(self) -> StorageError {
         let source = if is_shortage(&self) { io::Error::other(self.source.to_string()) } else { self.source };
         StorageError { source, ..self }
@@ -51,13 +51,13 @@ impl StorageError {
     }
 }
 
-/// A file was closed to make room for others, and has gone since.
+/// The open file cache closed a file, which was then deleted before it could be reopened.
 #[derive(Debug, thiserror::Error)]
 #[error("the file was deleted while it was closed to stay within the open file limit")]
 pub(crate) struct Closed;
 
-/// Whether an operation failed because the process cannot open more files or gets no more memory. The disk has not
-/// failed, the log is unchanged, and the same operation may succeed later.
+/// Whether an operation failed because the process ran out of file descriptors or memory. The disk is fine, the log is
+/// unchanged, and a retry may succeed.
 pub fn is_shortage(error: &(dyn Error + 'static)) -> bool {
     let causes = std::iter::successors(Some(error), |error| (*error).source());
     causes.filter_map(|error| error.downcast_ref::<io::Error>()).any(|error| {
@@ -87,7 +87,7 @@ pub enum ReadError {
     Corrupt {
         /// The segment.
         base_offset: i64,
-        /// Byte in its `.log` file.
+        /// Byte position in its `.log` file.
         position: u64,
     },
 }

@@ -3,14 +3,14 @@
 //!   file:    │ block 0 │ block 1 │ … │ tail, as far as it is written │
 //!   memory:  │ first   │ first   │ … │ tail: all entries             │   and a block for each reader
 //!
-//! A segment of 1 GB has 250,000 entries, so most of them stay in the file. The tail is written in groups. An
-//! index needs to be complete on the disk only when its segment is synced, because a segment that is not
-//! synced is scanned after a crash.
+//! A 1 GB segment has 250,000 entries, so most of them stay on disk, and new entries are written one block at a time.
+//! An index only has to be complete on disk when its segment is synced, because unsynced segments are scanned after a
+//! crash.
 //!
-//! Invariants: entries increase strictly. Full blocks are in the file, and after an [`Index::write`] the file
-//! holds exactly the entries. The tail is empty only if there is no entry. The content of a file is always
-//! checked: if it is bad, [`Index::load`] returns `None` and a lookup fails. Callers check an entry against
-//! the batch that it points to.
+//! Invariants: entries are strictly increasing. All full blocks are in the file, and after [`Index::write`] the file
+//! holds exactly the entries. The tail is empty only if the index is. File contents are never trusted: if they are
+//! invalid, [`Index::load`] returns `None` and a lookup fails. Callers check each entry against the batch that it
+//! points to.
 
 use std::fs::{self, File};
 use std::io;
@@ -19,17 +19,17 @@ use std::path::{Path, PathBuf};
 
 use crate::names::FilePath;
 
-/// Entries of a block. An idle index keeps one block in memory, so 1,000 partitions cost a few megabytes.
+/// Entries per block. An idle index keeps one block in memory, so 1,000 partitions cost a few megabytes.
 const BLOCK_ENTRIES: usize = 128;
-/// Readers at different places for which a segment remembers where they are. Each keeps 1 KiB of the index in memory.
+/// How many readers at different positions a segment keeps cached state for. Each holds 1 KiB of the index in memory.
 pub(crate) const MAX_TRACKED_READERS: usize = 128;
 
 /// An entry of fixed size.
 pub(crate) trait Entry: Copy + PartialEq + std::fmt::Debug {
-    /// Bytes in the file.
+    /// Size of an encoded entry in bytes.
     const SIZE: usize;
-    /// How many blocks of the last lookups an index keeps in memory.
-    const BLOCKS_SEEN: usize;
+    /// How many recently used blocks an index caches.
+    const CACHED_BLOCKS: usize;
     /// Appends the entry to `out`.
     fn encode(&self, out: &mut Vec<u8>);
     /// Reads an entry from exactly [`Entry::SIZE`] bytes.
@@ -62,7 +62,7 @@ fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 
 impl Entry for OffsetEntry {
     const SIZE: usize = 8;
-    const BLOCKS_SEEN: usize = MAX_TRACKED_READERS;
+    const CACHED_BLOCKS: usize = MAX_TRACKED_READERS;
 
     fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.relative.to_be_bytes());
@@ -86,7 +86,7 @@ impl Entry for OffsetEntry {
 impl Entry for TimeEntry {
     const SIZE: usize = 12;
     // Few clients search by timestamp.
-    const BLOCKS_SEEN: usize = 4;
+    const CACHED_BLOCKS: usize = 4;
 
     fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.timestamp.to_be_bytes());
@@ -110,23 +110,23 @@ impl Entry for TimeEntry {
 #[derive(Debug)]
 pub(crate) struct Index<E> {
     path: FilePath,
-    /// `None` until the first block is full. That takes half a megabyte of records.
+    /// `None` until the first block is full, which takes half a megabyte of records by default.
     blocks: Option<Box<Blocks<E>>>,
     /// The entries after the full blocks.
     tail: Vec<E>,
-    /// How many of `tail` are in the file.
+    /// How many entries of `tail` are in the file.
     written: usize,
-    /// The file may be longer than its entries: Kafka preallocated it, or entries were removed in memory only.
+    /// The file may be longer than its entries, because Kafka preallocated it or entries were only removed in memory.
     slack: bool,
 }
 
-/// What an index has in memory of its full blocks.
+/// The in-memory state for the full blocks of an index.
 #[derive(Debug)]
 struct Blocks<E> {
-    /// The first entry of each.
+    /// The first entry of each block.
     firsts: Vec<E>,
-    /// The full blocks of the last lookups, with their numbers. A reader that follows the log
-    /// needs the same block many times, and then the next one.
+    /// Recently used blocks, with their numbers. A sequential reader needs the same block many times, and then the next
+    /// one.
     seen: Vec<(usize, Vec<E>)>,
 }
 
@@ -156,7 +156,7 @@ impl<E: Entry> Index<E> {
 
     /// Reads the file; `None` if it is missing or its content is not an index.
     ///
-    /// Zeros after the entries are no error: Kafka preallocates index files.
+    /// Trailing zeros are allowed, because Kafka preallocates index files.
     pub(crate) fn load(path: impl Into<FilePath>) -> io::Result<Option<Self>> {
         let mut index = Index::empty(path.into());
         let bytes = match fs::read(index.path()) {
@@ -164,6 +164,8 @@ impl<E: Entry> Index<E> {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(e),
         };
+
+        // Take entries for as long as they increase. Whatever follows must be zeros.
         for chunk in bytes.chunks_exact(E::SIZE) {
             let entry = E::decode(chunk);
             if !entry.follows(index.last()) {
@@ -172,6 +174,7 @@ impl<E: Entry> Index<E> {
             index.add(entry);
             index.written = index.tail.len();
         }
+
         let used = index.len() * E::SIZE;
         if bytes[used..].iter().any(|&byte| byte != 0) {
             return Ok(None);
@@ -180,16 +183,15 @@ impl<E: Entry> Index<E> {
         Ok(Some(index))
     }
 
-    /// Reads only the last entry. The outer `None` means that the file is missing or was not cut to its used size;
-    /// the inner `None` means that it is empty.
+    /// Reads only the last entry. The outer `None` means that the file is missing or was not trimmed to its entries.
+    /// The inner `None` means that it is empty.
     pub(crate) fn last_on_disk(path: &Path) -> io::Result<Option<Option<E>>> {
         let file = match File::open(path) {
             Ok(file) => file,
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(e),
         };
-        let mut bytes = [0; 16];
-        let bytes = &mut bytes[..E::SIZE];
+
         let len = file.metadata()?.len();
         if len == 0 {
             return Ok(Some(None));
@@ -197,6 +199,9 @@ impl<E: Entry> Index<E> {
         if len % E::SIZE as u64 != 0 {
             return Ok(None);
         }
+
+        let mut bytes = [0; 16];
+        let bytes = &mut bytes[..E::SIZE];
         file.read_exact_at(bytes, len - E::SIZE as u64)?;
         let entry = E::decode(bytes);
         Ok(entry.follows(None).then_some(Some(entry)))
@@ -212,8 +217,8 @@ impl<E: Entry> Index<E> {
         self.tail.last()
     }
 
-    /// Adds an entry, and writes the tail when a block is full. An entry that may not follow the last one
-    /// ([`Entry::follows`]) is left out.
+    /// Adds an entry, and writes the tail once it fills a block. An entry that does not increase ([`Entry::follows`])
+    /// is ignored.
     pub(crate) fn push(&mut self, entry: E) -> io::Result<()> {
         if entry.follows(self.last()) {
             self.add(entry);
@@ -229,16 +234,18 @@ impl<E: Entry> Index<E> {
             self.tail.drain(..BLOCK_ENTRIES);
             self.written -= BLOCK_ENTRIES;
         }
-        // A small segment has only its final time entry.
+
+        // Allocate room for just one entry at first, since a small segment has only its final time index entry.
         self.tail.reserve_exact(usize::from(self.tail.is_empty()));
         self.tail.push(entry);
     }
 
-    /// Writes the entries that are not in the file yet. After an error the next call writes them again.
+    /// Writes the entries that are not in the file yet. After an error, the next call retries them.
     pub(crate) fn write(&mut self) -> io::Result<()> {
         if self.written == self.tail.len() && !self.slack {
             return Ok(());
         }
+
         let mut bytes = Vec::with_capacity((self.tail.len() - self.written) * E::SIZE);
         for entry in &self.tail[self.written..] {
             entry.encode(&mut bytes);
@@ -246,6 +253,7 @@ impl<E: Entry> Index<E> {
         let file = File::options().write(true).create(true).truncate(false).open(self.path())?;
         let written = self.firsts().len() * BLOCK_ENTRIES + self.written;
         file.write_all_at(&bytes, (written * E::SIZE) as u64)?;
+
         if self.slack {
             file.set_len((self.len() * E::SIZE) as u64)?;
             self.slack = false;
@@ -256,11 +264,11 @@ impl<E: Entry> Index<E> {
 
     /// Removes the first entry for which `keep` is false, and all entries after it.
     pub(crate) fn truncate_where(&mut self, keep: impl Fn(&E) -> bool) -> io::Result<()> {
+        // If the whole tail is removed, the last block with a remaining entry becomes the new tail.
         if !self.firsts().is_empty() && !self.tail.first().is_some_and(&keep) {
-            // The last block that stays, whole or in part, becomes the tail.
             let last = self.firsts().partition_point(&keep).saturating_sub(1);
             let Ok(block) = self.block(last) else {
-                // The index is rebuilt from the log when it is needed next.
+                // The block is unreadable. Delete the index, so that it is rebuilt from the log on next use.
                 return fs::remove_file(self.path());
             };
             self.tail = block.to_vec();
@@ -270,6 +278,7 @@ impl<E: Entry> Index<E> {
             blocks.seen.clear();
             self.slack = true;
         }
+
         let end = self.tail.partition_point(keep);
         self.tail.truncate(end);
         if self.written > end {
@@ -285,6 +294,8 @@ impl<E: Entry> Index<E> {
         if let Some(entry) = self.tail[..self.tail.partition_point(&below)].last() {
             return Ok(Some(*entry));
         }
+
+        // The entry is not in the tail, so find its block.
         let Some(last) = self.firsts().partition_point(&below).checked_sub(1) else { return Ok(None) };
         let block = self.block(last)?;
         Ok(block[..block.partition_point(below)].last().copied())
@@ -299,30 +310,36 @@ impl<E: Entry> Index<E> {
                 return Ok(Some(*entry));
             }
         }
+
+        // Otherwise, it is the first entry of the next block, or in the tail.
         Ok(self.firsts().get(next).or_else(|| self.tail.get(self.tail.partition_point(below))).copied())
     }
 
-    /// The entries of a full block.
+    /// The entries of a full block, from the cache or from the file.
     fn block(&mut self, number: usize) -> io::Result<&[E]> {
         if let Some(at) = self.blocks_mut().seen.iter().position(|(seen, _)| *seen == number) {
             return Ok(&self.blocks_mut().seen[at].1);
         }
+
         let entries = self.read_block(number)?;
         let seen = &mut self.blocks_mut().seen;
-        // The reader of the block before has moved on.
+
+        // Evict the preceding block, since its reader has probably moved on to this one. Otherwise, evict the oldest
+        // block if the cache is full.
         let before = seen.iter().position(|(seen, _)| seen + 1 == number);
-        if let Some(at) = before.or((seen.len() == E::BLOCKS_SEEN).then_some(0)) {
+        if let Some(at) = before.or((seen.len() == E::CACHED_BLOCKS).then_some(0)) {
             seen.remove(at);
         }
         seen.push((number, entries));
         Ok(&seen[seen.len() - 1].1)
     }
 
-    /// Reads the entries of a full block, and checks that they are the entries that were written.
+    /// Reads a full block from the file, and checks that its entries increase and start with the expected one.
     fn read_block(&self, number: usize) -> io::Result<Vec<E>> {
         let mut bytes = vec![0; BLOCK_ENTRIES * E::SIZE];
         File::open(self.path())?.read_exact_at(&mut bytes, (number * BLOCK_ENTRIES * E::SIZE) as u64)?;
         let entries: Vec<E> = bytes.chunks_exact(E::SIZE).map(E::decode).collect();
+
         let increases = entries.windows(2).all(|pair| pair[1].follows(Some(&pair[0])));
         if !increases || entries.first() != self.firsts().get(number) {
             return Err(io::Error::new(
@@ -343,9 +360,9 @@ impl<E: Entry> Index<E> {
 mod tests {
     use super::*;
 
-    /// Reads that begin at different places do not take each other's block.
+    /// Readers at different positions must not evict each other's blocks.
     #[test]
-    fn each_reader_keeps_its_block() {
+    fn block_cache_keeps_one_block_per_reader() {
         let dir = tempfile::tempdir().unwrap();
         let mut index = OffsetIndex::create(dir.path().join("0.index")).unwrap();
         for n in 1..=(BLOCK_ENTRIES * (2 * MAX_TRACKED_READERS + 1)) as u32 {
@@ -367,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_survive_the_file_and_zeros_after_them_do_not_matter() {
+    fn entries_round_trip_and_trailing_zeros_are_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("0.index");
         let mut index = OffsetIndex::create(path.clone()).unwrap();
@@ -392,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn every_entry_is_found_wherever_it_is() {
+    fn lookups_and_truncation_work_across_block_boundaries() {
         let dir = tempfile::tempdir().unwrap();
         for count in [0, 1, 127, 128, 129, 256, 300_u32] {
             let path = dir.path().join(format!("{count}.index"));
@@ -433,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_that_was_changed_is_not_believed() {
+    fn lookup_fails_if_a_block_changed_on_disk() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("0.index");
         let mut index = OffsetIndex::create(path.clone()).unwrap();
@@ -450,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn garbage_is_no_index() {
+    fn missing_or_malformed_index_is_not_loaded() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("0.timeindex");
         assert!(TimeIndex::load(path.clone()).unwrap().is_none(), "missing");

@@ -1,14 +1,15 @@
-//! The start offset of each leader epoch, and the file that keeps it (`leader-epoch-checkpoint`).
+//! The start offset of each leader epoch, and the format of `leader-epoch-checkpoint`. This module does no IO.
 //!
-//! Invariants: epochs and start offsets both increase from entry to entry, and none is negative. Nothing here does
-//! IO. When [`LeaderEpochs::assign`] reports a change, the caller writes [`LeaderEpochs::encode`] durably before it
-//! appends under the new epoch. After a truncation the caller may write it later, since a truncation can be repeated.
+//! Invariants: epochs and start offsets both increase from entry to entry, and neither is negative. When
+//! [`LeaderEpochs::assign`] reports a change, the caller writes [`LeaderEpochs::encode`] to the file before it appends
+//! in the new epoch. After a truncation, the write may be deferred, since a truncation can be repeated.
+//!
 //! Source: Kafka's `LeaderEpochFileCache`, `LeaderEpochCheckpointFile`; KIP-101, KIP-279.
 
 use std::fmt::Write;
 use std::ops::Range;
 
-/// Name of the file in a partition's folder.
+/// Name of the file in a partition's directory.
 pub const LEADER_EPOCH_FILE: &str = "leader-epoch-checkpoint";
 
 /// An epoch and the offset of its first record.
@@ -16,11 +17,11 @@ pub const LEADER_EPOCH_FILE: &str = "leader-epoch-checkpoint";
 pub struct EpochEntry {
     /// The leader epoch.
     pub epoch: i32,
-    /// Log end offset when the leader of this epoch began.
+    /// The log end offset at the time this epoch's leader took over.
     pub start_offset: i64,
 }
 
-/// Batches that follow each other in a log, and have the same epoch.
+/// Consecutive batches with the same leader epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct EpochRun {
     pub(crate) epoch: i32,
@@ -58,7 +59,7 @@ impl LeaderEpochs {
         LeaderEpochs::default()
     }
 
-    /// Parses the content of the file. If two entries contradict each other, the later one counts.
+    /// Parses the content of the file. If two entries conflict, the later one wins.
     pub fn parse(text: &str) -> Result<LeaderEpochs, EpochFileError> {
         let mut lines = text.lines();
         let version = lines.next().unwrap_or_default();
@@ -67,6 +68,7 @@ impl LeaderEpochs {
         }
         let count = lines.next().unwrap_or_default();
         let expected: usize = count.trim().parse().map_err(|_| EpochFileError::Line(count.to_owned()))?;
+
         let mut epochs = LeaderEpochs::new();
         let mut found = 0;
         for line in lines {
@@ -86,31 +88,37 @@ impl LeaderEpochs {
         text
     }
 
-    /// Notes that `epoch` begins at `start_offset`, and drops the entries that contradict it. Returns false if
-    /// nothing changed: the epoch is already the latest one, or a number is negative.
+    /// Records that `epoch` starts at `start_offset`, and drops conflicting entries. Returns false if nothing changed,
+    /// because the epoch is already the latest one or an argument is negative.
     pub fn assign(&mut self, epoch: i32, start_offset: i64) -> bool {
         let known =
             self.latest().is_some_and(|last| last.epoch == epoch && last.start_offset <= start_offset);
         if known || epoch < 0 || start_offset < 0 {
             return false;
         }
+
         while self.latest().is_some_and(|last| last.epoch >= epoch || last.start_offset >= start_offset) {
             self.entries.pop();
         }
-        // Most logs have few epochs, and a node may have very many logs.
+
+        // Grow by one entry only, since most logs have few epochs and a node may have very many logs.
         self.entries.reserve_exact(1);
         self.entries.push(EpochEntry { epoch, start_offset });
         true
     }
 
-    /// Corrects the entries that contradict batches of the log. Later entries go with them, so the caller passes all runs up to
-    /// the log end, in order. Returns true if that changed anything.
+    /// Corrects the entries that contradict a run of batches, and returns whether anything changed. All later entries
+    /// are dropped too, so the caller must pass every run up to the log end, in order.
     pub(crate) fn agree_with(&mut self, run: &EpochRun) -> bool {
+        // A later epoch cannot start within this run.
         let later = self.entries.iter().find(|entry| entry.epoch > run.epoch).map(|entry| entry.start_offset);
         let was_stale =
             later.is_some_and(|start| run.offsets.contains(&start) && self.truncate_from_end(start));
+
+        // The run's own epoch may be missing.
         let known = self.epoch_for_offset(run.offsets.start).or(self.earliest().map(|entry| entry.epoch));
         let was_missing = known < Some(run.epoch) && self.assign(run.epoch, run.offsets.start);
+
         was_stale || was_missing
     }
 
@@ -126,6 +134,8 @@ impl LeaderEpochs {
         if self.latest().is_some_and(|last| last.epoch == epoch) {
             return Some((epoch, log_end_offset));
         }
+
+        // An epoch ends where the next higher one starts.
         let above = self.entries.partition_point(|entry| entry.epoch <= epoch);
         let end = self.entries.get(above)?.start_offset;
         let floor = above.checked_sub(1).map_or(epoch, |at| self.entries[at].epoch);
@@ -148,6 +158,7 @@ impl LeaderEpochs {
         let Some(first) = above.checked_sub(1) else {
             return false;
         };
+
         let changed = first > 0 || self.entries[0].start_offset != start_offset;
         self.entries.drain(..first);
         self.entries[0].start_offset = start_offset;
@@ -202,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn text_as_kafka_writes_it() {
+    fn checkpoint_uses_kafkas_text_format() {
         assert_eq!(LeaderEpochs::parse("0\n1\n0 0\n"), Ok(of(&[(0, 0)])));
         assert_eq!(of(&[(0, 0), (3, 17)]).encode(), "0\n2\n0 0\n3 17\n");
         assert_eq!(LeaderEpochs::new().encode(), "0\n0\n");
@@ -214,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn assign_drops_what_contradicts() {
+    fn assign_drops_conflicting_entries() {
         let mut epochs = LeaderEpochs::new();
         assert!(epochs.assign(0, 0));
         assert!(!epochs.assign(0, 10));
@@ -229,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn end_offsets() {
+    fn epoch_ends_where_the_next_one_starts() {
         let epochs = of(&[(2, 5), (4, 11), (7, 20)]);
         assert_eq!(epochs.end_offset_for(7, 30), Some((7, 30)));
         assert_eq!(epochs.end_offset_for(8, 30), None);
@@ -243,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn truncation() {
+    fn truncation_at_either_end_drops_the_epochs_outside_the_log() {
         let all = of(&[(2, 5), (4, 11), (7, 20)]);
         let from_end = |offset| {
             let mut epochs = all.clone();

@@ -1,4 +1,4 @@
-//! The names of Kafka's files and folders.
+//! The names of Kafka's files and directories.
 
 mod file_path;
 
@@ -11,19 +11,19 @@ use uuid::Uuid;
 
 pub(crate) use file_path::FilePath;
 
-/// The highest log end, and the highest base offset of a segment. One is left, so that adding 1 cannot overflow.
+/// The maximum log end offset and segment base offset. It leaves room to add 1 without overflow.
 pub(crate) const MAX_END_OFFSET: i64 = i64::MAX - 1;
-/// Longest name of a folder.
+/// The maximum length of a directory name.
 const MAX_NAME: usize = 255;
 
-/// The file that keeps the bytes of a segment from `position` on.
+/// The path of the quarantined copy of the bytes at `position` in the segment at `path`.
 pub fn quarantine_path(path: &Path, position: u64) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(format!(".{position}.quarantined"));
     PathBuf::from(name)
 }
 
-/// The base offset of the segment and the position in the name of a [`quarantine_path`].
+/// Extracts the segment's base offset and the position from the file name of a [`quarantine_path`].
 pub(crate) fn parse_quarantine_name(name: &OsStr) -> Option<(i64, u64)> {
     let (segment, position) = name.to_str()?.strip_suffix(".quarantined")?.rsplit_once('.')?;
     let (_, base_offset) = FileKind::parse(segment)?;
@@ -52,7 +52,7 @@ impl fmt::Display for TopicPartition {
     }
 }
 
-/// The kind of a folder in a log directory.
+/// The kind of a subdirectory of a log directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PartitionDir {
     /// `<topic>-<partition>`: a replica.
@@ -66,13 +66,14 @@ pub enum PartitionDir {
 }
 
 impl PartitionDir {
-    /// Parses the name of a folder; `None` if it is not a name that Kafka gives.
+    /// Parses a directory name. Returns `None` if it does not follow Kafka's naming.
     pub fn parse(name: &str) -> Option<PartitionDir> {
         let marked = |suffix: &str| {
             let rest = name.strip_suffix(suffix)?;
             let (partition, id) = rest.rsplit_once('.')?;
             (id.len() == 32 && id.bytes().all(|b| b.is_ascii_hexdigit())).then_some(partition)
         };
+
         if marked("-delete").is_some() {
             return Some(PartitionDir::Deleted);
         }
@@ -90,11 +91,14 @@ impl PartitionDir {
 fn parse_topic_partition(name: &str) -> Option<TopicPartition> {
     let (topic, partition) = name.rsplit_once('-')?;
     let plain = !partition.is_empty() && partition.bytes().all(|b| b.is_ascii_digit());
-    (plain && !topic.is_empty()).then(|| Some(TopicPartition::new(topic, partition.parse().ok()?)))?
+    if !plain || topic.is_empty() {
+        return None;
+    }
+    Some(TopicPartition::new(topic, partition.parse().ok()?))
 }
 
-/// The new name of a replica's folder that is marked as deleted (`delete`), stray (`stray`) or being moved
-/// (`future`). As in Kafka, the topic name is cut if the name would be too long for a folder.
+/// The name of a replica's directory once it is marked as deleted (`delete`), stray (`stray`) or being moved
+/// (`future`). As in Kafka, the topic name is shortened if the result would be too long.
 pub fn marked_dir_name(partition: &TopicPartition, id: Uuid, mark: &str) -> String {
     let tail = format!("-{}.{}-{mark}", partition.partition, id.simple());
     let mut end = partition.topic.len().min(MAX_NAME.saturating_sub(tail.len()));
@@ -104,16 +108,16 @@ pub fn marked_dir_name(partition: &TopicPartition, id: Uuid, mark: &str) -> Stri
     format!("{}{tail}", &partition.topic[..end])
 }
 
-/// The one file in a replica's folder that Apache Kafka does not have. Because of its suffix, Apache Kafka and earlier releases
-/// remove it when they open the log, so it cannot outlive their changes.
+/// The only regular file in a replica's directory that Apache Kafka does not have. Its `.deleted` suffix makes Apache
+/// Kafka and earlier releases remove it when they open the log, so it cannot become stale through their changes.
 pub const MANIFEST_FILE: &str = "minikafka-manifest.may-be.deleted";
 
-/// The offset in `<first missing offset>.missing`, the file with which data formats 2 and 3 remember a loss.
+/// Parses `<first missing offset>.missing`, the marker file in which data formats 2 and 3 recorded lost records.
 pub(crate) fn missing_offset(name: &OsStr) -> Option<i64> {
     name.to_str()?.strip_suffix(".missing")?.parse().ok()
 }
 
-/// The kinds of files in a replica's folder whose names start with an offset.
+/// The kinds of files in a replica's directory that are named after an offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum FileKind {
     /// `.log`
@@ -156,6 +160,7 @@ impl FileKind {
             [FileKind::Log, FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex, FileKind::Snapshot]
                 .into_iter()
                 .find(|kind| kind.suffix() == &name[dot..])?;
+
         let digits = &name[..dot];
         let plain = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
         let offset = digits.parse().ok().filter(|offset| plain && *offset <= MAX_END_OFFSET)?;
@@ -168,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn folder_names_are_kafkas() {
+    fn partition_directory_names_match_kafka() {
         let orders = TopicPartition::new("my-orders", 12);
         assert_eq!(PartitionDir::parse("my-orders-12"), Some(PartitionDir::Current(orders.clone())));
         let deleted = marked_dir_name(&orders, Uuid::from_u128(0x0b1c_788f), "delete");

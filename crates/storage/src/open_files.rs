@@ -1,11 +1,14 @@
-//! The `.log` files that are open: a cache with a bound, for the whole process.
+//! A process-wide, bounded cache of open `.log` files.
 //!
-//! A [`CachedFile`] stands for one file, open or not. Above the bound, files that were not used lately are closed (the clock
-//! algorithm). The next use opens them again. So no number of partitions, segments or slow readers uses up the descriptors.
+//! A [`CachedFile`] represents one file, whether or not it is currently open. When the limit is exceeded, files that
+//! have not been used recently are closed (the clock algorithm), and are reopened on their next use. So no number of
+//! partitions, segments or slow readers can exhaust the file descriptors.
 //!
-//! Invariants: a file is never closed during a call. A file that is opened again is the same file, not one that has its name now.
+//! Invariants: a file is never closed while it is in use. Reopening always yields the same file, and never a new one
+//! that has taken its name.
 //!
-//! A file can be closed before it is synced. Linux still reports a failed write to the next sync, as long as it has the inode in memory.
+//! A file may be closed before it is synced. Linux still reports a failed write to the next sync, as long as the inode
+//! is in memory.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -21,7 +24,7 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use crate::error::{Closed, is_shortage};
 use crate::names::FilePath;
 
-/// Descriptors belong to the process, so all of its nodes share them.
+/// The descriptor limit applies to the process, so all nodes in it share one cache.
 pub(crate) static OPEN_FILES: OpenFiles = OpenFiles::new(usize::MAX);
 
 /// Sets how many `.log` files the process keeps open.
@@ -33,7 +36,7 @@ pub fn limit_open_files(limit: usize) {
 pub(crate) struct OpenFiles {
     limit: AtomicUsize,
     count: AtomicUsize,
-    /// Each open file, and some that were dropped since. The first is the next to be looked at.
+    /// All open files in eviction order, and some that have since been dropped.
     clock: Mutex<VecDeque<Weak<CachedFile>>>,
 }
 
@@ -60,21 +63,25 @@ impl OpenFiles {
         Ok(cached)
     }
 
-    /// Counts a file that was opened, and closes others for it.
+    /// Registers a newly opened file, and closes others if that exceeds the limit.
     fn add(&self, added: &Arc<CachedFile>) {
         let count = self.count.fetch_add(1, Ordering::Relaxed) + 1;
-        // In two rounds, each file has lost its mark.
+
+        // Two rounds are enough: the first clears each file's used flag, and the second can close it.
         let rounds = 2 * self.clock.lock().len();
         for _ in 0..rounds {
             if self.count.load(Ordering::Relaxed) <= self.limit.load(Ordering::Relaxed) {
                 break;
             }
             let Some(next) = self.clock.lock().pop_front() else { break };
-            // Closing can wait for a disk, so the clock is not locked meanwhile.
+
+            // Closing can block on the disk, so the queue is not locked during it.
             if next.upgrade().is_some_and(|file| !file.close_if_unused()) {
                 self.clock.lock().push_back(next);
             }
         }
+
+        // Occasionally purge the entries of dropped files.
         let mut clock = self.clock.lock();
         if clock.len() > 2 * count {
             clock.retain(|file| file.strong_count() > 0);
@@ -83,7 +90,8 @@ impl OpenFiles {
     }
 }
 
-/// The inode, and the time of creation if the file system has it: a new file often gets the inode of a deleted one.
+/// Identifies a file by its inode and, if available, its creation time, because a new file often reuses a deleted
+/// file's inode.
 type Identity = (u64, Option<SystemTime>);
 
 fn open(path: &Path, create: bool) -> io::Result<(File, Identity)> {
@@ -99,12 +107,13 @@ pub(crate) struct CachedFile {
     path: FilePath,
     identity: Identity,
     file: RwLock<Option<File>>,
-    /// Whether it was used since the clock passed it.
+    /// Whether the file has been used since the clock hand last passed it.
     is_used: AtomicBool,
 }
 
 impl CachedFile {
-    /// Calls `f` with the open file. If it cannot be opened again, the error [`is_shortage`].
+    /// Calls `f` with the open file, reopening it if necessary. If reopening fails, [`is_shortage`] is true for the
+    /// error.
     pub(crate) fn with<T>(self: &Arc<Self>, f: impl FnOnce(&File) -> io::Result<T>) -> io::Result<T> {
         self.is_used.store(true, Ordering::Relaxed);
         let mut open = self.file.read_recursive();
@@ -113,36 +122,41 @@ impl CachedFile {
                 return f(file);
             }
             drop(open);
-            open = self.open_again()?;
+            open = self.reopen()?;
         }
     }
 
     #[cold]
-    fn open_again(self: &Arc<Self>) -> io::Result<RwLockReadGuard<'_, Option<File>>> {
+    fn reopen(self: &Arc<Self>) -> io::Result<RwLockReadGuard<'_, Option<File>>> {
         let same = |path: &Path| match open(path, false) {
             Ok((file, identity)) if identity == self.identity => Ok(file),
             Err(error) if is_shortage(&error) => Err(error),
-            // The log knows whether the file should be there, and tells if the disk has failed.
+            // Do not report a disk failure here. The log knows whether the file should still exist, and reports that
+            // itself.
             _ => Err(io::Error::other(Closed)),
         };
+
+        // The segment may have been renamed for deletion in the meantime.
         let path = self.path.to_path_buf();
         let file = same(&path).or_else(|error| same(&path.with_added_extension("deleted")).or(Err(error)))?;
-        // Whoever has the lock is about to use the open file, or to find it closed.
-        let Some(mut place) = self.file.try_write().filter(|place| place.is_none()) else {
+
+        // If another thread holds the lock or has already reopened the file, let the caller check again.
+        let Some(mut slot) = self.file.try_write().filter(|slot| slot.is_none()) else {
             return Ok(self.file.read_recursive());
         };
-        *place = Some(file);
-        let open = RwLockWriteGuard::downgrade(place);
+        *slot = Some(file);
+        let open = RwLockWriteGuard::downgrade(slot);
         self.cache.add(self);
         Ok(open)
     }
 
-    /// Returns whether it has closed the file.
+    /// Closes the file unless it was used recently or is in use. Returns whether it did.
     fn close_if_unused(&self) -> bool {
         if self.is_used.swap(false, Ordering::Relaxed) {
             return false;
         }
-        let Some(file) = self.file.try_write().and_then(|mut place| place.take()) else { return false };
+
+        let Some(file) = self.file.try_write().and_then(|mut slot| slot.take()) else { return false };
         self.cache.count.fetch_sub(1, Ordering::Relaxed);
         drop(file);
         true
@@ -179,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn many_threads_use_many_files_with_few_descriptors() {
+    fn open_files_stay_near_the_limit_under_concurrent_use() {
         static CACHE: OpenFiles = OpenFiles::new(5);
         let temp = tempfile::tempdir().unwrap();
         let files = files(&CACHE, temp.path(), 40);
@@ -201,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_closed_file_is_never_taken_for_the_one_that_has_its_name_now() {
+    fn reopening_never_returns_a_new_file_with_the_same_name() {
         static CACHE: OpenFiles = OpenFiles::new(1);
         let temp = tempfile::tempdir().unwrap();
         let files = files(&CACHE, temp.path(), 3);

@@ -1,19 +1,19 @@
-//! The state of a partition's producers: the last batches of each producer, for
-//! idempotence, and the open transactions.
+//! The producer state of a partition: each producer's last batches, for idempotence, and the open transactions.
 //!
-//! An append in a leader has four steps:
+//! A leader appends in four steps:
 //! 1. The log assigns offsets.
-//! 2. [`ProducerStates::prepare`] checks the batches, or finds out that they were sent before.
+//! 2. [`ProducerStates::prepare`] validates the batches, or detects a duplicate.
 //! 3. The log writes the bytes.
 //! 4. [`ProducerStates::commit`] applies the change.
 //!
-//! Followers and recovery call [`ProducerStates::replay`] for each batch. It accepts everything
-//! that a leader has accepted.
+//! Followers and recovery call [`ProducerStates::replay`] for each batch, which accepts whatever a leader has accepted.
 //!
-//! Invariants: the last 5 batches of a producer's current epoch are known. `ongoing` holds exactly the open
-//! transactions of the entries. The first unstable offset is the lowest first offset of a transaction that is open,
-//! or whose marker is not below the high watermark yet.
-//! No IO: a snapshot is a byte buffer here, and the log reads and writes the files.
+//! Invariants: the last 5 batches of each producer's current epoch are retained. `ongoing` holds exactly the open
+//! transactions of the entries. The first unstable offset is the lowest first offset of any transaction that is open,
+//! or whose marker is not yet below the high watermark.
+//!
+//! This module does no IO. A snapshot is just a byte buffer here, and the log reads and writes the files.
+//!
 //! Source: Kafka's `ProducerStateManager`, `ProducerAppendInfo`, `ProducerStateEntry`; KIP-98, KIP-890.
 
 mod append;
@@ -33,17 +33,18 @@ use crate::txn_index::AbortedTxn;
 pub use self::append::ProducerUpdate;
 pub use self::snapshot::SnapshotError;
 
-/// Number of batches that a producer may have in flight. The last batches are remembered up to this number.
+/// How many of a producer's last batches are retained to detect duplicates. This is the most that it may have in
+/// flight.
 pub const BATCHES_TO_RETAIN: usize = 5;
 
-/// Who appends.
+/// Where an append comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AppendOrigin {
     /// A Produce request.
     Client,
     /// The group or transaction coordinator of this broker.
     Coordinator,
-    /// A transaction coordinator that ends a transaction with an epoch of its own (transactions v2).
+    /// A transaction coordinator that bumps the producer epoch in the marker (transaction version 2).
     MarkerV2,
 }
 
@@ -81,7 +82,8 @@ pub struct ProducerEntry {
     pub coordinator_epoch: i32,
     /// Timestamp of its last batch or marker (ms).
     pub last_timestamp: i64,
-    /// Time of its last append (ms). Idle time counts from here, since the timestamps in a batch may have any age.
+    /// Time of its last append (ms). Expiration is measured from here, since a producer can set any timestamp in a
+    /// batch.
     pub appended_ms: i64,
     /// First offset of its open transaction.
     pub current_txn_first_offset: Option<i64>,
@@ -140,17 +142,19 @@ impl ProducerEntry {
         self.last_timestamp = next.last_timestamp;
     }
 
-    /// Finds a known batch with the same epoch and sequence numbers: this batch was sent before.
+    /// Finds a retained batch with the same epoch and sequence numbers, which means that this batch is a retry.
     fn duplicate_of(&self, header: &BatchHeader) -> Option<BatchMetadata> {
         if header.producer_epoch != self.producer_epoch {
             return None;
         }
-        let (first, last) = (header.base_sequence, header.last_sequence());
+
+        let first = header.base_sequence;
+        let last = header.last_sequence();
         self.batches().iter().find(|b| b.first_sequence() == first && b.last_sequence == last).copied()
     }
 }
 
-/// Why batches are refused. After such an error nothing has changed.
+/// Why an append was rejected. The producer state is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerError {
     /// The epoch is older than the known epoch of the producer (INVALID_PRODUCER_EPOCH).
@@ -161,14 +165,14 @@ pub enum ProducerError {
     Epoch {
         /// The producer.
         producer_id: i64,
-        /// The offset that the batch would have got.
+        /// The offset that the batch would have been assigned.
         offset: i64,
         /// The batch's epoch.
         epoch: i16,
         /// The known epoch.
         current: i16,
     },
-    /// Batches are missing before this one (OUT_OF_ORDER_SEQUENCE_NUMBER).
+    /// The sequence number is not the expected one (OUT_OF_ORDER_SEQUENCE_NUMBER).
     #[error(
         "Out of order sequence number for producer {producer_id} at offset {offset}: \
          {sequence} (incoming seq. number), {expected_after} ({meaning})"
@@ -176,16 +180,16 @@ pub enum ProducerError {
     Sequence {
         /// The producer.
         producer_id: i64,
-        /// The offset that the batch would have got.
+        /// The offset that the batch would have been assigned.
         offset: i64,
         /// Its first sequence number.
         sequence: i32,
         /// The sequence number that it was compared with.
         expected_after: i32,
-        /// The meaning of that number.
+        /// Describes `expected_after`, for the error message.
         meaning: &'static str,
     },
-    /// The marker has the epoch of an open transaction. So it ended the one before, and comes again
+    /// The marker has the same epoch as the open transaction, so it is a late retry for the previous transaction
     /// (INVALID_PRODUCER_EPOCH, KIP-1228).
     #[error(
         "The marker of producer {producer_id} at offset {offset} is late: its epoch {epoch} has an open transaction"
@@ -193,7 +197,7 @@ pub enum ProducerError {
     LateMarker {
         /// The producer.
         producer_id: i64,
-        /// The offset that the marker would have got.
+        /// The offset that the marker would have been assigned.
         offset: i64,
         /// The epoch of the marker and of the open transaction.
         epoch: i16,
@@ -203,7 +207,7 @@ pub enum ProducerError {
     TxnState {
         /// The producer.
         producer_id: i64,
-        /// The offset that the batch would have got.
+        /// The offset that the batch would have been assigned.
         offset: i64,
         /// What is wrong.
         reason: &'static str,
@@ -216,7 +220,7 @@ pub enum ProducerError {
     CoordinatorFenced {
         /// The producer.
         producer_id: i64,
-        /// The offset that the marker would have got.
+        /// The offset that the marker would have been assigned.
         offset: i64,
         /// The marker's epoch.
         epoch: i32,
@@ -247,13 +251,13 @@ impl ProducerError {
     }
 }
 
-/// Identifies one verification of a transaction with its coordinator (KIP-890). The partition accepts an append only
-/// with the last guard that it returned for this producer.
+/// Identifies one verification of a transaction with its coordinator (KIP-890). The partition accepts the append only
+/// with the guard that it most recently issued for that producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VerificationGuard(u64);
 
 impl VerificationGuard {
-    /// The guard of an append that needs no verification, since its transaction has begun in the partition.
+    /// The guard for an append that needs no verification, because its transaction is already open in this partition.
     pub const NONE: VerificationGuard = VerificationGuard(0);
 }
 
@@ -266,18 +270,18 @@ struct Verification {
     supports_epoch_bump: bool,
 }
 
-/// Who appends, and the proof that the transactions of the batches are open.
+/// The origin of an append, and the proof that its transaction was verified.
 #[derive(Debug, Clone, Copy)]
 pub struct ProducerArgs {
-    /// Who appends.
+    /// Where the batches come from.
     pub origin: AppendOrigin,
-    /// The guard from the verification of this request. `None` switches the check off
+    /// The guard from this request's verification. `None` disables the check
     /// (`transaction.partition.verification.enable`).
     pub guard: Option<VerificationGuard>,
 }
 
 impl From<AppendOrigin> for ProducerArgs {
-    /// An append whose transactions need no proof.
+    /// An append that needs no transaction verification.
     fn from(origin: AppendOrigin) -> Self {
         ProducerArgs { origin, guard: None }
     }
@@ -288,16 +292,15 @@ impl From<AppendOrigin> for ProducerArgs {
 pub enum Prepared {
     /// The batches are accepted. The caller commits the update after it has written them.
     Update(ProducerUpdate),
-    /// The batch was sent before. The caller writes nothing, and responds with the first
-    /// offset and timestamp given here.
+    /// The batch is a duplicate. The caller writes nothing, and responds with the offset and timestamp of the original.
     Duplicate(BatchMetadata),
 }
 
 /// The producers of one partition.
 #[derive(Debug)]
 pub struct ProducerStates {
-    /// By producer id. A map that grows in small steps: a hash table would move a million producers at
-    /// once, under the lock of the log.
+    /// By producer id. This is a tree because a hash table would rehash a million producers at once while the log is
+    /// locked.
     entries: BTreeMap<i64, Box<ProducerEntry>>,
     /// `None` until the first transaction.
     transactions: Option<Box<Transactions>>,
@@ -306,14 +309,14 @@ pub struct ProducerStates {
     expiration_ms: i64,
 }
 
-/// What only a log with transactions needs.
+/// State that only a log with transactions needs.
 #[derive(Debug, Default)]
 struct Transactions {
     verifications: HashMap<i64, Verification>,
     last_guard: u64,
     /// Open transactions: first offset → producer id.
     ongoing: BTreeMap<i64, i64>,
-    /// Ended transactions whose marker is not below the high watermark yet: first offset → offset of the marker.
+    /// Completed transactions whose marker is not yet below the high watermark: first offset → offset of the marker.
     unreplicated: BTreeMap<i64, i64>,
 }
 
@@ -330,10 +333,10 @@ impl ProducerStates {
         }
     }
 
-    /// Checks whole batches in a leader. They have their offsets, but are not written yet.
+    /// Validates a leader's batches, which have their offsets but are not written yet.
     ///
-    /// If a client has sent a batch before, this is found before the sequence number is checked, and the check ends
-    /// there. Allocates memory only if one of the batches has a producer id.
+    /// A duplicate from a client is detected before its sequence number is checked, and ends the validation. Nothing is
+    /// allocated unless a batch has a producer id.
     pub fn prepare(&self, records: &[u8], args: ProducerArgs) -> Result<Prepared, ProducerError> {
         let mut update = ProducerUpdate::default();
         for batch in batch::batches(records) {
@@ -342,25 +345,29 @@ impl ProducerStates {
             if !header.has_producer_id() {
                 continue;
             }
+
             let entry = self.get(header.producer_id);
             if args.origin == AppendOrigin::Client
                 && let Some(duplicate) = entry.and_then(|entry| entry.duplicate_of(&header))
             {
                 return Ok(Prepared::Duplicate(duplicate));
             }
+
             self.check_verified(&header, entry, args.guard)?;
             self.collect(&mut update, &header, &batch, Some(args.origin))?;
         }
         Ok(Prepared::Update(update))
     }
 
-    /// Applies the change of an append that was written at `now_ms`. The log now ends at `next_offset`. Returns the
-    /// transactions that the append aborted, for the transaction index of the segment.
+    /// Applies an update whose batches were written at `now_ms`, so that the log now ends at `next_offset`. Returns the
+    /// transactions that it aborted, for the segment's transaction index.
     pub fn commit(&mut self, update: ProducerUpdate, next_offset: i64, now_ms: i64) -> Vec<AbortedTxn> {
         for append in &update.appends {
+            // A verification is used up by the first transactional append, and invalidated by a marker.
             if append.transactional {
                 self.transactions.get_or_insert_default().verifications.remove(&append.producer_id);
             }
+
             let entry = self
                 .entries
                 .entry(append.producer_id)
@@ -371,6 +378,8 @@ impl ProducerStates {
                 self.transactions.get_or_insert_default().ongoing.insert(first_offset, append.producer_id);
             }
         }
+
+        // A completed transaction holds back the last stable offset until its marker is below the high watermark.
         let mut aborted = Vec::new();
         for txn in update.completed {
             if txn.aborted {
@@ -385,12 +394,14 @@ impl ProducerStates {
             transactions.ongoing.remove(&txn.first_offset);
             transactions.unreplicated.insert(txn.first_offset, txn.last_offset);
         }
+
         self.map_end_offset = next_offset;
         aborted
     }
 
-    /// Applies a batch that is already in the log, in a follower or in recovery. It counts as appended at `now_ms`.
-    /// Only an unreadable transaction marker is an error. Batches of the old formats have no producers.
+    /// Applies a batch that is already in the log, on a follower or during recovery. It is treated as appended at
+    /// `now_ms`. The only error is an unreadable batch or transaction marker. Batches of the old formats have no
+    /// producer.
     pub fn replay(&mut self, batch: &RawBatch<'_>, now_ms: i64) -> Result<Option<AbortedTxn>, ProducerError> {
         let header = batch.header()?;
         let mut update = ProducerUpdate::default();
@@ -400,6 +411,7 @@ impl ProducerStates {
         Ok(self.commit(update, header.next_offset(), now_ms).pop())
     }
 
+    /// Validates a batch and adds it to its producer's part of `update`. `origin` is `None` for a replay.
     fn collect(
         &self,
         update: &mut ProducerUpdate,
@@ -414,12 +426,13 @@ impl ProducerStates {
             update.appends.push(AppendState::new(header.producer_id, current, verification, origin));
             update.appends.len() - 1
         });
+
         let completed = update.appends[at].append(header, batch)?;
         update.completed.extend(completed);
         Ok(())
     }
 
-    /// Checks that a transactional batch has an open transaction in this partition, or the guard
+    /// Checks that a transactional batch either continues an open transaction in this partition, or carries the guard
     /// of the current verification.
     fn check_verified(
         &self,
@@ -428,16 +441,21 @@ impl ProducerStates {
         guard: Option<VerificationGuard>,
     ) -> Result<(), ProducerError> {
         let Some(guard) = guard else { return Ok(()) };
-        let (producer_id, epoch, offset) = (header.producer_id, header.producer_epoch, header.base_offset);
-        if !header.is_transactional()
-            || header.is_control()
-            || self.has_ongoing_transaction(producer_id, epoch)
-            || (guard != VerificationGuard::NONE
-                && self.verification(producer_id).is_some_and(|known| known.guard == guard))
+        if !header.is_transactional() || header.is_control() {
+            return Ok(());
+        }
+
+        let BatchHeader { producer_id, producer_epoch: epoch, base_offset: offset, .. } = *header;
+        if self.has_ongoing_transaction(producer_id, epoch) {
+            return Ok(());
+        }
+        if guard != VerificationGuard::NONE
+            && self.verification(producer_id).is_some_and(|known| known.guard == guard)
         {
             return Ok(());
         }
-        // The stale epoch is checked first: a producer can recover from that error, but not from the other one.
+
+        // Prefer to report a stale epoch, because a producer can recover from that error but not from the other one.
         match entry {
             Some(entry) if epoch < entry.producer_epoch => {
                 Err(ProducerError::Epoch { producer_id, offset, epoch, current: entry.producer_epoch })
@@ -455,9 +473,8 @@ impl ProducerStates {
         entry.is_some_and(|e| e.current_txn_first_offset.is_some() && e.producer_epoch == producer_epoch)
     }
 
-    /// Begins to verify a transaction before its first append. Returns [`VerificationGuard::NONE`] if the
-    /// transaction is already open here. Keeps the lowest sequence number that was tried: the first
-    /// append may not have a higher one.
+    /// Starts verifying a transaction before its first append. Returns [`VerificationGuard::NONE`] if the transaction
+    /// is already open in this partition.
     ///
     /// `supports_epoch_bump` means that the producer increases its epoch with each transaction
     /// (KIP-890 part 2, Produce 12).
@@ -472,6 +489,8 @@ impl ProducerStates {
         if self.has_ongoing_transaction(producer_id, epoch) {
             return VerificationGuard::NONE;
         }
+
+        // Concurrent requests of one producer share a guard.
         let Transactions { verifications, last_guard, .. } = &mut **self.transactions.get_or_insert_default();
         let entry = verifications.entry(producer_id).or_insert_with(|| {
             *last_guard += 1;
@@ -483,8 +502,11 @@ impl ProducerStates {
                 supports_epoch_bump,
             }
         });
+
+        // Track the lowest sequence number of the latest epoch, so that a later batch cannot overtake the first one.
         if epoch > entry.epoch {
-            (entry.epoch, entry.lowest_sequence) = (epoch, sequence);
+            entry.epoch = epoch;
+            entry.lowest_sequence = sequence;
         } else if epoch == entry.epoch {
             entry.lowest_sequence = entry.lowest_sequence.min(sequence);
         }
@@ -512,12 +534,13 @@ impl ProducerStates {
             && self.transactions.as_ref().is_none_or(|known| known.unreplicated.is_empty())
     }
 
-    /// The end of the part of the log that is in this state.
+    /// The offset up to which the log is reflected in this state.
     pub fn map_end_offset(&self) -> i64 {
         self.map_end_offset
     }
 
-    /// Notes that the log ends at `offset`. Needed after batches without a producer, which this state does not see.
+    /// Records that the log ends at `offset`. This is needed after batches without a producer id, which bypass this
+    /// state.
     pub fn set_map_end_offset(&mut self, offset: i64) {
         self.map_end_offset = offset;
     }
@@ -543,20 +566,23 @@ impl ProducerStates {
 
     /// Forgets transactions whose marker is below `high_watermark`.
     pub fn on_high_watermark(&mut self, high_watermark: i64) {
-        if let Some(transactions) = self.transactions.as_mut().filter(|known| !known.unreplicated.is_empty())
+        if let Some(transactions) = &mut self.transactions
+            && !transactions.unreplicated.is_empty()
         {
             transactions.unreplicated.retain(|_, marker| *marker >= high_watermark);
         }
     }
 
-    /// Adapts the state to a new log start. `latest_snapshot` is the offset of the newest snapshot file that is left.
+    /// Updates the state for a new log start offset. `latest_snapshot` is the offset of the newest remaining snapshot
+    /// file.
     pub fn on_log_start_offset(&mut self, log_start_offset: i64, latest_snapshot: Option<i64>) {
         self.on_high_watermark(log_start_offset);
         self.map_end_offset = self.map_end_offset.max(log_start_offset);
         self.snapshot_offset = latest_snapshot.unwrap_or(log_start_offset);
     }
 
-    /// Forgets producers that were idle for the expiration time and have no open transaction.
+    /// Removes the producers that have been idle for the expiration time and have no open transaction, and equally old
+    /// verifications.
     pub fn remove_expired(&mut self, now_ms: i64) {
         let expiration_ms = self.expiration_ms;
         self.entries.retain(|_, entry| !is_expired(entry, now_ms, expiration_ms));
@@ -582,16 +608,18 @@ impl ProducerStates {
         self.expiration_ms = expiration_ms;
     }
 
-    /// Forgets everything. The log now starts and ends at `offset`. After that a snapshot can be loaded.
+    /// Resets the state to that of an empty log at `offset`.
     pub fn clear(&mut self, offset: i64) {
         self.entries.clear();
         if let Some(transactions) = &mut self.transactions {
             transactions.ongoing.clear();
             transactions.unreplicated.clear();
         }
-        (self.map_end_offset, self.snapshot_offset) = (offset, offset);
+        self.map_end_offset = offset;
+        self.snapshot_offset = offset;
     }
 
+    /// The last stable offset once this producer's transaction has ended with a marker at `last_offset`.
     fn stable_offset_after(&self, producer_id: i64, last_offset: i64) -> i64 {
         let mut ongoing = self.transactions.iter().flat_map(|known| &known.ongoing);
         let next = ongoing.find(|(_, other)| **other != producer_id);

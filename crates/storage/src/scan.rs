@@ -1,6 +1,6 @@
-//! Walks over the batches of a `.log` file. It reads either only the headers, or checks every byte.
+//! Scans the batches of a `.log` file, either reading only their headers or validating every byte.
 //!
-//! The walk reads with `pread` through one buffer. It never allocates more than the size of the file.
+//! A scan reads with `pread` through a single buffer, which never grows beyond the size of the file.
 
 mod search;
 #[cfg(test)]
@@ -19,24 +19,25 @@ pub(crate) use self::walk::{Plausible, Walk, WalkEnds};
 use crate::names::MAX_END_OFFSET;
 use crate::segment_file::SegmentFile;
 
-/// Buffer for a walk over headers. As large as an index interval.
+/// Read size for a scan of headers. It matches the default index interval.
 const HEADER_CHUNK: usize = 4096;
-/// Buffer for a walk over whole batches.
+/// Read size for a scan of whole batches.
 const BATCH_CHUNK: usize = 256 * 1024;
 
-/// The reason for a bad message of format 0 or 1 that has all its bytes. It may be a batch whose magic is damaged.
+/// The [`Step::Bad`] reason for a complete but invalid message of format 0 or 1. It may be a newer batch with a
+/// corrupted magic.
 pub(crate) const OLD_FORMAT: &str = "damaged message of format 0 or 1";
 
-/// The reason for a batch that goes beyond the end of the file.
+/// The [`Step::Bad`] reason for a batch that extends beyond the end of the file.
 pub(crate) const CUT_OFF: &str = "truncated within a batch";
 
 /// How much of each batch is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
-    /// The header only. It lacks the base offset of a wrapper ([`BatchHeader::is_wrapper`]).
+    /// Only the header. For a wrapper of an old format ([`BatchHeader::is_wrapper`]), the base offset is then unknown.
     Header,
-    /// All bytes. The checksum is checked, and the header is exact. An intact batch that this version cannot read is an
-    /// error ([`is_unknown_format`]).
+    /// All bytes, so that the CRC is verified and the header is exact. An intact batch that this version cannot read is
+    /// an error ([`is_unknown_format`]).
     Checked,
 }
 
@@ -47,11 +48,11 @@ pub(crate) enum Step {
     Batch(BatchHeader),
     /// The end of the file, right after a batch.
     End,
-    /// There is no valid batch here. The walk can only go on after a [`BatchScan::seek`].
+    /// There is no valid batch here. The scan can only continue after a [`BatchScan::seek`].
     Bad(&'static str),
 }
 
-/// A walk over the batches of a file.
+/// A sequential scan over the batches of a file.
 #[derive(Debug)]
 pub(crate) struct BatchScan<'a> {
     file: &'a SegmentFile,
@@ -61,7 +62,7 @@ pub(crate) struct BatchScan<'a> {
     next: u64,
     /// Position where the last step began.
     position: u64,
-    /// Bytes of the last batch.
+    /// Size of the last batch.
     last_size: usize,
     buffer: Vec<u8>,
     /// File position of the first byte in the buffer, and the number of bytes in use.
@@ -72,8 +73,17 @@ pub(crate) struct BatchScan<'a> {
 impl<'a> BatchScan<'a> {
     /// Begins at `position`. Bytes from `end` on are ignored.
     pub(crate) fn new(file: &'a SegmentFile, position: u64, end: u64, depth: Depth) -> Self {
-        let (next, buffer_at) = (position, position);
-        BatchScan { file, depth, end, next, position, last_size: 0, buffer: Vec::new(), buffer_at, filled: 0 }
+        BatchScan {
+            file,
+            depth,
+            end,
+            next: position,
+            position,
+            last_size: 0,
+            buffer: Vec::new(),
+            buffer_at: position,
+            filled: 0,
+        }
     }
 
     /// Where the batch of the last step begins.
@@ -86,7 +96,7 @@ impl<'a> BatchScan<'a> {
         self.next
     }
 
-    /// The bytes of the last step's batch. Only for a walk with [`Depth::Checked`].
+    /// The bytes of the last step's batch. Only available with [`Depth::Checked`].
     pub(crate) fn batch_bytes(&self) -> &[u8] {
         let start = self.position.saturating_sub(self.buffer_at) as usize;
         let end = self.next.saturating_sub(self.buffer_at) as usize;
@@ -106,18 +116,21 @@ impl<'a> BatchScan<'a> {
         if left == 0 {
             return Ok(Step::End);
         }
-        // A message of an old format may be shorter than the header of a batch.
+
+        // Parse the header. A message of an old format may be shorter than a batch header.
         if !self.fill(left.min(batch::HEADER_SIZE as u64) as usize)? {
             return Ok(Step::Bad(CUT_OFF));
         }
         let mut header = match BatchHeader::parse(self.buffered()) {
             Ok(header) if has_offsets(&header) => header,
-            _ => return self.refuse(left, "no batch header"),
+            _ => return self.classify_invalid(left, "no batch header"),
         };
         let size = header.size();
         if size as u64 > left {
             return Ok(Step::Bad(CUT_OFF));
         }
+
+        // Read the whole batch, verify its CRC, and make sure that this version understands it.
         if self.depth == Depth::Checked {
             if !self.fill(size)? {
                 return Ok(Step::Bad(CUT_OFF));
@@ -125,21 +138,24 @@ impl<'a> BatchScan<'a> {
             let batch = RawBatch { position: 0, bytes: &self.buffered()[..size] };
             header = match batch::verify_crc(batch.bytes).and_then(|()| batch.exact_header()) {
                 Ok(header) if has_offsets(&header) => header,
-                _ => return self.refuse(left, "checksum does not match"),
+                _ => return self.classify_invalid(left, "checksum does not match"),
             };
             if let Some(unknown) = Unknown::within(&header, &batch) {
                 return Err(unknown.at(self.position));
             }
         }
+
         self.last_size = size;
         self.next = self.position + size as u64;
         Ok(Step::Batch(header))
     }
 
-    /// The result for bytes that are no valid batch of a known format. The file has `left` bytes from there on.
+    /// Classifies bytes that are not a valid batch of a known format. `left` is the number of bytes up to the end.
     #[cold]
-    fn refuse(&self, left: u64, reason: &'static str) -> io::Result<Step> {
+    fn classify_invalid(&self, left: u64, reason: &'static str) -> io::Result<Step> {
         let bytes = self.buffered();
+
+        // A plausible batch of a newer format is an error and not damage, unless its magic is just a flipped bit.
         if self.depth == Depth::Checked
             && let Some((unknown, size)) = Unknown::magic(bytes, self.file.base_offset(), left)
         {
@@ -149,6 +165,7 @@ impl<'a> BatchScan<'a> {
                 return Err(unknown.at(self.position));
             }
         }
+
         let is_whole = matches!(batch::batch_size(bytes), Ok(Some(size)) if size as u64 <= left);
         let is_old = is_whole && RawBatch { position: 0, bytes }.magic() < batch::MAGIC;
         Ok(Step::Bad(if is_old { OLD_FORMAT } else { reason }))
@@ -156,7 +173,7 @@ impl<'a> BatchScan<'a> {
 
     /// Reads the batch of the last step again, as with [`Depth::Checked`].
     pub(crate) fn check_last(&self) -> io::Result<Step> {
-        // After a bad step, nobody knows where the batch ends.
+        // After a bad step, the end of the batch is unknown.
         let end = if self.next > self.position { self.next } else { self.end };
         BatchScan::new(self.file, self.position, end, Depth::Checked).step()
     }
@@ -166,7 +183,7 @@ impl<'a> BatchScan<'a> {
         &self.buffer[(self.position - self.buffer_at) as usize..self.filled]
     }
 
-    /// Reads until the buffer has `len` bytes from the current position on. The file must have them.
+    /// Makes sure that the buffer has `len` bytes from the current position on. Returns false if the file is too short.
     #[inline]
     fn fill(&mut self, len: usize) -> io::Result<bool> {
         let available = (self.buffer_at + self.filled as u64).saturating_sub(self.position);
@@ -180,7 +197,8 @@ impl<'a> BatchScan<'a> {
     fn read_chunk(&mut self, len: usize) -> io::Result<bool> {
         let chunk = match self.depth {
             Depth::Checked => BATCH_CHUNK,
-            // The next batch is probably as large as the last one. Then a chunk has only one header.
+            // The next batch is probably as large as the last one, so a whole chunk would contain only one header
+            // anyway.
             Depth::Header if self.last_size > HEADER_CHUNK => len,
             Depth::Header => HEADER_CHUNK,
         };
@@ -188,6 +206,7 @@ impl<'a> BatchScan<'a> {
         if self.buffer.len() < wanted {
             self.buffer.resize(wanted, 0);
         }
+
         self.buffer_at = self.position;
         self.filled = self.file.read_at(&mut self.buffer[..wanted], self.position)?;
         Ok(self.filled >= len)
@@ -195,11 +214,12 @@ impl<'a> BatchScan<'a> {
 }
 
 impl SegmentFile {
-    /// The exact header of the batch at `position`; `None` if there is no whole batch before `end`. Of all batches, only
-    /// a wrapper ([`BatchHeader::is_wrapper`]) must be read completely for that.
+    /// The exact header of the batch at `position`, or `None` if there is no complete batch before `end`. Only a
+    /// wrapper of an old format ([`BatchHeader::is_wrapper`]) has to be read in full for this.
     pub fn header_at(&self, position: u64, end: u64) -> io::Result<Option<BatchHeader>> {
         let mut bytes = [0; batch::HEADER_SIZE];
         let filled = self.read_at(&mut bytes, position)?;
+
         let fits = |header: &BatchHeader| position + header.size() as u64 <= end;
         match BatchHeader::parse(&bytes[..filled]).ok().filter(fits) {
             Some(header) if header.is_wrapper() => {

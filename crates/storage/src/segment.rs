@@ -1,9 +1,10 @@
-//! One segment: a `.log` file with its sparse indexes.
+//! One segment: a `.log` file and its sparse indexes.
 //!
-//! Invariants: the first `size` bytes of the file are whole batches with increasing offsets, from `base_offset` on.
-//! Bytes after them are left from a failed write and are never read. Files and indexes of a segment are opened when
-//! they are first used. An index is checked when it is loaded, and each entry when it is used. An index that does not
-//! match the `.log` file is rebuilt from it.
+//! Invariants: the first `size` bytes of the file are complete batches with increasing offsets, starting at
+//! `base_offset`. Any bytes after them are left over from a failed write and are never read.
+//!
+//! Files and indexes are opened on first use. An index is validated when it is loaded, and each entry again when it is
+//! used. An index that does not match the `.log` file is rebuilt from it.
 
 mod cleaned;
 mod cold;
@@ -38,18 +39,19 @@ pub(crate) struct Segment {
     dir: Arc<Path>,
     base_offset: i64,
     size: u64,
-    /// Time when it was created or opened. Used to roll a segment without timestamps.
+    /// When the segment was created or opened. Used for time-based rolling if the records have no timestamps.
     created_ms: i64,
     /// Largest timestamp of the first append, once it is known.
     first_timestamp: Option<i64>,
     /// `index.interval.bytes`.
     interval: u32,
-    /// The last write failed, and its bytes are not cut off yet.
+    /// The last write failed, and its partial bytes have not been truncated yet.
     torn: bool,
-    /// The file may occupy more space on the disk than it has bytes (`preallocate`).
+    /// Disk space beyond the end of the file may be reserved for it (`preallocate`).
     reserved: bool,
-    /// Position from which on every batch was written or checked since the log was opened.
+    /// All batches from this position on were written or validated since the log was opened.
     trusted_from: u64,
+    /// The range below `trusted_from` whose headers were checked most recently.
     walked: Mutex<Walked>,
     lazy: Mutex<Lazy>,
     tail: Tail,
@@ -62,25 +64,25 @@ struct Lazy {
     indexes: Option<Box<Indexes>>,
     /// The largest timestamp, once it is known. It stays when the indexes are released.
     largest: Option<Largest>,
-    /// A cut may have taken the final entry of the time index.
+    /// A truncation may have removed the final entry of the time index.
     is_cut: bool,
-    /// What was found in memory, one part for each reader.
+    /// Ranges that were recently found in the page cache, one per reader.
     warm: Vec<Warm>,
 }
 
 impl Lazy {
-    /// Whether the indexes and the largest timestamp are there.
+    /// Whether the indexes and the largest timestamp are in memory.
     fn is_loaded(&self) -> bool {
         self.indexes.is_some() && self.largest.is_some()
     }
 }
 
-/// Both indexes.
+/// The offset index and the time index.
 #[derive(Debug)]
 struct Indexes {
     offsets: OffsetIndex,
     times: TimeIndex,
-    /// Bytes from the batch of the last index entry to the end.
+    /// Bytes from the batch of the last index entry to the end of the segment.
     bytes_since_entry: u64,
 }
 
@@ -92,8 +94,8 @@ pub(crate) struct Largest {
 }
 
 impl Segment {
-    /// Creates an empty segment. Files with the same names are overwritten. After an error the new files are removed,
-    /// because the next open would take them for a segment.
+    /// Creates an empty segment, overwriting any files with the same names. On error, the new files are removed,
+    /// because the next startup would take them for a segment.
     pub(crate) fn create(
         dir: &Arc<Path>,
         base_offset: i64,
@@ -101,6 +103,7 @@ impl Segment {
         now_ms: i64,
     ) -> Result<Segment, StorageError> {
         let segment = Segment::existing(dir, base_offset, 0, config, now_ms);
+
         match segment.make_files(config) {
             Ok(lazy) => {
                 *segment.lazy.lock() = lazy;
@@ -117,25 +120,28 @@ impl Segment {
     }
 
     fn make_files(&self, config: &LogConfig) -> Result<Lazy, StorageError> {
-        let (path, base_offset) = (self.path(FileKind::Log), self.base_offset);
-        let file = SegmentFile::open(self.kept_path(FileKind::Log), base_offset, true)
+        let path = self.path(FileKind::Log);
+        let base_offset = self.base_offset;
+        let file = SegmentFile::open(self.shared_path(FileKind::Log), base_offset, true)
             .map_err(StorageError::of("create", &path))?;
         if file.len().map_err(StorageError::of("stat", &path))? > 0 {
             file.set_len(0).map_err(StorageError::of("truncate", &path))?;
         }
-        // Space that no record needs yet must not fill the disk.
+
+        // Preallocation must not fill the disk, so it may take at most half of the free space.
         let has_room = || {
             VolumeSpace::of(&self.dir).is_none_or(|space| u64::from(config.segment_bytes) <= space.usable / 2)
         };
         if config.preallocate && has_room() {
             file.reserve(config.segment_bytes.into()).map_err(StorageError::of("reserve", &path))?;
         }
-        let indexes = Box::new(Indexes::create(|kind| self.kept_path(kind))?);
+
+        let indexes = Box::new(Indexes::create(|kind| self.shared_path(kind))?);
         let largest = Some(Largest { timestamp: -1, offset: base_offset });
         Ok(Lazy { file: Some(Arc::new(file)), indexes: Some(indexes), largest, ..Lazy::default() })
     }
 
-    /// A segment whose files exist already. Opens none of them.
+    /// A segment whose files already exist. None of them is opened yet.
     pub(crate) fn existing(
         dir: &Arc<Path>,
         base_offset: i64,
@@ -163,7 +169,7 @@ impl Segment {
         self.base_offset
     }
 
-    /// Bytes of valid batches.
+    /// Total size of the valid batches, in bytes.
     pub(crate) fn size(&self) -> u64 {
         self.size
     }
@@ -173,8 +179,8 @@ impl Segment {
         self.dir.join(kind.name(self.base_offset))
     }
 
-    /// The same path, in a form that takes no memory of its own.
-    fn kept_path(&self, kind: FileKind) -> FilePath {
+    /// The same path, in a form that shares the directory's allocation.
+    fn shared_path(&self, kind: FileKind) -> FilePath {
         FilePath::InFolder { dir: self.dir.clone(), base_offset: self.base_offset, kind }
     }
 
@@ -184,11 +190,13 @@ impl Segment {
     }
 
     fn file_in(&self, lazy: &mut Lazy) -> Result<Arc<SegmentFile>, StorageError> {
-        // A file that was closed, and cannot be opened again, is tried by its name. That gives the true error.
+        // If the file cache has closed the file and cannot reopen it, open it by name below, which yields the real
+        // error.
         if let Some(file) = lazy.file.as_ref().filter(|file| file.can_be_opened()) {
             return Ok(file.clone());
         }
-        let file = SegmentFile::open(self.kept_path(FileKind::Log), self.base_offset, false);
+
+        let file = SegmentFile::open(self.shared_path(FileKind::Log), self.base_offset, false);
         let file = Arc::new(file.map_err(self.failed("open", FileKind::Log))?);
         lazy.file = Some(file.clone());
         Ok(file)
@@ -201,12 +209,13 @@ impl Segment {
         Ok(())
     }
 
-    /// Releases the indexes, and what else helps to find a batch. A `.log` file that is not synced should stay open, or
-    /// an error of the disk could be missed.
+    /// Frees the indexes and the other lookup caches, but keeps the `.log` file open. An unsynced file should stay
+    /// open, or a write error could go unnoticed.
     pub(crate) fn release_indexes(&mut self) -> Result<(), StorageError> {
         self.write_indexes()?;
         let lazy = self.lazy.get_mut();
-        (lazy.indexes, lazy.warm) = (None, Vec::new());
+        lazy.indexes = None;
+        lazy.warm = Vec::new();
         self.tail = Tail::default();
         Ok(())
     }
@@ -217,7 +226,7 @@ impl Segment {
         lazy.file.is_some() || lazy.indexes.is_some()
     }
 
-    /// Whether the next append needs a new segment. `bytes` and `last_offset` describe that append.
+    /// Whether a new segment must be rolled before an append with this size, last offset and maximum timestamp.
     pub(crate) fn should_roll(
         &mut self,
         config: &LogConfig,
@@ -226,12 +235,15 @@ impl Segment {
         max_timestamp: i64,
         now_ms: i64,
     ) -> Result<bool, StorageError> {
+        // An empty segment is only replaced if its index could not hold the relative offsets.
         if self.size + bytes as u64 > u64::from(config.segment_bytes) {
             return Ok(self.size > 0);
         }
         if self.size == 0 {
             return Ok(last_offset - self.base_offset > i64::from(i32::MAX));
         }
+
+        // As in Kafka, the age is measured by record timestamps if there are any, and otherwise by the clock.
         let first = self.first_timestamp()?;
         let age = if first >= 0 && max_timestamp >= 0 {
             max_timestamp.saturating_sub(first)
@@ -241,19 +253,22 @@ impl Segment {
         if age > config.segment_ms.saturating_sub(self.jitter(config)) {
             return Ok(true);
         }
+
+        // Index entries store offsets as 32-bit distances from the base offset.
         if last_offset - self.base_offset > i64::from(i32::MAX) {
             return Ok(true);
         }
         self.indexes_full(config.segment_index_bytes)
     }
 
-    /// The part of `segment.jitter.ms` by which this segment lives shorter. It depends on the segment's name, since
-    /// this crate has no random source.
+    /// The amount, up to `segment.jitter.ms`, by which this segment rolls early.
     fn jitter(&self, config: &LogConfig) -> i64 {
         let limit = config.segment_jitter_ms.min(config.segment_ms);
         if limit <= 0 {
             return 0;
         }
+
+        // This crate has no random source, so hash the segment's directory and base offset (FNV-1a).
         let mut hash = 0xcbf2_9ce4_8422_2325_u64;
         for byte in self.dir.as_os_str().as_encoded_bytes().iter().chain(&self.base_offset.to_be_bytes()) {
             hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
@@ -266,15 +281,16 @@ impl Segment {
         if let Some(timestamp) = self.first_timestamp {
             return Ok(timestamp);
         }
+
         let timestamp = self.first_header()?.map_or(-1, |header| header.max_timestamp);
         self.first_timestamp = Some(timestamp);
         Ok(timestamp)
     }
 
-    /// Writes whole batches with increasing offsets at the end, and indexes them.
+    /// Appends complete batches with increasing offsets, and indexes them.
     ///
-    /// After an error the segment is as it was before. The bytes of the failed write are cut off
-    /// now, or before the next append.
+    /// On error, the segment is unchanged. Any partly written bytes are truncated immediately, or before the next
+    /// append.
     pub(crate) fn append(
         &mut self,
         config: &LogConfig,
@@ -282,30 +298,33 @@ impl Segment {
         max_timestamp: i64,
     ) -> Result<(), StorageError> {
         let file = self.file_in_mut()?;
-        self.mend(&file)?;
+        self.truncate_failed_write(&file)?;
         self.load_for_append()?;
         self.interval = config.index_interval_bytes;
+
         if let Err(e) = file.write_at(records, self.size) {
             self.torn = true;
-            // If this fails too, the next append tries it again before it writes.
-            let _ = self.mend(&file);
+            // If this fails too, the next append retries it before writing.
+            let _ = self.truncate_failed_write(&file);
             return Err(StorageError::of("write", self.path(FileKind::Log))(e));
         }
+
+        // The write has succeeded, so index the batches and make them visible.
         if self.size == 0 {
             self.first_timestamp = Some(max_timestamp);
         }
         for batch in batch::batches(records).flatten() {
             if let Ok(header) = batch.header() {
-                self.note_batch(&header, self.size + batch.position as u64);
+                self.index_batch(&header, self.size + batch.position as u64);
             }
         }
         self.size += records.len() as u64;
         Ok(())
     }
 
-    /// Updates timestamps, indexes and tail for the next batch, which begins at `position`.
-    fn note_batch(&mut self, header: &BatchHeader, position: u64) {
-        let (base_offset, interval) = (self.base_offset, self.interval);
+    /// Adds the batch at `position` to the indexes and the tail, and updates the largest timestamp.
+    fn index_batch(&mut self, header: &BatchHeader, position: u64) {
+        let Segment { base_offset, interval, .. } = *self;
         let lazy = self.lazy.get_mut();
         if let Some(indexes) = &mut lazy.indexes {
             let largest = lazy.largest.get_or_insert(Largest { timestamp: -1, offset: base_offset });
@@ -314,8 +333,8 @@ impl Segment {
         self.tail.push(header.base_offset, header.last_offset(), position);
     }
 
-    /// Cuts off the bytes of a failed write.
-    fn mend(&mut self, file: &SegmentFile) -> Result<(), StorageError> {
+    /// Truncates the partial bytes of a failed write, if there are any.
+    fn truncate_failed_write(&mut self, file: &SegmentFile) -> Result<(), StorageError> {
         if self.torn {
             file.set_len(self.size).map_err(self.failed("truncate", FileKind::Log))?;
             self.torn = false;
@@ -323,6 +342,7 @@ impl Segment {
         Ok(())
     }
 
+    /// Like [`Segment::file`], but avoids the lock if the file is already open.
     fn file_in_mut(&mut self) -> Result<Arc<SegmentFile>, StorageError> {
         match &self.lazy.get_mut().file {
             Some(file) if file.can_be_opened() => Ok(file.clone()),
@@ -330,7 +350,7 @@ impl Segment {
         }
     }
 
-    /// Writes index entries that are in memory only.
+    /// Writes the index entries that exist only in memory.
     pub(crate) fn write_indexes(&mut self) -> Result<(), StorageError> {
         let path = self.path(FileKind::Index);
         match &mut self.lazy.get_mut().indexes {
@@ -341,21 +361,25 @@ impl Segment {
         }
     }
 
-    /// Adds the final time entry and cuts the indexes to their size. Called when the segment is rolled or closed.
+    /// Frees any preallocated space and completes the indexes. Called when the segment is rolled or closed.
     pub(crate) fn seal(&mut self) -> Result<(), StorageError> {
-        if let (true, Some(file)) = (self.reserved, &self.lazy.get_mut().file) {
-            // Returns the reserved space after the end to the disk.
+        if self.reserved
+            && let Some(file) = &self.lazy.get_mut().file
+        {
             file.set_len(self.size).map_err(self.failed("truncate", FileKind::Log))?;
             self.reserved = false;
         }
+
         self.complete_indexes()
     }
 
-    /// Adds the final time entry, and writes all entries. Indexes that are not loaded have had that done, unless they were cut.
+    /// Adds the final time index entry, and writes all entries.
     pub(crate) fn complete_indexes(&mut self) -> Result<(), StorageError> {
+        // Indexes that are not in memory are already complete, unless the segment was truncated.
         if std::mem::take(&mut self.lazy.get_mut().is_cut) {
             self.load_for_append()?;
         }
+
         let base_offset = self.base_offset;
         let lazy = self.lazy.get_mut();
         if let (Some(indexes), Some(largest)) = (&mut lazy.indexes, lazy.largest) {
@@ -364,12 +388,13 @@ impl Segment {
         Ok(())
     }
 
-    /// Removes the batch with `offset` and all batches after it. Returns the offset after the last batch that stays,
-    /// or the base offset if none does.
+    /// Removes the batch that contains `offset`, and all later ones. Returns the new log end offset, which is below
+    /// `offset` if that was in the middle of a batch.
     pub(crate) fn truncate_to(&mut self, offset: i64) -> Result<i64, StorageError> {
         if let Err(ReadError::Corrupt { .. }) = self.find(offset, i64::MAX) {
             return self.truncate_before_damage(offset);
         }
+
         let Some(found) = self.locate(offset)? else {
             return Ok(offset);
         };
@@ -378,7 +403,7 @@ impl Segment {
         Ok(cut)
     }
 
-    /// The batch with `offset` cannot be found, so the cut follows the last good batch below it.
+    /// Truncates after the last valid batch below `offset`, for when the batch at `offset` is corrupt.
     fn truncate_before_damage(&mut self, offset: i64) -> Result<i64, StorageError> {
         let file = self.file()?;
         let mut walk = self.walk(&file, 0, Some(self.base_offset), i64::MAX);
@@ -395,16 +420,19 @@ impl Segment {
         Ok(end_offset)
     }
 
-    /// Cuts the file at `position`, where the batch with `offset` begins.
+    /// Truncates the file at `position`, where the batch with `offset` begins, and the indexes with it.
     pub(crate) fn cut(&mut self, position: u64, offset: i64) -> Result<(), StorageError> {
         let path = self.path(FileKind::Log);
         let file = self.file_in_mut()?;
         file.set_len(position).map_err(StorageError::of("truncate", &path))?;
+
         self.size = position;
         self.trusted_from = self.trusted_from.min(position);
         *self.walked.get_mut() = Walked::default();
         self.torn = false;
         self.tail.clear();
+
+        // Drop the index entries of the removed batches.
         let base_offset = self.base_offset;
         let lazy = self.lazy.get_mut();
         if let Some(indexes) = &mut lazy.indexes {
@@ -414,9 +442,10 @@ impl Segment {
             let times = indexes.times.truncate_where(|e| keep(e.relative));
             offsets.and(times).map_err(StorageError::of("truncate", path))?;
         }
-        (lazy.largest, lazy.is_cut) = (None, true);
-        // The indexes are loaded again before the next use. This also finds the largest timestamp and the
-        // bytes since the last entry.
+
+        // Force a reload, which recomputes the largest timestamp and the bytes since the last index entry.
+        lazy.largest = None;
+        lazy.is_cut = true;
         lazy.indexes = None;
         if position == 0 {
             self.first_timestamp = None;
@@ -425,17 +454,17 @@ impl Segment {
     }
 
     /// Renames the files to `*.deleted`; returns their new paths.
-    pub(crate) fn doom(&self) -> Result<Vec<PathBuf>, StorageError> {
+    pub(crate) fn mark_deleted(&self) -> Result<Vec<PathBuf>, StorageError> {
         let mut paths = Vec::with_capacity(FileKind::SEGMENT.len());
         for kind in FileKind::SEGMENT {
-            paths.extend(doom_file(&self.path(kind))?);
+            paths.extend(mark_file_deleted(&self.path(kind))?);
         }
         Ok(paths)
     }
 }
 
 /// Renames a file to `<name>.deleted`. Returns the new path; `None` if the file does not exist.
-pub(crate) fn doom_file(path: &Path) -> Result<Option<PathBuf>, StorageError> {
+pub(crate) fn mark_file_deleted(path: &Path) -> Result<Option<PathBuf>, StorageError> {
     let mut to = path.as_os_str().to_owned();
     to.push(".deleted");
     let to = PathBuf::from(to);

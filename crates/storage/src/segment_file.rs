@@ -1,6 +1,6 @@
 //! The `.log` file of a segment.
 //!
-//! Reads and writes go to the kernel directly. The C library would prepare each of them for the cancellation of its thread.
+//! Reads and writes use raw system calls, which avoids the C library's overhead for thread cancellation.
 
 use std::fs::File;
 use std::io;
@@ -14,8 +14,8 @@ use crate::platform;
 
 /// The `.log` file of a segment. The log shares it with responses that are still being sent.
 ///
-/// The file stays readable after the segment was renamed or deleted, unless it was closed for other files in the meantime. After
-/// a truncation a read may return fewer bytes.
+/// The file stays readable after the segment is renamed or deleted, unless the open file cache has closed it in the
+/// meantime. After a truncation, a read may return fewer bytes.
 #[derive(Debug)]
 pub struct SegmentFile {
     base_offset: i64,
@@ -33,7 +33,7 @@ impl SegmentFile {
         self.base_offset
     }
 
-    /// Calls `f` with the open file, for those who send its bytes.
+    /// Calls `f` with the open file, for example to pass it to `sendfile`.
     pub fn with_file<T>(&self, f: impl FnOnce(&File) -> io::Result<T>) -> io::Result<T> {
         self.file.with(f)
     }
@@ -55,7 +55,7 @@ impl SegmentFile {
         Ok(done)
     }
 
-    /// Writes all bytes at `position`. After an error a part of them may be written.
+    /// Writes all bytes at `position`. On error, some of them may have been written.
     pub(crate) fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         let mut done = 0;
         while done < bytes.len() {

@@ -3,8 +3,9 @@
 //! An entry has 34 bytes, big-endian: version (i16, 0), producer id, first offset, offset of the marker, last stable
 //! offset after the end of the transaction (i64 each). The file is created with the first entry.
 //!
-//! Invariants: marker offsets increase. Bytes after the last whole entry come from an interrupted write. They are
+//! Invariants: marker offsets increase. Bytes after the last complete entry come from an interrupted write. They are
 //! ignored, and the next entry overwrites them.
+//!
 //! Source: Kafka's `TransactionIndex`, `AbortedTxn`; KIP-98.
 
 use std::fs::{File, OpenOptions};
@@ -18,7 +19,7 @@ use crate::error::StorageError;
 /// Bytes of an entry.
 pub const TXN_ENTRY_SIZE: usize = 34;
 const VERSION: i16 = 0;
-/// The number of entries in one read of a search.
+/// How many entries a search reads at a time.
 const ENTRIES_PER_READ: u64 = 256;
 
 /// An aborted transaction.
@@ -30,7 +31,7 @@ pub struct AbortedTxn {
     pub first_offset: i64,
     /// Offset of its marker.
     pub last_offset: i64,
-    /// The last stable offset after its end. A transaction that ends later has no records below this offset.
+    /// The last stable offset right after the abort. No transaction that ends later has records below this offset.
     pub last_stable_offset: i64,
 }
 
@@ -80,7 +81,7 @@ pub enum TxnIndexError {
 pub struct TransactionIndex {
     path: PathBuf,
     file: Option<File>,
-    /// Bytes of whole entries.
+    /// Total size of the complete entries.
     len: u64,
     last_offset: Option<i64>,
 }
@@ -93,11 +94,14 @@ impl TransactionIndex {
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => None,
             Err(e) => return Err(StorageError::of("open", &path)(e).into()),
         };
+
+        // Ignore a partial entry at the end.
         let mut index = TransactionIndex { path, file, len: 0, last_offset: None };
         if let Some(file) = &index.file {
             let len = file.metadata().map_err(StorageError::of("read", &index.path))?.len();
             index.len = len - len % TXN_ENTRY_SIZE as u64;
         }
+
         let count = index.count();
         index.last_offset = index.read(count.saturating_sub(1)..count)?.last().map(|last| last.last_offset);
         Ok(index)
@@ -124,6 +128,8 @@ impl TransactionIndex {
         if self.last_offset.is_some_and(|last| last >= txn.last_offset) {
             return Ok(());
         }
+
+        // The file is created with the first entry.
         let file = match &self.file {
             Some(file) => file,
             None => {
@@ -133,6 +139,7 @@ impl TransactionIndex {
                 self.file.insert(file)
             }
         };
+
         file.write_all_at(&txn.encode(), self.len).map_err(StorageError::of("write", &self.path))?;
         self.len += TXN_ENTRY_SIZE as u64;
         self.last_offset = Some(txn.last_offset);
@@ -148,7 +155,7 @@ impl TransactionIndex {
         self.len / TXN_ENTRY_SIZE as u64
     }
 
-    /// The entries with these numbers.
+    /// Reads the entries in this range of indexes.
     fn read(&self, numbers: Range<u64>) -> Result<Vec<AbortedTxn>, TxnIndexError> {
         let Some(file) = &self.file else {
             return Ok(Vec::new());
@@ -156,6 +163,7 @@ impl TransactionIndex {
         let mut bytes = vec![0; (numbers.end - numbers.start) as usize * TXN_ENTRY_SIZE];
         let position = numbers.start * TXN_ENTRY_SIZE as u64;
         file.read_exact_at(&mut bytes, position).map_err(StorageError::of("read", &self.path))?;
+
         let entries = bytes.as_chunks::<TXN_ENTRY_SIZE>().0.iter();
         entries
             .map(|entry| AbortedTxn::decode(entry).ok_or_else(|| self.corrupt("unknown version")))
@@ -165,7 +173,7 @@ impl TransactionIndex {
     /// Adds to `found` the transactions with a marker at or above `from` and a first offset below `to`. Returns true
     /// if later segments cannot have more of them.
     ///
-    /// Every read_committed fetch comes here with the lock of the log. So only the entries near `from` are read.
+    /// Every read_committed fetch calls this while holding the log's lock, so only the entries near `from` are read.
     pub fn collect_aborted(
         &self,
         from: i64,
@@ -178,6 +186,8 @@ impl TransactionIndex {
                 if txn.last_offset >= from && txn.first_offset < to {
                     found.push(txn);
                 }
+
+                // Every transaction that started below `to` had ended by this point.
                 if txn.last_stable_offset >= to {
                     return Ok(true);
                 }
@@ -186,9 +196,10 @@ impl TransactionIndex {
         Ok(false)
     }
 
-    /// The number of an entry that is at most one read before the first marker at or above `offset`.
+    /// Binary search for the first marker at or above `offset`. Returns an entry index at most one read before it.
     fn near(&self, offset: i64) -> Result<u64, TxnIndexError> {
-        let (mut low, mut high) = (0, self.count());
+        let mut low = 0;
+        let mut high = self.count();
         while high - low > ENTRIES_PER_READ {
             let middle = low + (high - low) / 2;
             if self.read(middle..middle + 1)?.iter().all(|txn| txn.last_offset < offset) {
@@ -258,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn golden_entry() {
+    fn entry_encoding_matches_kafka() {
         let golden = include_bytes!("../testdata/txn/txn-0-3.txnindex");
         let expected = txn(1, 4, 6, 7);
         assert_eq!(AbortedTxn::decode(golden), Some(expected));
@@ -288,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn append_collect_truncate_reopen() {
+    fn entries_can_be_collected_truncated_and_reopened_after_a_torn_write() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("00000000000000000000.txnindex");
         let mut index = TransactionIndex::open(path.clone()).unwrap();

@@ -1,18 +1,19 @@
-//! The checks and changes that a leader makes in batches before it appends them.
+//! Validates the batches that a leader is about to append, and converts them if necessary.
 //!
 //! ```text
-//! check_request   what the version of a Produce request allows
-//! validate        size, magic, CRC of every batch, then per batch
-//!                   uncompressed   every record, where it lies
-//!                   compressed     every record, while it is decompressed, if its codec is the topic's
-//!                   otherwise      decompressed, checked and rewritten
+//! check_request   the rules of the Produce request's version
+//! validate        size, magic and CRC of every batch, then the records of each:
+//!                   uncompressed                 checked in place
+//!                   in the topic's codec         checked while streaming through the decompressor
+//!                   otherwise                    decompressed, checked and rewritten
 //! ```
 //!
-//! Offsets and the leader epoch are not set here but by the append. So all of this runs without the lock of the log.
-//! A batch that is not rewritten changes only in its attributes, max timestamp and CRC.
+//! Offsets and the leader epoch are assigned later by the append, so all of this runs without the log's lock. A batch
+//! that is not rewritten changes only in its attributes, max timestamp and CRC.
 //!
-//! Invariants: the checks have Kafka's order and Kafka's error codes. Records that stay unchanged are not copied, and
-//! nothing is allocated for them. The caller limits the size of decompressed data.
+//! Invariants: the checks have the same order and error codes as in Kafka. Unchanged records are not copied, and nothing
+//! is allocated for them. The caller limits the size of decompressed data.
+//!
 //! Source: Kafka's `ProduceRequest.validateRecords`, `UnifiedLog.analyzeAndValidateRecords`, `LogValidator`.
 
 mod error;
@@ -63,9 +64,9 @@ impl CompressionType {
 pub struct ValidateArgs<'a> {
     /// The partition, for error messages.
     pub topic_partition: &'a TopicPartition,
-    /// Who appends the batches. A client may append only one batch.
+    /// Where the batches come from. A client may append only one batch.
     pub origin: AppendOrigin,
-    /// Now, milliseconds since 1970.
+    /// The current time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
     /// `max.message.bytes`: limit for a batch, both as it was sent and as it is stored.
     pub max_message_bytes: u32,
@@ -88,8 +89,7 @@ pub struct ValidateArgs<'a> {
 /// The result of a validation: what is to be appended.
 #[derive(Debug)]
 pub struct Validated {
-    /// Bytes of the whole batches at the start of the records. The bytes after them are an incomplete batch,
-    /// which must not be appended.
+    /// Total size of the complete batches. Any bytes after them are a partial batch, which must not be appended.
     pub len: usize,
     /// If set, the caller appends this instead of the records.
     pub rewritten: Option<BytesMut>,
@@ -105,30 +105,33 @@ pub struct Validated {
     pub opened_bytes: usize,
 }
 
-/// Checks the rules for the batches of a Produce request of `version`. This comes before any authorization or lookup.
-/// There are no rules for versions below 3.
+/// Checks the rules that a Produce request of this `version` imposes on its batches. This runs before authorization and
+/// partition lookup. Versions below 3 have no such rules.
 pub fn check_request(version: i16, records: &[u8]) -> Result<(), ValidateError> {
     if version < 3 {
         return Ok(());
     }
+
     let only = |rule: &str| invalid(format!("Produce requests with version {version} {rule}"));
     let mut batches = batch::batches(records);
     let Some(first) = batches.next().transpose()? else {
         return Err(only("must have at least one record batch per partition"));
     };
+
     if first.magic() != batch::MAGIC {
         return Err(only("are only allowed to contain record batches with magic version 2"));
     }
     if version < 7 && first.header()?.codec() == Some(Codec::Zstd) {
         return Err(ValidateError::UnsupportedCompression(version));
     }
+
     match batches.next().transpose()? {
         None => Ok(()),
         Some(_) => Err(only("are only allowed to contain exactly one record batch per partition")),
     }
 }
 
-/// Checks batches that a leader is about to append. Changes them in place, or rewrites them.
+/// Validates the batches that a leader is about to append, and updates them in place or rewrites them.
 pub fn validate(records: &mut [u8], args: &ValidateArgs<'_>) -> Result<Validated, ValidateError> {
     let (len, first) = check_batches(records, args)?;
     let append_time = args.timestamp_type == TimestampType::LogAppendTime;
@@ -141,6 +144,7 @@ pub fn validate(records: &mut [u8], args: &ValidateArgs<'_>) -> Result<Validated
         log_append_time: if append_time { args.now_ms } else { NO_TIMESTAMP },
         opened_bytes: 0,
     };
+
     let mut at = 0;
     while at < len {
         let header = BatchHeader::parse(&records[at..])?;
@@ -150,9 +154,13 @@ pub fn validate(records: &mut [u8], args: &ValidateArgs<'_>) -> Result<Validated
         done.records += i64::from(outcome.records);
         done.max_timestamp = done.max_timestamp.max(outcome.max_timestamp);
         done.opened_bytes += outcome.opened_bytes;
+
+        // Nothing is copied until a batch has to be rewritten. From then on, all batches go into the new buffer.
         match (&mut done.rewritten, outcome.rewritten) {
             (None, None) => {}
             (Some(out), None) => out.extend_from_slice(batch),
+
+            // Recompression may have made the batch larger than the limit.
             (rewritten, Some(bytes)) => {
                 let size = bytes.len();
                 if size > args.max_message_bytes as usize {
@@ -166,8 +174,8 @@ pub fn validate(records: &mut [u8], args: &ValidateArgs<'_>) -> Result<Validated
     Ok(done)
 }
 
-/// Checks whole batches without their records: size, magic, CRC, and the rules for their origin. Returns the number
-/// of bytes of the whole batches, and the first header. An incomplete batch at the end is ignored.
+/// Checks everything except the records: size, magic, CRC, and the rules for the origin. Returns the total size of the
+/// complete batches, and the first header. A partial batch at the end is ignored.
 fn check_batches(records: &[u8], args: &ValidateArgs<'_>) -> Result<(usize, BatchHeader), ValidateError> {
     let tp = args.topic_partition;
     let mut first = None;
@@ -186,14 +194,18 @@ fn check_batches(records: &[u8], args: &ValidateArgs<'_>) -> Result<(usize, Batc
                 header.base_offset
             )));
         }
-        let (size, limit) = (batch.bytes.len(), args.max_message_bytes as usize);
+
+        let size = batch.bytes.len();
+        let limit = args.max_message_bytes as usize;
         if size > limit {
             return Err(ValidateError::TooLarge { size, limit });
         }
         batch::verify_crc(batch.bytes)?;
+
         first.get_or_insert(header);
         count += 1;
     }
+
     let Some(header) = first else {
         return Err(invalid("Record batch has no batches at all".into()));
     };
@@ -221,14 +233,16 @@ fn validate_batch(
     };
     let (target, level) = args.compression.target(source);
     check_header(header, args)?;
-    // Control records keep the compression of their writer.
-    let stays = source == target || (source == Codec::None && header.is_control());
-    if stays && source == Codec::None {
+
+    // Avoid a rewrite if the codec stays the same. Uncompressed control batches are never compressed.
+    let keeps_codec = source == target || (source == Codec::None && header.is_control());
+    if keeps_codec && source == Codec::None {
         return validate_uncompressed(batch, header, args);
     }
-    if stays && let Some(outcome) = validate_compressed(batch, header, source, args)? {
+    if keeps_codec && let Some(outcome) = validate_compressed(batch, header, source, args)? {
         return Ok(outcome);
     }
+
     rewrite::rewrite(batch, header, (target, level), args)
 }
 
@@ -237,8 +251,12 @@ fn check_header(header: &BatchHeader, args: &ValidateArgs<'_>) -> Result<(), Val
     if args.origin != AppendOrigin::Client {
         return Ok(());
     }
+
+    // The offset range must match the number of records.
     let tp = args.topic_partition;
-    let (first, last, count) = (header.base_offset, header.last_offset(), header.records_count);
+    let first = header.base_offset;
+    let last = header.last_offset();
+    let count = header.records_count;
     let offsets = i64::from(header.last_offset_delta) + 1;
     if offsets <= 0 {
         return Err(invalid(format!(
@@ -255,6 +273,7 @@ fn check_header(header: &BatchHeader, args: &ValidateArgs<'_>) -> Result<(), Val
             "Inconsistent batch offset range [{first}, {last}] and count of records {count} in topic partition {tp}"
         )));
     }
+
     if header.is_control() {
         return Err(invalid(format!(
             "Clients are not allowed to write control records in topic partition {tp}"
@@ -269,8 +288,8 @@ fn check_header(header: &BatchHeader, args: &ValidateArgs<'_>) -> Result<(), Val
     Ok(())
 }
 
-/// Checks the records of an uncompressed batch that is not rewritten. Allocates nothing unless a record is refused.
-/// As in Kafka, offset deltas are not checked.
+/// Validates the records of an uncompressed batch in place. Allocates nothing unless a record is rejected. As in Kafka,
+/// offset deltas are not checked.
 fn validate_uncompressed(
     batch: &mut [u8],
     header: &BatchHeader,
@@ -282,8 +301,8 @@ fn validate_uncompressed(
     check.finish().map(|max_timestamp| stamp(batch, header, max_timestamp, args))
 }
 
-/// Checks the records of a compressed batch that is not rewritten. It is decompressed piece by piece. Returns `None`
-/// if the batch must be rewritten, because its offset deltas do not count up from 0. Old clients send such batches.
+/// Validates the records of a compressed batch while streaming through the decompressor. Returns `None` if the batch
+/// must be rewritten because its offset deltas do not count up from 0, as with some old clients.
 fn validate_compressed(
     batch: &mut [u8],
     header: &BatchHeader,
@@ -303,11 +322,14 @@ fn validate_compressed(
             opened_bytes += check_decompressed(record.size, args)?;
             check.record(record.timestamp_delta, record.offset_delta, record.has_key);
         }
+
+        // The header's count must match the records exactly.
         if header.records_count < 0 {
             return Err(batch::RecordFormatError::Count(header.records_count).into());
         }
         if records.at_end()? { Ok(()) } else { Err(batch::RecordFormatError::TooMany.into()) }
     })?;
+
     let max_timestamp = check.finish()?;
     Ok(in_order.then(|| ValidatedBatch { opened_bytes, ..stamp(batch, header, max_timestamp, args) }))
 }
@@ -351,7 +373,8 @@ struct RecordCheck<'a> {
     args: &'a ValidateArgs<'a>,
     index: i32,
     max_timestamp: i64,
-    /// The timestamp delta of the last valid record, and whether it had a key.
+    /// The timestamp delta of the last valid record, and whether it had a key. A record with the same values is valid
+    /// too.
     accepted: Option<(i64, bool)>,
     problems: Problems,
 }
@@ -371,7 +394,7 @@ impl<'a> RecordCheck<'a> {
     /// Checks the next record.
     #[inline(always)]
     fn record(&mut self, timestamp_delta: i64, offset_delta: i32, has_key: bool) {
-        // Neighbouring records usually have the same timestamp.
+        // Adjacent records usually have the same timestamp, so most of them can skip the checks.
         if self.accepted != Some((timestamp_delta, has_key)) {
             let timestamp = self.header.timestamp_of_delta(timestamp_delta);
             self.max_timestamp = self.max_timestamp.max(timestamp);
@@ -389,22 +412,32 @@ impl<'a> RecordCheck<'a> {
         if args.compacted && !has_key {
             return Some(RecordProblem::NoKey);
         }
+
+        // With CreateTime, the timestamp must be close enough to the broker's clock.
         let offset = || self.header.base_offset.wrapping_add(i64::from(offset_delta));
         if args.timestamp_type == TimestampType::CreateTime && timestamp != NO_TIMESTAMP {
             let age = args.now_ms.wrapping_sub(timestamp);
-            let far = age > args.timestamp_before_max_ms || age.wrapping_neg() > args.timestamp_after_max_ms;
-            return far.then(|| RecordProblem::Timestamp {
+            let is_out_of_range =
+                age > args.timestamp_before_max_ms || age.wrapping_neg() > args.timestamp_after_max_ms;
+            if !is_out_of_range {
+                return None;
+            }
+            return Some(RecordProblem::Timestamp {
                 timestamp,
                 offset: offset(),
                 earliest: args.now_ms.wrapping_sub(args.timestamp_before_max_ms),
                 latest: args.now_ms.wrapping_add(args.timestamp_after_max_ms),
             });
         }
-        (self.header.timestamp_type() == TimestampType::LogAppendTime)
-            .then(|| RecordProblem::TimestampType { offset: offset() })
+
+        // Only the broker may set LogAppendTime.
+        if self.header.timestamp_type() == TimestampType::LogAppendTime {
+            return Some(RecordProblem::TimestampType { offset: offset() });
+        }
+        None
     }
 
-    /// Returns the largest timestamp, or an error if a record was refused.
+    /// Returns the largest timestamp, or an error if any record was rejected.
     fn finish(self) -> Result<i64, ValidateError> {
         self.problems.into_result(self.args.topic_partition)?;
         Ok(self.max_timestamp)

@@ -1,15 +1,16 @@
-//! Decides which records of a batch stay, and whether the batch itself stays. No IO.
+//! Decides which records of a batch to retain, and whether to retain the batch itself. This module does no IO.
 //!
-//! A record stays if no later record has its key. A tombstone stays until the delete horizon of its batch, which the
-//! first cleaning of the batch sets (KIP-534). A transaction marker gets such a horizon too, when the last data of
-//! its transaction is gone. Both also stay until every replica has them. Aborted data and records without a key are
-//! removed at once.
+//! A record is retained unless a later record has the same key. A tombstone is retained until its batch's delete
+//! horizon, which is set when the batch is first cleaned (KIP-534). A transaction marker gets a delete horizon once all
+//! data of its transaction is gone. Both are also retained until every replica has them. Aborted data and records
+//! without a key are removed immediately.
 //!
-//! A batch that loses records keeps its base offset, last offset, producer, sequence and codec. A batch that loses
-//! all records is kept as a header without records in two cases: it is the last batch of an active producer, whose
-//! sequence and epoch are needed; or it is the last batch below the bound, whose offset is needed.
+//! A batch that loses records keeps its base offset, last offset, producer, sequence and codec. A batch that loses all
+//! its records is kept as an empty header in two cases: it is an active producer's last batch, whose sequence and epoch
+//! are still needed, or it is the last batch of the cleaned range, whose offset is still needed.
 //!
-//! A message of format 0 or 1 stays as it is until it has to change. Then it becomes a batch of format 2, as in Kafka 4.
+//! A message of format 0 or 1 is left alone until it has to change. It is then converted to format 2, as in Kafka 4.
+//!
 //! Source: Kafka's `Cleaner`, `MemoryRecords.filterTo`.
 
 use std::collections::HashMap;
@@ -58,20 +59,20 @@ pub(crate) enum CleanedBatch {
     Drop,
 }
 
-/// What is known about a batch before its records are read.
+/// What can be decided about a batch without looking at its keys.
 #[derive(Debug, Clone, Copy)]
-struct Verdict {
+struct BatchRetention {
     /// All records are removed.
     discard: bool,
-    /// The batch stays without records.
+    /// The batch header is kept even if no records remain.
     keep_empty: bool,
-    /// The batch has a marker that is no longer needed and stays until its delete horizon.
+    /// The batch is a marker whose transaction has no data left. It is kept until its delete horizon.
     idle_marker: bool,
 }
 
 impl Rules<'_> {
-    /// Decides on the next batch of a walk. Returns an aborted transaction if its index entry must stay. An error
-    /// says why the batch cannot be read.
+    /// Filters the next batch of the log. Also returns an aborted transaction whose index entry must be kept. Fails
+    /// with the reason if the batch cannot be read.
     pub(crate) fn batch(
         &self,
         header: &BatchHeader,
@@ -79,30 +80,35 @@ impl Rules<'_> {
         transactions: &mut Transactions,
         scratch: &mut Vec<u8>,
     ) -> Result<(CleanedBatch, Option<AbortedTxn>), String> {
-        let (verdict, txn) = self.judge(header, batch, transactions);
+        let (retention, txn) = self.batch_retention(header, batch, transactions);
+
+        // Select the records to keep.
         let mut kept = Vec::new();
-        let mut all = true;
-        let mut tombstones = false;
-        if verdict.discard {
-            all = false;
+        let mut keeps_all = true;
+        let mut has_tombstones = false;
+        if retention.discard {
+            keeps_all = false;
         } else {
             let records = batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), scratch);
             for record in records.map_err(|e| e.to_string())? {
                 let record = record.map_err(|e| e.to_string())?;
                 if header.is_control() || self.keeps(header, &record) {
-                    tombstones |= record.value.is_none();
+                    has_tombstones |= record.value.is_none();
                     kept.push(record);
                 } else {
-                    all = false;
+                    keeps_all = false;
                 }
             }
         }
+
         if kept.is_empty() {
-            let outcome = if verdict.keep_empty { empty(header, batch) } else { CleanedBatch::Drop };
+            let outcome = if retention.keep_empty { empty(header, batch) } else { CleanedBatch::Drop };
             return Ok((outcome, txn));
         }
-        let new_horizon = (tombstones || verdict.idle_marker) && header.delete_horizon_ms().is_none();
-        if all && !new_horizon {
+
+        // The batch must be rewritten if it has lost records, or needs a delete horizon for the first time.
+        let new_horizon = (has_tombstones || retention.idle_marker) && header.delete_horizon_ms().is_none();
+        if keeps_all && !new_horizon {
             return Ok((CleanedBatch::Keep, txn));
         }
         let horizon = if new_horizon {
@@ -113,14 +119,17 @@ impl Rules<'_> {
         Ok((CleanedBatch::Rewrite(rebuild(header, horizon, &kept)), txn))
     }
 
-    fn judge(
+    fn batch_retention(
         &self,
         header: &BatchHeader,
         batch: &RawBatch<'_>,
         transactions: &mut Transactions,
-    ) -> (Verdict, Option<AbortedTxn>) {
+    ) -> (BatchRetention, Option<AbortedTxn>) {
         let mut txn = None;
-        let (mut discard, mut idle_marker) = (false, false);
+        let mut discard = false;
+        let mut idle_marker = false;
+
+        // Aborted data is discarded immediately, and a marker once it is both unneeded and expired.
         if header.is_control() {
             let marker = match EndTxn::of(header, batch) {
                 Ok(marker) => transactions.on_marker(header, marker.map(|marker| marker.aborted)),
@@ -135,30 +144,41 @@ impl Rules<'_> {
         } else if transactions.on_data(header) {
             discard = true;
         }
+
         let keep_empty = self.is_last_of_producer(header) || header.next_offset() == self.upper_bound;
-        (Verdict { discard, keep_empty, idle_marker }, txn)
+        (BatchRetention { discard, keep_empty, idle_marker }, txn)
     }
 
+    /// Whether this is the last batch of an active producer: its last data batch, or a marker of its current epoch if
+    /// it has none.
     fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
-        header.has_producer_id()
-            && self.producers.get(&header.producer_id).is_some_and(|last| match last.last_data_offset {
-                Some(offset) => header.last_offset() == offset,
-                None => header.is_control() && header.producer_epoch == last.producer_epoch,
-            })
+        if !header.has_producer_id() {
+            return false;
+        }
+
+        let Some(last) = self.producers.get(&header.producer_id) else { return false };
+        match last.last_data_offset {
+            Some(offset) => header.last_offset() == offset,
+            None => header.is_control() && header.producer_epoch == last.producer_epoch,
+        }
     }
 
     fn keeps(&self, header: &BatchHeader, record: &RecordRef<'_>) -> bool {
+        // Records beyond the end of the offset map are left for the next cleaning.
         let offset = header.base_offset + i64::from(record.offset_delta);
         if offset > self.map.latest_offset() {
             return true;
         }
+
         let Some(key) = record.key else { return false };
         let is_latest = self.map.get(key).is_none_or(|latest| offset >= latest);
         is_latest && (record.value.is_some() || !self.is_expired(header))
     }
 
-    /// Whether neither a consumer nor a replica still needs the tombstones or the marker of a batch.
+    /// Whether a batch's tombstones or marker may be removed, because its delete horizon has passed and all replicas
+    /// have it.
     fn is_expired(&self, header: &BatchHeader) -> bool {
+        // Take into account any clock advances since the horizon was set.
         let older_by =
             |horizon_ms: i64| self.advances.older_by(horizon_ms.saturating_sub(self.delete_retention_ms));
         header.delete_horizon_ms().is_some_and(|at| at.saturating_sub(older_by(at)) <= self.now_ms)
@@ -166,6 +186,7 @@ impl Rules<'_> {
     }
 }
 
+/// A builder for a batch with the same producer, leader epoch, last offset and flags as `header`.
 fn builder(header: &BatchHeader, base_offset: i64) -> BatchBuilder {
     let builder = BatchBuilder::new(base_offset)
         .last_offset(header.last_offset())
@@ -180,7 +201,8 @@ fn builder(header: &BatchHeader, base_offset: i64) -> BatchBuilder {
 }
 
 fn rebuild(header: &BatchHeader, horizon_ms: Option<i64>, records: &[RecordRef<'_>]) -> BytesMut {
-    // The records of a wrapper lie below the offset in its header.
+    // An old-format wrapper has its last offset in the header, so the first record's negative delta gives the base
+    // offset.
     let below = records.first().filter(|_| header.is_wrapper()).map_or(0, |first| first.offset_delta);
     let mut builder = builder(header, header.base_offset + i64::from(below));
     if let Some(codec) = header.codec() {
@@ -189,6 +211,7 @@ fn rebuild(header: &BatchHeader, horizon_ms: Option<i64>, records: &[RecordRef<'
     if let Some(horizon_ms) = horizon_ms {
         builder = builder.delete_horizon(horizon_ms);
     }
+
     for record in records {
         let offset = header.base_offset + i64::from(record.offset_delta);
         builder.push_copy_at(offset, header.timestamp_of(record), record);

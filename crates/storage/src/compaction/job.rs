@@ -1,4 +1,4 @@
-//! A running cleaning. It reads segments and writes cleaned ones, without the lock of the log.
+//! A cleaning in progress. It reads segments and writes their cleaned copies without holding the log's lock.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -33,7 +33,7 @@ pub(crate) struct Source {
     pub(crate) size: u64,
 }
 
-/// What a cleaning needs to know of its log.
+/// Everything that a cleaning needs to know about its log.
 #[derive(Debug)]
 pub(crate) struct CleaningJob {
     pub(crate) dir: Arc<Path>,
@@ -49,7 +49,7 @@ pub(crate) struct CleaningJob {
     pub(crate) advances: Advances,
 }
 
-/// A cleaning whose map is complete.
+/// A cleaning whose offset map has been built.
 pub(crate) struct Cleaning<'a> {
     job: CleaningJob,
     args: CleanArgs<'a>,
@@ -60,7 +60,7 @@ pub(crate) struct Cleaning<'a> {
     scratch: Vec<u8>,
 }
 
-/// A cleaned segment on the disk that can replace its sources.
+/// A cleaned segment that is on disk and ready to replace its sources.
 #[derive(Debug)]
 pub(crate) struct CleanedGroup {
     pub(crate) dir: Arc<Path>,
@@ -70,13 +70,13 @@ pub(crate) struct CleanedGroup {
     /// The offsets between its last batch and the next segment.
     pub(crate) gap: Range<i64>,
     pub(crate) has_txn_index: bool,
-    /// The offset of the last transaction marker that the cleaned segment lacks.
+    /// The offset of the last transaction marker that the cleaning removed.
     pub(crate) last_removed_marker: Option<i64>,
     pub(crate) records_removed: u64,
 }
 
 impl CleaningJob {
-    /// Reads the dirty part of the log.
+    /// Builds the offset map from the dirty part of the log, and groups the segments to be cleaned.
     pub(crate) fn start(self, mut args: CleanArgs<'_>) -> Result<Cleaning<'_>, CleanError> {
         let map = self.build_map(&mut args)?;
         let groups = self.groups(map.latest_offset() + 1).into_iter();
@@ -84,34 +84,38 @@ impl CleaningJob {
         Ok(Cleaning { job: self, args, map, transactions, groups, scratch: Vec::new() })
     }
 
-    /// Notes the last offset of each key. A full map can end in the middle of a batch. The next cleaning then begins
-    /// there. Each map has room for at least one key, so each cleaning goes further than the one before.
+    /// Maps each key in the dirty part to its last offset. If the map fills up, it may end in the middle of a batch,
+    /// and the next cleaning starts there. The map has room for at least one key, so every cleaning makes progress.
     fn build_map(&self, args: &mut CleanArgs<'_>) -> Result<OffsetMap, CleanError> {
         let start = self.first_dirty_offset;
         let keys = u64::try_from(self.upper_bound.saturating_sub(start)).unwrap_or(0);
         let mut map = OffsetMap::new(args.memory_bytes, args.load_factor, keys, args.hashers.clone());
-        // A cleaning without a dirty part still removes the tombstones before it.
+
+        // Even without a dirty part, the cleaning must cover the clean part to remove its expired tombstones.
         map.set_latest_offset(start - 1);
-        let met = self.aborted.iter().filter(|txn| txn.last_offset >= start).copied().collect();
-        let mut transactions = Transactions::new(met);
+
+        let aborted = self.aborted.iter().filter(|txn| txn.last_offset >= start).copied().collect();
+        let mut transactions = Transactions::new(aborted);
         let mut scratch = Vec::new();
         for source in self.sources.iter().filter(|source| source.next_base_offset > start) {
             let complete = source.walk(&self.dir, args.stop, |header, batch| {
-                // The data of a transaction ends with its marker. Whether it was committed or
-                // aborted does not matter here.
+                // Aborted records must not supersede anything, so transactions are tracked here too. Any marker ends
+                // its transaction, and its type does not matter for that.
                 if header.is_control() {
                     transactions.on_marker(header, Some(true));
                 } else if header.last_offset() >= start
                     && !transactions.on_data(header)
-                    && !note_keys(&mut map, start, header, batch, &mut scratch)?
+                    && !add_keys(&mut map, start, header, batch, &mut scratch)?
                 {
                     return Ok(false);
                 }
+
                 if header.last_offset() >= start {
                     map.set_latest_offset(header.last_offset());
                 }
                 Ok(true)
             })?;
+
             if !complete {
                 tracing::debug!(dir = %self.dir.display(), keys = map.len(), "the offset map is full");
                 return Ok(map);
@@ -121,7 +125,7 @@ impl CleaningJob {
         Ok(map)
     }
 
-    /// Groups neighbouring segments below `end` that fit into one segment together.
+    /// Groups adjacent segments below the offset `end` that together fit into one segment.
     fn groups(&self, end: i64) -> Vec<Range<usize>> {
         let sizes = |source: &Source| {
             let index = |kind: FileKind| {
@@ -133,6 +137,8 @@ impl CleaningJob {
         };
         let index_limit = u64::from(self.config.segment_index_bytes);
         let limits = [u64::from(self.config.segment_bytes), index_limit, index_limit];
+
+        // Extend the current group while its log, both indexes and its relative offsets stay within their limits.
         let mut groups: Vec<Range<usize>> = Vec::new();
         let mut used = [0; 3];
         let count = self.sources.partition_point(|source| source.base_offset < end);
@@ -154,9 +160,9 @@ impl CleaningJob {
     }
 }
 
-/// Notes the keys of a batch. Returns false if the map is full. Its latest offset then is that of the last record that
-/// it has room for.
-fn note_keys(
+/// Adds the keys of a batch to the map. Returns false if the map is full, in which case its latest offset is that of
+/// the last record that fit.
+fn add_keys(
     map: &mut OffsetMap,
     start: i64,
     header: &BatchHeader,
@@ -189,7 +195,7 @@ impl Cleaning<'_> {
         &self.job
     }
 
-    /// Cleans the next group that changes; `None` at the end.
+    /// Cleans groups until one of them changes, and returns it. Returns `None` when no groups are left.
     pub(crate) fn next_group(&mut self) -> Result<Option<CleanedGroup>, CleanError> {
         while let Some(group) = self.groups.next() {
             let sources = self.job.sources[group].to_vec();
@@ -198,7 +204,7 @@ impl Cleaning<'_> {
                 Ok(Some(group)) => return Ok(Some(group)),
                 Ok(None) => CleanedSegment::remove(&self.job.dir, base_offset)?,
                 Err(e) => {
-                    // Only the first error matters. The next open removes the files that are left here.
+                    // Report the original error. The next startup removes any files that are left behind.
                     let _ = CleanedSegment::remove(&self.job.dir, base_offset);
                     return Err(e);
                 }
@@ -207,7 +213,7 @@ impl Cleaning<'_> {
         Ok(None)
     }
 
-    /// Writes the cleaned segment; `None` if nothing has changed.
+    /// Writes the cleaned segment for a group. Returns `None` if it would be identical to the original.
     fn clean_group(&mut self, sources: Vec<Source>) -> Result<Option<CleanedGroup>, CleanError> {
         let Cleaning { job, args, map, transactions, scratch, .. } = self;
         let rules = Rules {
@@ -221,10 +227,15 @@ impl Cleaning<'_> {
         };
         let mut out =
             CleanedSegment::create(&job.dir, sources[0].base_offset, job.config.index_interval_bytes)?;
+
+        // Merging several segments is a change even if no record is removed.
         let mut changed = sources.len() > 1;
-        let (mut modified, mut last_removed_marker, mut records_removed) = (None, None, 0);
+        let mut modified = None;
+        let mut last_removed_marker = None;
+        let mut records_removed = 0;
         for source in &sources {
-            let (mut failed, written) = (None, Cell::new(0));
+            let mut failed = None;
+            let written = Cell::new(0);
             let stop = |read: usize| (args.stop)(read + written.take());
             source.walk(&job.dir, &stop, |header, batch| {
                 let (outcome, txn) = rules.batch(header, batch, transactions, scratch)?;
@@ -236,6 +247,8 @@ impl Cleaning<'_> {
                     }
                     CleanedBatch::Drop => None,
                 };
+
+                // Keep track of what was removed.
                 let records_left = left.map_or(0, |(header, _)| header.records_count);
                 if !header.is_control() {
                     records_removed +=
@@ -243,6 +256,9 @@ impl Cleaning<'_> {
                 } else if records_left < header.records_count {
                     last_removed_marker = Some(header.last_offset());
                 }
+
+                // Write what is left. An IO error ends the walk and is returned afterwards, so that it is not mistaken
+                // for corruption.
                 written.set(left.map_or(0, |(_, bytes)| bytes.len()));
                 let written = left.map_or(Ok(()), |(header, bytes)| out.append(&header, bytes));
                 failed = written.and_then(|()| txn.map_or(Ok(()), |txn| out.index_aborted(&txn))).err();
@@ -253,16 +269,17 @@ impl Cleaning<'_> {
             }
             modified = source.modified(&job.dir).or(modified);
         }
+
         if !changed {
             return Ok(None);
         }
+
         let size = out.size();
         let gap = out.next_offset()..sources[sources.len() - 1].next_base_offset;
         let has_txn_index = out.finish(modified)?;
-        let (dir, generation) = (job.dir.clone(), job.generation);
         Ok(Some(CleanedGroup {
-            dir,
-            generation,
+            dir: job.dir.clone(),
+            generation: job.generation,
             sources,
             size,
             gap,
@@ -274,7 +291,7 @@ impl Cleaning<'_> {
 }
 
 impl Source {
-    /// Whether all offsets of the segment fit into an index that counts from `base_offset`.
+    /// Whether all offsets of this segment can be indexed relative to `base_offset`.
     fn is_in_reach(&self, base_offset: i64) -> bool {
         self.size == 0 || self.next_base_offset - 1 - base_offset <= i64::from(i32::MAX)
     }
@@ -283,8 +300,8 @@ impl Source {
         std::fs::metadata(dir.join(FileKind::Log.name(self.base_offset))).and_then(|m| m.modified()).ok()
     }
 
-    /// Calls `visit` with every batch, after a check, until it returns false. Returns true if it
-    /// was called for all batches.
+    /// Validates each batch and passes it to `visit`, until that returns false. Returns true if all batches were
+    /// visited.
     fn walk(
         &self,
         dir: &Path,
@@ -298,6 +315,7 @@ impl Source {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Err(CleanError::Stale),
             Err(e) => return Err(StorageError::of("open", path)(e).into()),
         };
+
         let mut scan = BatchScan::new(&file, 0, self.size, Depth::Checked);
         let mut next_offset = self.base_offset;
         let mut read = 0;
@@ -305,6 +323,8 @@ impl Source {
             if stop(read) {
                 return Err(CleanError::Stopped);
             }
+
+            // Only valid batches may be copied, because a rewrite would give damaged data a fresh CRC.
             let corrupt = |position: u64, reason: String| CleanError::Corrupt {
                 base_offset: self.base_offset,
                 position,
@@ -324,9 +344,11 @@ impl Source {
                 return Err(corrupt(position, format!("offset {} is out of order", header.base_offset)));
             }
             next_offset = header.next_offset();
+
+            // For an old-format wrapper, the record deltas are relative to its stored header, so pass that one and not
+            // the exact header.
             let batch = RawBatch { position: 0, bytes: scan.batch_bytes() };
             read = batch.bytes.len();
-            // The deltas of a wrapper's records count from the header that it has, not from the exact one.
             match batch.header().map_err(|e| e.to_string()).and_then(|header| visit(&header, &batch)) {
                 Ok(true) => {}
                 Ok(false) => return Ok(false),
@@ -337,7 +359,7 @@ impl Source {
 }
 
 impl CleanedGroup {
-    /// The log's folder.
+    /// The log's directory.
     pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
@@ -357,7 +379,7 @@ impl CleanedGroup {
         self.sources.iter().map(|source| source.size).sum()
     }
 
-    /// Removes the files of a swap that was not begun.
+    /// Deletes the cleaned files, if their swap has not begun.
     pub(crate) fn discard(&self) -> Result<(), StorageError> {
         CleanedSegment::remove(&self.dir, self.base_offset())
     }

@@ -1,8 +1,9 @@
 //! Maps every key in the dirty part of a log to its last offset, in a bounded amount of memory.
 //!
-//! A hash table with open addressing and slots of 24 bytes: 16 bytes of hash, then offset + 1 (0: the slot is free).
-//! Keys are not stored: two keys with the same 128-bit hash count as one. The hash has a random secret, so that no
-//! client can produce such keys.
+//! This is a hash table with open addressing. Each 24-byte slot holds a 128-bit hash and the offset plus one, so that 0
+//! marks a free slot. Keys are not stored, so two keys with the same hash are treated as one. The hash is randomly
+//! seeded, so clients cannot craft such keys.
+//!
 //! Source: Kafka's `SkimpyOffsetMap`, which uses MD5.
 
 use std::hash::{BuildHasher, RandomState};
@@ -25,11 +26,12 @@ pub struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// A map for at most `keys` keys. It takes at most `memory_bytes` (but at least 24 KiB) and fills at most the
-    /// share `load_factor` of them.
+    /// Creates a map for up to `keys` keys. It uses at most `memory_bytes` (or 24 KiB, if that is more), and fills at
+    /// most the fraction `load_factor` of its slots.
     pub fn new(memory_bytes: u64, load_factor: f64, keys: u64, hashers: [RandomState; 2]) -> Self {
         let load_factor = if load_factor > 0.0 && load_factor < 1.0 { load_factor } else { 0.9 };
-        // There is always a free slot, so that every search ends.
+
+        // At least one slot always stays free, so that every probe terminates.
         let wanted = (keys as f64 / load_factor) as u64 + 2;
         let allowed = (memory_bytes / SLOT_SIZE as u64).max(MIN_SLOTS);
         let slots = wanted.min(allowed);
@@ -42,10 +44,11 @@ impl OffsetMap {
         }
     }
 
-    /// Notes the offset of a key. Returns false if there is no room; nothing changes then.
+    /// Stores the offset of a key. Returns false, and changes nothing, if the key is new and the map is full.
     pub fn put(&mut self, key: &[u8], offset: i64) -> bool {
         let hash = self.hash(key);
         let at = self.slot_of(hash);
+
         if self.stored(at) == 0 {
             if self.keys >= self.max_keys {
                 return false;
@@ -53,6 +56,7 @@ impl OffsetMap {
             self.keys += 1;
             self.slots[at..at + HASH_SIZE].copy_from_slice(&hash.to_ne_bytes());
         }
+
         self.slots[at + HASH_SIZE..at + SLOT_SIZE].copy_from_slice(&(offset as u64 + 1).to_ne_bytes());
         true
     }
@@ -73,12 +77,12 @@ impl OffsetMap {
         self.keys == 0
     }
 
-    /// The map has all keys up to this offset; -1 at first.
+    /// The offset up to which all keys are in the map. Initially -1.
     pub fn latest_offset(&self) -> i64 {
         self.latest_offset
     }
 
-    /// Notes that the map has all keys up to `offset`.
+    /// Records that all keys up to `offset` are in the map.
     pub fn set_latest_offset(&mut self, offset: i64) {
         self.latest_offset = self.latest_offset.max(offset);
     }
@@ -134,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_by_what_is_allowed_and_by_what_is_needed() {
+    fn size_is_limited_by_the_memory_budget_and_the_number_of_keys() {
         let hashers = || [RandomState::new(), RandomState::new()];
         assert_eq!(OffsetMap::new(240_000, 0.5, u64::from(u32::MAX), hashers()).slots.len(), 240_000);
         assert!(OffsetMap::new(1 << 40, 0.9, 10, hashers()).slots.len() < 400);

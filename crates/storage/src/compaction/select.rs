@@ -7,8 +7,8 @@
 pub struct Cleanable {
     /// The log was already cleaned below this offset.
     pub first_dirty_offset: i64,
-    /// Base offset of the first segment that must stay as it is: it is the active one, or has records that are
-    /// not stable yet or too young.
+    /// Base offset of the first segment that cannot be cleaned, because it is active or has unstable or too recent
+    /// records.
     pub first_uncleanable_offset: i64,
     /// Bytes of the segments that begin below the first dirty offset.
     pub clean_bytes: u64,
@@ -21,7 +21,7 @@ pub struct Cleanable {
 }
 
 impl Cleanable {
-    /// The dirty share of the log, from 0 to 1.
+    /// The dirty fraction of the log, from 0 to 1.
     pub fn dirty_ratio(&self) -> f64 {
         match self.clean_bytes.saturating_add(self.cleanable_bytes) {
             0 => 0.0,
@@ -36,7 +36,7 @@ impl Cleanable {
     }
 }
 
-/// Returns the log with the highest dirty share, among the logs that are due.
+/// Of the logs that are due for cleaning, returns the one with the highest dirty ratio.
 pub fn dirtiest<T>(logs: impl IntoIterator<Item = (T, Cleanable)>) -> Option<(T, Cleanable)> {
     let due = logs.into_iter().filter(|(_, cleanable)| cleanable.is_due());
     due.max_by(|(_, a), (_, b)| a.dirty_ratio().total_cmp(&b.dirty_ratio()))
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn the_dirtiest_log_above_its_ratio_or_one_that_is_overdue() {
+    fn dirtiest_of_the_logs_that_are_due_is_selected() {
         assert!(!cleanable(0, 0, 0).is_due());
         assert!(!cleanable(0, 0, 9).is_due(), "nothing to clean");
         assert!(!cleanable(50, 50, 0).is_due(), "not above the ratio");

@@ -1,15 +1,16 @@
-//! The renames that replace old segments by a cleaned one, as a list, so that a test can stop at any step.
+//! The renames that replace old segments with a cleaned one. They are returned as lists, so that a test can stop after
+//! any step.
 //!
-//! After a crash the next open completes or cancels the swap ([`crate::log`], its inventory). While there is a
-//! `.cleaned` file, the old files count. Once all files are `.swap`, the new ones count. The `.log` file gets its
-//! final name first: before that, recovery takes every file with a final name in its range for an old file.
+//! After a crash, the next startup completes or rolls back the swap (see `log/inventory.rs`). As long as a `.cleaned`
+//! file exists, the old segments are kept. Once all files are `.swap`, the new segment wins. The `.log` file gets its
+//! final name first, because until then recovery deletes every regularly named file in its offset range as an old one.
 
 use std::path::{Path, PathBuf};
 
 use crate::names::FileKind;
 use crate::segment::CleanedSegment;
 
-/// One rename: from, to. The file may be missing.
+/// The source and target of a rename. The source may not exist.
 pub(crate) type Rename = (PathBuf, PathBuf);
 
 /// The name of a cleaned file that has not replaced the old files yet.
@@ -23,7 +24,7 @@ pub(crate) fn begin(dir: &Path, base_offset: i64) -> Vec<Rename> {
     FileKind::SEGMENT.map(rename).into()
 }
 
-/// Renames the old files to `.deleted`, together with the producer snapshots of segments that no longer exist.
+/// Renames the old files to `.deleted`, including the producer snapshots of the segments that are merged away.
 pub(crate) fn remove_old(dir: &Path, base_offsets: &[i64]) -> Vec<Rename> {
     let mut renames = Vec::new();
     for (at, &base_offset) in base_offsets.iter().enumerate() {

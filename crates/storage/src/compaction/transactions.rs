@@ -1,4 +1,4 @@
-//! Follows the transactions during a walk over a log: which data was aborted, and which markers are still needed.
+//! Tracks transactions while the cleaner reads a log, to know which data was aborted and which markers are still needed.
 //!
 //! Source: Kafka's `CleanedTransactionMetadata`.
 
@@ -11,12 +11,12 @@ use crate::txn_index::AbortedTxn;
 /// The open transactions at the current batch. The walk goes from low to high offsets.
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
-    /// Producers with data that the walk has passed, but whose commit marker comes later.
+    /// Producers with committed data whose marker has not been reached yet.
     committed: HashSet<i64>,
-    /// Aborted transactions that have begun, and whether the walk has passed any of their data.
+    /// Aborted transactions that have started, and whether any of their data has been seen.
     aborted: HashMap<i64, (AbortedTxn, bool)>,
-    /// Aborted transactions that have not begun yet. The earliest one comes last.
-    coming: Vec<AbortedTxn>,
+    /// Aborted transactions that have not started yet, with the earliest one last.
+    upcoming: Vec<AbortedTxn>,
 }
 
 /// Whether a marker is still needed.
@@ -24,29 +24,29 @@ pub(crate) struct Transactions {
 pub(crate) enum Marker {
     /// Data of its transaction is still in the log.
     Needed,
-    /// Data of its transaction is still in the log, and the transaction was aborted. So
-    /// its index entry must stay too.
+    /// Data of its aborted transaction was still in the log, so its transaction index entry must be kept too.
     NeededAborted(AbortedTxn),
     /// No data of its transaction is left. The marker is removed after its delete horizon.
     Idle,
 }
 
 impl Transactions {
-    /// Begins a walk. `aborted` has all aborted transactions that it can meet.
+    /// Starts tracking. `aborted` must include all aborted transactions in the range to be read.
     pub(crate) fn new(mut aborted: Vec<AbortedTxn>) -> Self {
         aborted.sort_unstable_by_key(|txn| std::cmp::Reverse(txn.first_offset));
-        Transactions { coming: aborted, ..Transactions::default() }
+        Transactions { upcoming: aborted, ..Transactions::default() }
     }
 
-    /// Passes a data batch. Returns true if the batch belongs to an aborted transaction.
+    /// Processes a data batch. Returns true if it belongs to an aborted transaction.
     pub(crate) fn on_data(&mut self, header: &BatchHeader) -> bool {
         self.begin_up_to(header.last_offset());
         if !header.is_transactional() {
             return false;
         }
+
         match self.aborted.get_mut(&header.producer_id) {
-            Some((_, met)) => {
-                *met = true;
+            Some((_, has_data)) => {
+                *has_data = true;
                 true
             }
             None => {
@@ -56,16 +56,17 @@ impl Transactions {
         }
     }
 
-    /// Passes a control batch. `aborts` tells whether its marker aborts the transaction;
-    /// `None` if the batch is empty.
+    /// Processes a control batch. `aborts` is true for an abort marker, false for a commit marker, and `None` for an
+    /// empty batch.
     pub(crate) fn on_marker(&mut self, header: &BatchHeader, aborts: Option<bool>) -> Marker {
         self.begin_up_to(header.last_offset());
+
         let idle_unless = |needed: bool| if needed { Marker::Needed } else { Marker::Idle };
         match aborts {
             Some(true) => match self.aborted.remove(&header.producer_id) {
                 Some((txn, true)) => Marker::NeededAborted(txn),
-                // This aborted transaction has no index entry, so its data counts as committed. The marker must stay,
-                // or a recovery would find an open transaction.
+                // If an aborted transaction has no index entry, its data was treated as committed. The marker must then
+                // be kept, or recovery would find an open transaction.
                 _ => idle_unless(self.committed.remove(&header.producer_id)),
             },
             Some(false) => idle_unless(self.committed.remove(&header.producer_id)),
@@ -74,7 +75,7 @@ impl Transactions {
     }
 
     fn begin_up_to(&mut self, offset: i64) {
-        while let Some(txn) = self.coming.pop_if(|txn| txn.first_offset <= offset) {
+        while let Some(txn) = self.upcoming.pop_if(|txn| txn.first_offset <= offset) {
             self.aborted.entry(txn.producer_id).or_insert((txn, false));
         }
     }

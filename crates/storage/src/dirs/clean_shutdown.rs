@@ -1,4 +1,4 @@
-//! `.kafka_cleanshutdown`: exists only after a clean stop, and until the next start changes a log.
+//! `.kafka_cleanshutdown`, the marker that exists from a clean shutdown until the next run modifies a log.
 
 use std::fs;
 use std::io;
@@ -8,7 +8,7 @@ use super::DirError;
 use crate::durable;
 use crate::error::StorageError;
 
-/// The content of the clean-shutdown mark.
+/// The content of the clean shutdown marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CleanShutdown {
     /// The broker's last epoch, reported at its next registration (KIP-966); -1 if unknown.
@@ -16,7 +16,7 @@ pub struct CleanShutdown {
 }
 
 impl CleanShutdown {
-    /// The name of the mark in a log directory.
+    /// The marker's file name in a log directory.
     pub const FILE_NAME: &str = ".kafka_cleanshutdown";
 }
 
@@ -27,7 +27,8 @@ pub(super) fn read(dir: &Path) -> Result<Option<CleanShutdown>, DirError> {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(e) => return Err(StorageError::of("read", &path)(e).into()),
     };
-    // Kafka before 3.7 left an empty file. As in Kafka, a file that cannot be read still counts as a mark.
+
+    // Kafka before 3.7 left an empty file. As in Kafka, a file that cannot be parsed still marks a clean shutdown.
     let broker_epoch = serde_json::from_slice::<serde_json::Value>(&text)
         .ok()
         .and_then(|value| value.get("brokerEpoch")?.as_i64())

@@ -18,7 +18,7 @@ pub(super) const FILE: &str = "meta.properties";
 pub struct MetaProperties {
     /// 1, or 0 for a directory formatted by a ZooKeeper-mode broker.
     pub version: i32,
-    /// The text that was given when the directory was formatted. Usually 22 characters, but any text is accepted.
+    /// The cluster id that the directory was formatted with. Usually 22 characters, but any text is accepted.
     pub cluster_id: Option<String>,
     /// `node.id`, or `broker.id` in version 0.
     pub node_id: Option<i32>,
@@ -53,6 +53,7 @@ impl MetaProperties {
     fn decode(text: &[u8]) -> Result<MetaProperties, String> {
         let pairs = text::properties::read(text).map_err(|e| format!("not a properties file: {e}"))?;
         let has_broker_id = pairs.contains_key("broker.id");
+
         let mut properties = MetaProperties::default();
         let mut version = None;
         for (key, value) in pairs {
@@ -72,13 +73,15 @@ impl MetaProperties {
                 }
             }
         }
+
         properties.version = match version {
             Some(version @ (0 | 1)) => version,
             Some(other) => return Err(format!("unknown version {other}. {UNKNOWN_REMEDY}")),
-            // Only brokers in ZooKeeper mode may leave it out.
+            // Only brokers in ZooKeeper mode may omit the version.
             None if has_broker_id => 0,
             None => return Err("no version, so it is empty or damaged: restore it from a backup".into()),
         };
+
         if properties.version == 1 && (properties.cluster_id.is_none() || properties.node_id.is_none()) {
             return Err("version 1 needs cluster.id and node.id".into());
         }
@@ -92,6 +95,7 @@ impl MetaProperties {
             // Writing to a string cannot fail.
             let _ = writeln!(text, "{key}={value}");
         };
+
         if let Some(cluster_id) = &self.cluster_id {
             line("cluster.id", &escape(cluster_id));
         }

@@ -29,23 +29,25 @@ pub(super) fn decode(text: &str) -> Result<HashMap<TopicPartition, i64>, String>
         other => return Err(format!("unknown version {:?}", other.unwrap_or_default())),
     }
     let count: usize = lines.next().and_then(|n| n.parse().ok()).ok_or("no count in the second line")?;
+
     let mut offsets = HashMap::new();
     for line in lines {
-        let entry = || {
-            let mut parts = line.split(' ');
-            let topic = parts.next().filter(|topic| !topic.is_empty())?;
-            let partition: i32 = parts.next()?.parse().ok()?;
-            let offset: i64 = parts.next()?.parse().ok()?;
-            (parts.next().is_none() && partition >= 0)
-                .then(|| (TopicPartition::new(topic, partition), offset))
-        };
-        let (partition, offset) = entry().ok_or_else(|| format!("malformed line {line:?}"))?;
+        let (partition, offset) = parse_line(line).ok_or_else(|| format!("malformed line {line:?}"))?;
         offsets.insert(partition, offset);
     }
+
     if offsets.len() != count {
         return Err(format!("expected {count} entries, found {}", offsets.len()));
     }
     Ok(offsets)
+}
+
+fn parse_line(line: &str) -> Option<(TopicPartition, i64)> {
+    let mut parts = line.split(' ');
+    let topic = parts.next().filter(|topic| !topic.is_empty())?;
+    let partition: i32 = parts.next()?.parse().ok()?;
+    let offset: i64 = parts.next()?.parse().ok()?;
+    (parts.next().is_none() && partition >= 0).then(|| (TopicPartition::new(topic, partition), offset))
 }
 
 pub(super) fn encode<'a>(entries: impl IntoIterator<Item = (&'a TopicPartition, i64)>) -> String {

@@ -1,4 +1,4 @@
-//! `partition.metadata`: a file in the folder of a replica that holds the id of its topic.
+//! `partition.metadata`, the file in a replica's directory that holds its topic id.
 
 use std::fs;
 use std::io;
@@ -22,6 +22,7 @@ pub fn read_partition_metadata(dir: &Path) -> Result<Option<Uuid>, DirError> {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(e) => return Err(StorageError::of("read", &path)(e).into()),
     };
+
     let id = || {
         let mut lines = text.lines();
         lines.next().filter(|line| line.trim_end() == "version: 0")?;
@@ -38,7 +39,7 @@ pub fn write_partition_metadata(dir: &Path, topic_id: Uuid) -> Result<(), DirErr
     Ok(durable::replace(&dir.join(FILE), text(topic_id).as_bytes())?)
 }
 
-/// Does the same for many folders, with two calls of `sync_all` in place of two syncs for each.
+/// Writes the file for many replicas, with two calls of `sync_all` in total instead of two syncs for each.
 pub(super) fn write_many(
     folders: &[(PathBuf, Uuid)],
     sync_all: impl Fn() -> Result<(), DirError>,
@@ -49,6 +50,8 @@ pub(super) fn write_many(
         fs::write(&path, text(*topic_id)).map_err(StorageError::of("write", &path))?;
     }
     sync_all()?;
+
+    // The contents are durable now, so the files can get their final names.
     for (dir, _) in folders {
         let path = temporary(dir);
         fs::rename(&path, dir.join(FILE)).map_err(StorageError::of("rename", &path))?;
@@ -60,7 +63,7 @@ fn text(topic_id: Uuid) -> String {
     format!("version: 0\ntopic_id: {}", id_text(topic_id))
 }
 
-/// Removes the file durably. A missing file is no error.
+/// Durably removes the file, and succeeds if it does not exist.
 pub fn remove_partition_metadata(dir: &Path) -> Result<(), DirError> {
     let path = dir.join(FILE);
     match fs::remove_file(&path) {

@@ -14,7 +14,7 @@ use crate::durable;
 use crate::error::StorageError;
 use crate::names::{FileKind, MANIFEST_FILE};
 use crate::scan::{BatchScan, Depth, Step};
-use crate::segment::doom_file;
+use crate::segment::mark_file_deleted;
 use crate::segment_file::SegmentFile;
 
 /// The files in a replica's directory.
@@ -148,7 +148,7 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
             if let Some((kind, base)) = name.to_str().and_then(FileKind::parse)
                 && kind != FileKind::Snapshot
                 && (*offset..next_offset.max(*offset + 1)).contains(&base)
-                && let Some(doomed) = doom_file(&dir.join(name))?
+                && let Some(doomed) = mark_file_deleted(&dir.join(name))?
             {
                 remove(&doomed)?;
                 removed += 1;

@@ -606,7 +606,7 @@ impl Opening {
     /// are reused.
     fn drop_segments_after(&mut self, at: usize) -> Result<(), StorageError> {
         for segment in self.segments.drain(at + 1..).rev() {
-            segment.doom()?.iter().try_for_each(remove)?;
+            segment.mark_deleted()?.iter().try_for_each(remove)?;
         }
         durable::sync_dir(&self.dir)
     }
@@ -616,7 +616,7 @@ impl Opening {
         self.report.wiped_at = Some(log_end_offset);
         self.report.proved_loss = true;
         for segment in self.segments.drain(..) {
-            for path in segment.doom()? {
+            for path in segment.mark_deleted()? {
                 remove(&path)?;
                 self.report.removed_files += 1;
             }

@@ -18,7 +18,7 @@ use crate::durable;
 use crate::error::{ReadError, StorageError};
 use crate::names::FileKind;
 use crate::producer_state::{ProducerStates, ProducerUpdate};
-use crate::segment::{Segment, doom_file};
+use crate::segment::{Segment, mark_file_deleted};
 use crate::txn_index::{AbortedTxn, TransactionIndex, TxnIndexError};
 
 /// The state of the producers, and the files that hold it.
@@ -283,7 +283,7 @@ impl Log {
     /// Clears the producer state and deletes its snapshots, after the log was emptied.
     pub(super) fn clear_producers(&mut self, doomed: &mut DoomedFiles) -> Result<(), StorageError> {
         for offset in self.producers.snapshots_from(i64::MIN) {
-            doomed.paths.extend(doom_file(&self.dir.join(FileKind::Snapshot.name(offset)))?);
+            doomed.paths.extend(mark_file_deleted(&self.dir.join(FileKind::Snapshot.name(offset)))?);
         }
         self.producers.snapshots = OffsetSet::new(Vec::new());
         self.producers.states.clear(self.log_start_offset);
@@ -294,7 +294,7 @@ impl Log {
     pub(super) fn trim_producers(&mut self, doomed: &mut DoomedFiles) -> Result<(), StorageError> {
         let first = self.segments[0].base_offset();
         while let Some(&offset) = self.producers.snapshots.all().first().filter(|offset| **offset < first) {
-            doomed.paths.extend(doom_file(&self.dir.join(FileKind::Snapshot.name(offset)))?);
+            doomed.paths.extend(mark_file_deleted(&self.dir.join(FileKind::Snapshot.name(offset)))?);
             self.producers.snapshots.remove(offset);
         }
 

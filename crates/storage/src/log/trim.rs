@@ -46,7 +46,7 @@ impl Log {
         if self.active().size() == 0 {
             // Drop the empty segment, because its name would not match the first batch.
             let empty = std::mem::replace(self.active_mut(), segment);
-            for path in empty.doom()? {
+            for path in empty.mark_deleted()? {
                 super::inventory::remove(&path)?;
             }
         } else {
@@ -92,7 +92,7 @@ impl Log {
         let mut doomed = DoomedFiles::default();
         while self.active().base_offset() >= offset && self.segments.len() > 1 {
             if let Some(segment) = self.segments.pop() {
-                self.doom_segment(&segment, &mut doomed)?;
+                self.delete_segment(&segment, &mut doomed)?;
             }
         }
         if !doomed.paths.is_empty() {
@@ -138,7 +138,7 @@ impl Log {
         // advance the log start offset.
         let mut doomed = DoomedFiles::default();
         for segment in std::mem::take(&mut self.segments).into_iter().rev() {
-            self.doom_segment(&segment, &mut doomed)?;
+            self.delete_segment(&segment, &mut doomed)?;
         }
         if doomed.log_bytes > 0 {
             // Without this sync, a power loss could bring back old segments beside the new one.
@@ -294,15 +294,15 @@ impl Log {
         let first = self.segments[count].base_offset();
         self.advance_log_start(first);
         for segment in self.segments.drain(..count).collect::<Vec<_>>() {
-            self.doom_segment(&segment, doomed)?;
+            self.delete_segment(&segment, doomed)?;
         }
 
         self.truncate_epochs_to(first)?;
         self.trim_producers(doomed)
     }
 
-    fn doom_segment(&mut self, segment: &Segment, doomed: &mut DoomedFiles) -> Result<(), StorageError> {
-        let paths = segment.doom()?;
+    fn delete_segment(&mut self, segment: &Segment, doomed: &mut DoomedFiles) -> Result<(), StorageError> {
+        let paths = segment.mark_deleted()?;
         tracing::info!(log = %segment.path(FileKind::Log).display(), bytes = segment.size(), "deleting a segment");
         doomed.log_bytes += segment.size();
         doomed.paths.extend(paths);

@@ -1,5 +1,5 @@
-//! The path of a segment's file, for those who keep it. A node may have very many logs, so their files share the path of the
-//! folder, and the whole path is made only to open a file.
+//! A compact path for a segment's files. A node may have very many logs, so their files share the directory's path, and
+//! the full path is only built to open a file.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

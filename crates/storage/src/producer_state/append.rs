@@ -1,4 +1,4 @@
-//! The checks that one append needs for each of its producers (Kafka's `ProducerAppendInfo`).
+//! Validates the batches of one producer within one append (Kafka's `ProducerAppendInfo`).
 
 use protocol::batch::{BatchHeader, NO_PRODUCER_EPOCH, NO_SEQUENCE, RawBatch};
 
@@ -6,7 +6,7 @@ use super::marker::EndTxn;
 use super::{BatchMetadata, ProducerEntry, ProducerError, Verification};
 use crate::producer_state::AppendOrigin;
 
-/// A change that was checked but not applied yet; see [`super::ProducerStates::commit`].
+/// A change that has been validated but not applied yet; see [`super::ProducerStates::commit`].
 #[derive(Debug, Default)]
 #[must_use = "the append is not known before it is committed"]
 pub struct ProducerUpdate {
@@ -23,11 +23,11 @@ pub(super) struct CompletedTxn {
     pub(super) aborted: bool,
 }
 
-/// What an append changes in one producer.
+/// The pending changes of one append to one producer.
 #[derive(Debug)]
 pub(super) struct AppendState {
     pub(super) producer_id: i64,
-    /// The new state of the producer. It has only the new batches.
+    /// The producer's new state, with only the batches of this append.
     pub(super) entry: ProducerEntry,
     /// First offsets of the transactions that begin in this append.
     pub(super) started: Vec<i64>,
@@ -37,7 +37,7 @@ pub(super) struct AppendState {
     known_epoch: i16,
     known_last_sequence: i32,
     verification: Option<Verification>,
-    /// `None` for a batch that is already in the log.
+    /// `None` when replaying a batch that is already in the log, which disables the checks.
     origin: Option<AppendOrigin>,
 }
 
@@ -61,7 +61,7 @@ impl AppendState {
         }
     }
 
-    /// Checks a batch and adds it. Returns the transaction that the batch ends.
+    /// Validates and adds a batch. If it is a marker, returns the transaction that it completes.
     pub(super) fn append(
         &mut self,
         header: &BatchHeader,
@@ -75,6 +75,7 @@ impl AppendState {
                 None => Ok(None),
             };
         }
+
         self.append_data(header)?;
         Ok(None)
     }
@@ -84,6 +85,8 @@ impl AppendState {
         if self.origin == Some(AppendOrigin::Client) {
             self.check_sequence(header)?;
         }
+
+        // The first transactional batch opens a transaction, and no other batches are allowed until it ends.
         let offset = header.base_offset;
         match self.entry.current_txn_first_offset {
             Some(_) if !header.is_transactional() && self.origin.is_some() => {
@@ -96,6 +99,7 @@ impl AppendState {
             }
             _ => {}
         }
+
         self.entry.set_epoch(header.producer_epoch);
         self.entry.push(BatchMetadata {
             last_sequence: header.last_sequence(),
@@ -113,26 +117,33 @@ impl AppendState {
         marker: &EndTxn,
     ) -> Result<Option<CompletedTxn>, ProducerError> {
         self.check_epoch(header)?;
-        let (producer_id, offset) = (self.producer_id, header.base_offset);
+        let producer_id = self.producer_id;
+        let offset = header.base_offset;
         let epoch = header.producer_epoch;
+
+        // In transaction version 2, a marker bumps the epoch. So one with the epoch of the open transaction belongs to
+        // the previous transaction. The exception is the maximum epoch, which cannot be bumped.
         let is_of_open_transaction =
             epoch == self.entry.producer_epoch && self.entry.current_txn_first_offset.is_some();
-        // After the last epoch there is none for the marker.
         if self.origin == Some(AppendOrigin::MarkerV2) && is_of_open_transaction && epoch < i16::MAX {
             return Err(ProducerError::LateMarker { producer_id, offset, epoch });
         }
+
+        // Fence a coordinator that has been replaced.
         let current = self.entry.coordinator_epoch;
         if marker.coordinator_epoch < current && self.origin.is_some() {
             let epoch = marker.coordinator_epoch;
             return Err(ProducerError::CoordinatorFenced { producer_id, offset, epoch, current });
         }
-        // If the transaction has no data here, its marker does not change the last stable offset.
+
+        // If the transaction has no data in this partition, its marker does not affect the last stable offset.
         let completed = self.entry.current_txn_first_offset.map(|first_offset| CompletedTxn {
             producer_id,
             first_offset,
             last_offset: offset,
             aborted: marker.aborted,
         });
+
         self.entry.set_epoch(header.producer_epoch);
         self.entry.coordinator_epoch = marker.coordinator_epoch;
         self.entry.current_txn_first_offset = None;
@@ -141,10 +152,15 @@ impl AppendState {
     }
 
     fn check_epoch(&self, header: &BatchHeader) -> Result<(), ProducerError> {
-        let (epoch, current) = (header.producer_epoch, self.entry.producer_epoch);
+        let epoch = header.producer_epoch;
+        let current = self.entry.producer_epoch;
         if epoch < current && self.origin.is_some() {
-            let (producer_id, offset) = (self.producer_id, header.base_offset);
-            return Err(ProducerError::Epoch { producer_id, offset, epoch, current });
+            return Err(ProducerError::Epoch {
+                producer_id: self.producer_id,
+                offset: header.base_offset,
+                epoch,
+                current,
+            });
         }
         Ok(())
     }
@@ -152,9 +168,16 @@ impl AppendState {
     fn check_sequence(&self, header: &BatchHeader) -> Result<(), ProducerError> {
         let sequence = header.base_sequence;
         let out_of_order = |expected_after, meaning| {
-            let (producer_id, offset) = (self.producer_id, header.base_offset);
-            Err(ProducerError::Sequence { producer_id, offset, sequence, expected_after, meaning })
+            Err(ProducerError::Sequence {
+                producer_id: self.producer_id,
+                offset: header.base_offset,
+                sequence,
+                expected_after,
+                meaning,
+            })
         };
+
+        // The first batch of a transaction must not overtake an earlier one that was also being verified.
         if let Some(verification) = self.verification {
             let unknown = self.known_last_sequence == NO_SEQUENCE;
             if verification.supports_epoch_bump && sequence != 0 && unknown {
@@ -164,15 +187,17 @@ impl AppendState {
                 return out_of_order(verification.lowest_sequence, "earliest seen sequence");
             }
         }
+
+        // A new epoch starts at sequence 0. An unknown producer may start anywhere, because its earlier records may
+        // have been deleted.
         if header.producer_epoch != self.entry.producer_epoch {
-            // An unknown producer may begin with any sequence number, because its earlier
-            // records may have been deleted.
-            return if sequence != 0 && self.entry.producer_epoch != NO_PRODUCER_EPOCH {
-                out_of_order(NO_SEQUENCE, "expected 0 for a new epoch")
-            } else {
-                Ok(())
-            };
+            if sequence != 0 && self.entry.producer_epoch != NO_PRODUCER_EPOCH {
+                return out_of_order(NO_SEQUENCE, "expected 0 for a new epoch");
+            }
+            return Ok(());
         }
+
+        // Within an epoch, the sequence must continue from the last batch. It wraps around to 0 after `i32::MAX`.
         let last = if self.entry.retained > 0 {
             self.entry.last_sequence()
         } else if header.producer_epoch == self.known_epoch {

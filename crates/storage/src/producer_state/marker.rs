@@ -6,7 +6,7 @@ use super::ProducerError;
 
 const ABORT: i16 = 0;
 const COMMIT: i16 = 1;
-/// Upper bound for a damaged batch. Control batches are much smaller.
+/// Limits decompression in case the batch is damaged. Real control batches are much smaller.
 const MAX_DECOMPRESSED: usize = 64 * 1024;
 
 /// A transaction marker.
@@ -23,6 +23,7 @@ impl EndTxn {
         if header.records_count == 0 {
             return Ok(None);
         }
+
         let mut scratch = Vec::new();
         let mut records =
             batch.open_records(MAX_DECOMPRESSED, &mut scratch).map_err(|error| match error {
@@ -32,6 +33,8 @@ impl EndTxn {
         let Some(Ok(record)) = records.next() else {
             return Err(ProducerError::Marker("its record cannot be read"));
         };
+
+        // The key is a version and the marker type.
         let Some(&[k0, k1, t0, t1]) = record.key.and_then(|key| key.first_chunk::<4>()) else {
             return Err(ProducerError::Marker("its key is too short"));
         };
@@ -40,6 +43,8 @@ impl EndTxn {
             (0.., COMMIT) => false,
             _ => return Err(ProducerError::Marker("unknown type of control record")),
         };
+
+        // The value is a version and the coordinator epoch.
         let Some(&[v0, v1, a, b, c, d]) = record.value.and_then(|value| value.first_chunk::<6>()) else {
             return Err(ProducerError::Marker("its value is too short"));
         };
@@ -47,6 +52,7 @@ impl EndTxn {
             return Err(ProducerError::Marker("its value has a negative version"));
         }
         let coordinator_epoch = i32::from_be_bytes([a, b, c, d]);
+
         Ok(Some(EndTxn { aborted, coordinator_epoch, timestamp: header.timestamp_of(&record) }))
     }
 }

@@ -1,13 +1,13 @@
 //! The content of `.snapshot` files: the state of all producers at one offset.
 //!
-//! Format, big-endian: version (i16, 1), CRC-32C of the bytes after it (u32), number of entries (i32). Each entry: id
-//! (i64), epoch (i16), last sequence (i32), last offset (i64), last offset delta (i32), last timestamp (i64),
-//! coordinator epoch (i32), first offset of the open transaction (i64, -1 for none). The timestamp is the time of the
-//! append, because producers expire by it, in Apache Kafka too.
+//! The format is big-endian: version (i16, 1), CRC-32C of the bytes after it (u32), number of entries (i32). Each entry
+//! has the producer id (i64), epoch (i16), last sequence (i32), last offset (i64), last offset delta (i32), last
+//! timestamp (i64), coordinator epoch (i32) and first offset of the open transaction (i64, -1 for none). The timestamp
+//! field holds the append time, because it drives producer expiration, in Apache Kafka too.
 //!
-//! Apache Kafka stores only the last batch of each producer. After a clean restart it therefore refuses an earlier
-//! batch that a producer sends again. Here each retained batch has an entry of its own, and the last batch comes
-//! last. Apache Kafka can read such a file: it uses the last entry of a producer.
+//! Apache Kafka stores only the last batch of each producer, so after a clean restart it rejects a retry of an earlier
+//! batch. minikafka writes one entry per retained batch, oldest first. Apache Kafka can still read such a file, because
+//! it uses the last entry of each producer.
 
 use bytes::BufMut;
 use protocol::batch::NO_SEQUENCE;
@@ -22,13 +22,13 @@ const ENTRY_BYTES: usize = 46;
 /// What is wrong with a snapshot. The caller removes the file and loads an older one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    /// A version that is not known.
+    /// The version is unknown.
     #[error("snapshot has the unknown version {0}")]
     Version(i16),
     /// The length of the bytes does not match the number of entries.
     #[error("snapshot of {0} bytes does not match its number of producers")]
     Size(usize),
-    /// The bytes are not the ones that were written.
+    /// The CRC does not match.
     #[error("snapshot is corrupt (stored crc = {stored}, computed crc = {computed})")]
     Crc {
         /// The stored checksum.
@@ -71,15 +71,18 @@ fn decode(bytes: &[u8]) -> Result<Vec<(i64, ProducerEntry)>, SnapshotError> {
     if version != VERSION {
         return Err(SnapshotError::Version(version));
     }
+
     let (entries, rest) = entries.as_chunks::<ENTRY_BYTES>();
     if !rest.is_empty() || usize::try_from(i32::from_be_bytes(count)) != Ok(entries.len()) {
         return Err(size);
     }
+
     let stored = u32::from_be_bytes([c0, c1, c2, c3]);
     let computed = crc32c::crc32c(&bytes[CRC_END..]);
     if stored != computed {
         return Err(SnapshotError::Crc { stored, computed });
     }
+
     Ok(entries.iter().map(decode_entry).collect())
 }
 
@@ -88,11 +91,15 @@ fn decode_entry(bytes: &[u8; ENTRY_BYTES]) -> (i64, ProducerEntry) {
     let producer_id = fields.i64();
     let mut entry = ProducerEntry::empty();
     entry.producer_epoch = i16::from_be_bytes(fields.next());
-    let (last_sequence, last_offset, offset_delta) = (fields.i32(), fields.i64(), fields.i32());
+    let last_sequence = fields.i32();
+    let last_offset = fields.i64();
+    let offset_delta = fields.i32();
     entry.last_timestamp = fields.i64();
     entry.appended_ms = entry.last_timestamp;
     entry.coordinator_epoch = fields.i32();
     entry.current_txn_first_offset = Some(fields.i64()).filter(|first| *first >= 0);
+
+    // A producer without a retained batch is stored with a last offset of -1.
     if last_offset >= 0 {
         let timestamp = entry.last_timestamp;
         entry.push(BatchMetadata { last_sequence, last_offset, offset_delta, timestamp });
@@ -101,7 +108,7 @@ fn decode_entry(bytes: &[u8; ENTRY_BYTES]) -> (i64, ProducerEntry) {
 }
 
 /// The batches of a producer that are stored in a snapshot, oldest first.
-fn kept(entry: &ProducerEntry) -> &[BatchMetadata] {
+fn stored_batches(entry: &ProducerEntry) -> &[BatchMetadata] {
     let batches = entry.batches();
     if planted::is(planted::Bug::ProducersForgotten) {
         return &batches[batches.len().saturating_sub(1)..];
@@ -110,13 +117,15 @@ fn kept(entry: &ProducerEntry) -> &[BatchMetadata] {
 }
 
 fn encode(producers: &[(i64, ProducerEntry)]) -> Vec<u8> {
-    let count: usize = producers.iter().map(|(_, entry)| kept(entry).len().max(1)).sum();
+    let count: usize = producers.iter().map(|(_, entry)| stored_batches(entry).len().max(1)).sum();
     let mut out = Vec::with_capacity(HEADER_BYTES + count * ENTRY_BYTES);
     out.put_i16(VERSION);
     out.put_u32(0);
     out.put_i32(count as i32);
+
+    // Write one entry per batch, and at least one per producer. Only the last one carries the open transaction.
     for producer in producers {
-        let (last, earlier) = match kept(&producer.1) {
+        let (last, earlier) = match stored_batches(&producer.1) {
             [earlier @ .., last] => (Some(last), earlier),
             [] => (None, &[][..]),
         };
@@ -125,6 +134,8 @@ fn encode(producers: &[(i64, ProducerEntry)]) -> Vec<u8> {
         }
         put_entry(&mut out, producer, last, producer.1.current_txn_first_offset);
     }
+
+    // Fill in the CRC, now that the rest is known.
     let crc = crc32c::crc32c(&out[CRC_END..]);
     out[2..CRC_END].copy_from_slice(&crc.to_be_bytes());
     out
@@ -158,16 +169,18 @@ impl ProducerStates {
         encode(&self.producers())
     }
 
-    /// Notes that there is a snapshot file at `offset`.
+    /// Records that a snapshot file exists at `offset`.
     pub fn set_snapshot_offset(&mut self, offset: i64) {
         self.snapshot_offset = offset;
     }
 
-    /// Replaces the whole state by the snapshot that was taken at `offset`, without producers that have expired.
-    /// Changes nothing if the snapshot cannot be read.
+    /// Replaces the whole state with the snapshot taken at `offset`, skipping expired producers. Changes nothing if the
+    /// snapshot is invalid.
     pub fn load_snapshot(&mut self, bytes: &[u8], offset: i64, now_ms: i64) -> Result<(), SnapshotError> {
         let producers = decode(bytes)?;
         self.clear(offset);
+
+        // A producer may have several entries, one per batch.
         for (producer_id, entry) in producers {
             if is_expired(&entry, now_ms, self.expiration_ms) {
                 continue;
@@ -177,10 +190,12 @@ impl ProducerStates {
                 None => drop(self.entries.insert(producer_id, Box::new(entry))),
             }
         }
-        let open = |(id, first_offset): (i64, Option<i64>)| Some((first_offset?, id));
-        let all = self.entries.iter().map(|(id, entry)| (*id, entry.current_txn_first_offset));
-        for (first_offset, producer_id) in all.filter_map(open) {
-            self.transactions.get_or_insert_default().ongoing.insert(first_offset, producer_id);
+
+        // Rebuild the index of open transactions.
+        for (&producer_id, entry) in &self.entries {
+            if let Some(first_offset) = entry.current_txn_first_offset {
+                self.transactions.get_or_insert_default().ongoing.insert(first_offset, producer_id);
+            }
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Finds the next good batch after damaged bytes.
+//! Finds the next valid batch after damaged bytes.
 
 use std::io;
 
@@ -9,15 +9,15 @@ use crate::segment_file::SegmentFile;
 
 /// Bytes that are searched in one step.
 const SEARCH_CHUNK: usize = 1 << 20;
-/// All checks of possible batches together may read at most this many times the size of the segment.
+/// Verifying candidate batches may read at most this many times the segment's size in total.
 const MAX_READ_FACTOR: u64 = 16;
 
 /// The offsets that a segment may hold.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Bounds {
-    /// The segment's base offset. The segment cannot have smaller offsets.
+    /// The segment's base offset, which is an inclusive lower bound.
     pub(crate) base_offset: i64,
-    /// The next segment's base offset, which this segment cannot reach. `i64::MAX` for the last segment.
+    /// The next segment's base offset, which is an exclusive upper bound. `i64::MAX` for the last segment.
     pub(crate) limit: i64,
 }
 
@@ -33,16 +33,16 @@ impl Bounds {
 
 /// A search within one segment.
 ///
-/// Records may contain bytes that look like headers of large batches. To check such a header, the search must
-/// read everything that it claims to contain. So all searches together read the segment at most [`MAX_READ_FACTOR`] times.
-/// After that they find nothing.
+/// Record data may look like the header of a large batch, and disproving that means reading everything that it claims
+/// to contain. To bound the cost, all searches together read the segment at most [`MAX_READ_FACTOR`] times, and find
+/// nothing after that.
 #[derive(Debug)]
 pub(crate) struct Search<'a> {
     file: &'a SegmentFile,
     /// Position where the segment ends.
     end: u64,
     bounds: Bounds,
-    /// Number of bytes that the search may still read for checks.
+    /// The remaining budget for verifying candidates, in bytes.
     left: u64,
     buffer: Vec<u8>,
 }
@@ -53,30 +53,38 @@ impl<'a> Search<'a> {
         Search { file, end, bounds, left: end.saturating_mul(MAX_READ_FACTOR), buffer: Vec::new() }
     }
 
-    /// Searches byte by byte from `from` on for a batch with a right checksum and an offset of at least
-    /// `next_offset`. Returns its position and base offset.
+    /// Searches byte by byte from position `from` for a batch with a valid CRC and an offset of at least `next_offset`.
+    /// Returns its position and base offset.
     pub(crate) fn next_good(&mut self, from: u64, next_offset: i64) -> io::Result<Option<(u64, i64)>> {
         let mut chunk = vec![0; SEARCH_CHUNK.min(self.end.saturating_sub(from) as usize)];
         let mut at = from;
         while self.end.saturating_sub(at) >= batch::MIN_SIZE as u64 {
             let wanted = (chunk.len() as u64).min(self.end - at) as usize;
             let filled = self.file.read_at(&mut chunk[..wanted], at)?;
-            // A header that the chunk cuts off is in the next chunk. At the end, an old message may be shorter.
+
+            // Chunks overlap, so a header that straddles the boundary is found in the next one. At the end of the file,
+            // an old-format message may be shorter than a header.
             let needed = if filled < SEARCH_CHUNK { batch::MIN_SIZE } else { batch::HEADER_SIZE };
             if filled < needed {
                 return Ok(None);
             }
+
             for start in 0..=filled - needed {
-                // The magic byte and the length exclude most positions at once, in a range of zeros too.
+                // The magic (byte 16) and the length (bytes 8 to 12) cheaply rule out most positions, including runs of
+                // zeros.
                 if chunk[start + 16] > 2 || chunk[start + 8..start + 12] == [0; 4] {
                     continue;
                 }
+
                 let Ok(header) = BatchHeader::parse(&chunk[start..filled]) else { continue };
-                let (position, size) = (at + start as u64, header.size());
+                let position = at + start as u64;
+                let size = header.size();
                 let fits = size as u64 <= self.end - position;
                 if !fits || header.base_offset < next_offset || !self.bounds.hold(&header) {
                     continue;
                 }
+
+                // The header is plausible, so spend part of the budget on verifying the CRC.
                 let Some(left) = self.left.checked_sub(size as u64) else {
                     tracing::warn!(position, "giving up the search for the next good batch");
                     return Ok(None);
@@ -97,6 +105,7 @@ impl<'a> Search<'a> {
         if self.buffer.len() < size {
             self.buffer.resize(size, 0);
         }
+
         let bytes = &mut self.buffer[..size];
         if self.file.read_at(bytes, position)? < size || batch::verify_crc(bytes).is_err() {
             return Ok(None);
@@ -105,7 +114,7 @@ impl<'a> Search<'a> {
     }
 }
 
-/// Whether a batch with a right checksum begins at `position`.
+/// Whether a batch with a valid CRC begins at `position`.
 pub(super) fn good_at(file: &SegmentFile, position: u64, end: u64) -> io::Result<bool> {
     match BatchScan::new(file, position, end, Depth::Checked).step() {
         Err(error) if is_unknown_format(&error) => Ok(true),
@@ -121,7 +130,7 @@ mod tests {
 
     /// The segment has many false headers that claim large batches, and then one real batch.
     #[test]
-    fn a_search_has_an_end() {
+    fn search_gives_up_when_its_read_budget_is_spent() {
         let temp = tempfile::tempdir().unwrap();
         let mut builder = BatchBuilder::new(0);
         builder.push_pair(0, None, Some(b"value"));

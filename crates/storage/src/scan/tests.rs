@@ -1,4 +1,4 @@
-//! Tests logs with messages of the formats 0 and 1, and with batches that this version does not know.
+//! Tests logs with messages of formats 0 and 1, and with batches that this version cannot read.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -40,7 +40,7 @@ fn position_of(offset: i64) -> usize {
 }
 
 #[test]
-fn old_messages_are_found_by_offset_and_by_time() {
+fn old_format_messages_are_found_by_offset_and_by_timestamp() {
     let dir = folder(OLD);
     for clean_shutdown in [false, true] {
         let (mut log, report) = Log::open(dir.path(), config(), args(clean_shutdown)).unwrap();
@@ -80,7 +80,7 @@ fn a_follower_copies_and_truncates_whole_wrappers() {
 }
 
 #[test]
-fn damage_costs_only_its_own_message() {
+fn recovery_removes_only_the_damaged_old_format_message() {
     for (first, next) in [(2, 3), (4, 5), (10, 15), (23, 24), (35, 40), (40, 45)] {
         let mut bytes = OLD.to_vec();
         bytes[position_of(next) - 1] ^= 1;
@@ -93,7 +93,7 @@ fn damage_costs_only_its_own_message() {
 }
 
 #[test]
-fn a_torn_message_is_cut_off() {
+fn torn_old_format_message_is_truncated() {
     for kept in 1..position_of(45) - position_of(40) {
         let dir = folder(&OLD[..position_of(40) + kept]);
         let (log, report) = Log::open(dir.path(), config(), args(false)).unwrap();
@@ -102,7 +102,7 @@ fn a_torn_message_is_cut_off() {
 }
 
 #[test]
-fn the_age_of_a_segment_without_timestamps_is_that_of_its_file() {
+fn retention_uses_the_file_time_of_a_segment_without_timestamps() {
     let dir = folder(&OLD[..position_of(20)]);
     let file = fs::File::options().write(true).open(dir.path().join("00000000000000000000.log")).unwrap();
     file.set_modified(std::time::UNIX_EPOCH + std::time::Duration::from_millis(START as u64)).unwrap();
@@ -168,7 +168,7 @@ fn an_unknown_magic_above_the_recovery_point_is_a_torn_write() {
 }
 
 #[test]
-fn a_follower_takes_no_unknown_batch() {
+fn follower_rejects_batches_of_an_unknown_format() {
     for (unknown, _) in unknown_batches() {
         let dir = folder(&batch(0));
         let (mut log, _) = Log::open(dir.path(), config(), args(false)).unwrap();
@@ -187,7 +187,7 @@ fn an_unknown_codec_with_a_wrong_checksum_is_damage() {
 }
 
 #[test]
-fn one_flipped_bit_in_a_magic_is_damage_if_the_checksum_shows_format_2() {
+fn flipped_magic_bit_is_damage_if_the_format_2_crc_is_valid() {
     for (magic, has_checksum, is_damage) in
         [(6, true, true), (10, true, true), (6, false, false), (3, true, false), (4, true, false)]
     {

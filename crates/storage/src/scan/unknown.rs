@@ -1,7 +1,8 @@
-//! Tells a batch that this version cannot read from one that is damaged.
+//! Distinguishes a batch that this version cannot read from a damaged one.
 //!
-//! Damage is cut out of a log. A batch that a later version may have written is not: the log is not opened then. The
-//! exception is an unknown magic above the recovery point after a crash: no checksum shows that such a batch is intact.
+//! Damage is removed from a log. A batch that a newer version may have written must be preserved, so the log fails to
+//! open instead. The exception is an unknown magic above the recovery point after a crash, because no CRC can show that
+//! such a batch is intact.
 
 use std::error::Error;
 use std::io;
@@ -10,11 +11,11 @@ use std::ops::RangeInclusive;
 use protocol::batch::control::ControlRecord;
 use protocol::batch::{BatchHeader, LENGTH_OVERHEAD, MAGIC, PREFIX_SIZE, RawBatch, verify_crc};
 
-/// Formats that Kafka may have one day. Any other magic is damage.
+/// Magic values that future versions of Kafka may use. Any other unknown magic is damage.
 const LATER_MAGICS: RangeInclusive<u8> = 3..=15;
 
-/// Whether a batch with a later magic is one of format 2 in which one bit of the magic has flipped. No checksum covers the
-/// magic. So the next format may well pass the checksum of this one, and a magic of 3 is never taken for damage.
+/// Whether a batch with an unknown magic is really a format 2 batch with one flipped bit. The CRC does not cover the
+/// magic, and the next format may well keep the same CRC, so a magic of 3 is never treated as damage.
 pub(super) fn has_flipped_magic(batch: &mut [u8]) -> bool {
     let Some(magic) = batch.get_mut(PREFIX_SIZE - 1) else { return false };
     let found = std::mem::replace(magic, MAGIC.cast_unsigned());
@@ -23,7 +24,7 @@ pub(super) fn has_flipped_magic(batch: &mut [u8]) -> bool {
         && verify_crc(batch).is_ok()
 }
 
-/// What is unknown about an intact batch.
+/// The part of an intact batch that this version does not understand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unknown {
     #[error("message format {0} (magic {0})")]
@@ -47,13 +48,14 @@ struct UnknownFormat {
 }
 
 impl Unknown {
-    /// The format of the batch at the front of `bytes`, if it is a later one. Its checksum is unknown too. So it counts
-    /// as intact if its offset is possible in the segment, and its length fits into the `left` bytes of the segment. Also
-    /// returns its size.
+    /// Returns the format and size of the batch at the start of `bytes`, if it seems to have a newer format. Its CRC
+    /// cannot be verified, so it is considered intact if its offset is possible in this segment and its length fits
+    /// into the remaining `left` bytes.
     pub(super) fn magic(bytes: &[u8], segment_base_offset: i64, left: u64) -> Option<(Unknown, usize)> {
         let (offset, rest) = bytes.split_first_chunk()?;
         let (length, _) = rest.split_first_chunk()?;
         let magic = *bytes.get(PREFIX_SIZE - 1)?;
+
         let relative = i64::from_be_bytes(*offset).checked_sub(segment_base_offset)?;
         let size = LENGTH_OVERHEAD as u64 + u64::from(u32::from_be_bytes(*length));
         let is_whole =
@@ -61,7 +63,7 @@ impl Unknown {
         (is_whole && LATER_MAGICS.contains(&magic)).then_some((Unknown::Magic(magic), size as usize))
     }
 
-    /// What is unknown in a batch whose checksum is right.
+    /// Looks for an unknown codec or control record type in a batch with a valid CRC.
     pub(crate) fn within(header: &BatchHeader, batch: &RawBatch<'_>) -> Option<Unknown> {
         if header.codec().is_none() {
             return Some(Unknown::Codec(header.codec_id()));
@@ -69,6 +71,7 @@ impl Unknown {
         if !header.is_control() {
             return None;
         }
+
         batch.records()?.flatten().find_map(|record| {
             match ControlRecord::decode(record.key?, record.value.unwrap_or_default()) {
                 Ok(ControlRecord::Unknown(kind)) => Some(Unknown::Control(kind)),
@@ -83,14 +86,14 @@ impl Unknown {
     }
 }
 
-/// Whether an operation failed at an intact batch that this version cannot read. The disk has not failed.
+/// Whether an error was caused by an intact batch that this version cannot read, and not by a disk failure.
 pub fn is_unknown_format(error: &(dyn Error + 'static)) -> bool {
     let causes = std::iter::successors(Some(error), |error| (*error).source());
     let mut inner = causes.filter_map(|error| error.downcast_ref::<io::Error>()?.get_ref());
     inner.any(|error| error.is::<UnknownFormat>())
 }
 
-/// Whether a step of a scan failed at a batch of a later format.
+/// Whether a scan failed at a batch with a newer message format.
 pub(crate) fn is_unknown_magic(error: &io::Error) -> bool {
     let unknown = error.get_ref().and_then(|error| error.downcast_ref::<UnknownFormat>());
     unknown.is_some_and(|unknown| matches!(unknown.what, Unknown::Magic(_)))

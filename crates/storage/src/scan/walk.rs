@@ -1,9 +1,9 @@
-//! A walk over the headers of a segment that checks them against each other. Damaged batches are skipped.
+//! Walks over the batch headers of a segment, checks them against each other, and skips damaged batches.
 //!
-//! The checksum of a batch covers neither its base offset nor its length. A wrong length leads to bytes that are no
-//! batch; the walk then searches for the next good one. A wrong base offset is below the offset of the batch before,
-//! or above the offset of the batch after. So the walk returns a batch only after it has looked at the next one. If
-//! the two contradict each other, the checksum tells which one is wrong.
+//! A batch's CRC covers neither its base offset nor its length. A corrupted length leads to bytes that are not a batch,
+//! and the walk then searches for the next valid one. A corrupted base offset shows as being out of order with a
+//! neighbour. So the walk returns a batch only after looking at the next one. If the two conflict, the CRC and the
+//! offset gaps decide which one is wrong.
 
 use std::io;
 
@@ -13,14 +13,14 @@ use super::search::{Bounds, Search, good_at};
 use super::{BatchScan, Depth, Step};
 use crate::segment_file::SegmentFile;
 
-/// A batch whose header fits its neighbours. Its records were not read.
+/// A batch whose header is consistent with its neighbours. Its records have not been read.
 #[derive(Debug, Clone)]
 pub(crate) struct Plausible {
     pub(crate) header: BatchHeader,
     pub(crate) position: u64,
     /// Position after its last byte.
     pub(crate) end: u64,
-    /// Whether there are damaged bytes right before it, after the previous batch or the start of the walk.
+    /// Whether the walk skipped damaged bytes immediately before this batch.
     pub(crate) after_damage: bool,
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct Plausible {
 pub(crate) struct WalkEnds {
     /// The walk ends here.
     pub(crate) size: u64,
-    /// Batches from here on are known to be good.
+    /// Batches from this position on are known to be valid.
     pub(crate) trusted_from: u64,
 }
 
@@ -67,16 +67,20 @@ impl<'a> Walk<'a> {
     pub(crate) fn step(&mut self) -> io::Result<Option<Plausible>> {
         loop {
             let step = self.scan.step()?;
-            let (position, end) = (self.scan.position(), self.scan.next_position());
+            let position = self.scan.position();
+            let end = self.scan.next_position();
+
             match step {
                 Step::End => return Ok(None),
                 Step::Batch(header) if self.fits(&header)? => {
+                    // `fits` may have read ahead, so go back to the end of this batch.
                     self.scan.seek(end);
                     self.next_offset = Some(header.next_offset());
                     let after_damage = std::mem::take(&mut self.damaged);
                     return Ok(Some(Plausible { header, position, end, after_damage }));
                 }
                 Step::Batch(_) | Step::Bad(_) => {
+                    // Skip to the next valid batch, or to the end.
                     self.damaged = true;
                     let next_offset = self.next_offset.unwrap_or(self.bounds.base_offset);
                     let found = self.search.next_good(position + 1, next_offset)?;
@@ -96,26 +100,30 @@ impl<'a> Walk<'a> {
         self.next_offset
     }
 
-    /// Whether a header fits the batch before it and the batch after it.
+    /// Whether a header is consistent with the previous and the next batch.
     fn fits(&mut self, header: &BatchHeader) -> io::Result<bool> {
         let next_offset = self.next_offset.unwrap_or(header.base_offset);
         if header.base_offset < next_offset || !self.bounds.hold(header) {
             return Ok(false);
         }
+
         let position = self.scan.position();
         if position >= self.trusted_from {
             return Ok(true);
         }
-        let behind = match self.scan.step()? {
+
+        // Look at the next batch. If it follows in order, this one is fine.
+        let following = match self.scan.step()? {
             Step::End => return Ok(true),
-            Step::Batch(behind) if behind.base_offset >= header.next_offset() => return Ok(true),
-            Step::Batch(behind) => Some(behind.base_offset),
+            Step::Batch(following) if following.base_offset >= header.next_offset() => return Ok(true),
+            Step::Batch(following) => Some(following.base_offset),
             Step::Bad(_) => None,
         };
-        // A right checksum proves that the length is right. The offset is right too, unless the next batch would fit
-        // into the gap before this one.
+
+        // Otherwise, one of the two is damaged. A valid CRC proves this batch's length. Its offset is trusted too,
+        // unless the next batch would fit into the gap before it.
         let fills_gap =
-            behind.is_some_and(|behind| behind >= next_offset && header.base_offset > next_offset);
+            following.is_some_and(|following| following >= next_offset && header.base_offset > next_offset);
         Ok(!fills_gap && good_at(self.file, position, self.size)?)
     }
 }

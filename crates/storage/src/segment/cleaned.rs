@@ -1,5 +1,5 @@
-//! A segment that compaction writes. Its files are named `*.cleaned`, and the log does not
-//! know it until it is swapped in.
+//! A segment that compaction is writing. Its files are named `*.cleaned`, and it is not part of the log until it is
+//! swapped in.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,7 +18,7 @@ use crate::txn_index::{AbortedTxn, TransactionIndex, TxnIndexError};
 
 /// Size of the write buffer.
 const WRITE_CHUNK: usize = 256 * 1024;
-/// A sync writes at most this number of bytes. So it ends soon, unless the disk hangs.
+/// The file is synced after this many bytes, so that no single sync takes long unless the disk hangs.
 const SYNC_CHUNK: u64 = 64 << 20;
 
 /// A cleaned segment that is being written.
@@ -30,7 +30,7 @@ pub(crate) struct CleanedSegment {
     size: u64,
     /// The offset after the last batch.
     next_offset: i64,
-    /// The bytes that are on the disk for sure.
+    /// Number of bytes that have been synced.
     synced: u64,
     interval: u32,
     indexes: Indexes,
@@ -82,7 +82,7 @@ impl CleanedSegment {
         Ok(())
     }
 
-    /// Bytes appended.
+    /// Number of bytes appended so far.
     pub(crate) fn size(&self) -> u64 {
         self.size
     }
@@ -99,6 +99,7 @@ impl CleanedSegment {
         self.indexes.note(self.base_offset, self.interval, header, self.size, &mut self.largest);
         self.size += bytes.len() as u64;
         self.next_offset = header.next_offset();
+
         if self.size - self.synced >= SYNC_CHUNK {
             let synced = self.out.flush().and_then(|()| durable::sync_data(self.out.get_ref(), &self.dir));
             synced
@@ -108,13 +109,13 @@ impl CleanedSegment {
         Ok(())
     }
 
-    /// Adds an aborted transaction to the index. Its marker must be appended already.
+    /// Adds an aborted transaction to the index. Its marker must already have been appended.
     pub(crate) fn index_aborted(&mut self, txn: &AbortedTxn) -> Result<(), StorageError> {
         self.txns.append(txn)
     }
 
-    /// Completes the files and makes them durable. `modified` becomes the modification time of the `.log` file:
-    /// retention needs it for segments without timestamps. Returns whether there is a transaction index.
+    /// Completes and syncs the files. `modified` becomes the modification time of the `.log` file, which retention uses
+    /// for segments without timestamps. Returns whether there is a transaction index.
     pub(crate) fn finish(mut self, modified: Option<SystemTime>) -> Result<bool, StorageError> {
         let path = |kind| Self::path(&self.dir, kind, self.base_offset);
         self.indexes.complete(self.base_offset, self.largest)?;
@@ -123,6 +124,8 @@ impl CleanedSegment {
             let synced = File::open(path(kind)).and_then(|file| durable::sync_all(&file, &self.dir));
             synced.map_err(StorageError::of("sync", path(kind)))?;
         }
+
+        // Set the time after the last write, which would change it again.
         self.out.flush().map_err(StorageError::of("write", path(FileKind::Log)))?;
         let file = self.out.get_ref();
         if let Some(modified) = modified {

@@ -1,4 +1,4 @@
-//! Finds out whether a read of a segment has to wait for the disk.
+//! Determines whether a read from a segment would miss the page cache and block on the disk.
 
 use std::ops::Range;
 
@@ -8,21 +8,21 @@ use crate::error::ReadError;
 use crate::index::{MAX_TRACKED_READERS, OffsetEntry};
 use crate::names::FileKind;
 
-/// Bytes that are looked at, or loaded, at least: a reader usually continues where it is.
+/// The minimum number of bytes to check or load, since a reader usually continues sequentially.
 const READ_AHEAD_BYTES: u64 = 1 << 20;
 /// A batch may begin up to this many bytes after its index entry.
 const INDEX_SLACK_BYTES: u64 = 64 * 1024;
-/// Number of reads after which the segment checks again whether the bytes are still in memory.
+/// After this many reads, a range is checked again, because it may have been evicted.
 const READS_PER_CHECK: u32 = 64;
 
-/// A part of the segment that was found in memory.
+/// A range of the segment that was recently found in the page cache.
 #[derive(Debug)]
 pub(super) struct Warm {
     bytes: Range<u64>,
-    /// Reads of at most `max_bytes` from one of these offsets stay in this part.
+    /// A read of at most `max_bytes` from one of these offsets stays within `bytes`.
     offsets: Range<i64>,
     max_bytes: usize,
-    /// The number of reads that may still rely on this.
+    /// How many more reads may skip the check.
     reads: u32,
 }
 
@@ -42,30 +42,38 @@ impl Segment {
         ColdPart::of_indexes([FileKind::Index, FileKind::TimeIndex].map(|kind| self.path(kind)).into())
     }
 
-    /// The part that a read of `max_bytes` from `offset` on would have to read from the disk. The last batches of the
-    /// segment count as in memory.
+    /// The data that a read of `max_bytes` at `offset` would have to load from disk, if any.
     pub(crate) fn cold_part(&self, offset: i64, max_bytes: usize) -> Result<Option<ColdPart>, ReadError> {
+        // The most recently written batches are assumed to be in memory.
         if self.tail.reaches_back_to(offset) {
             return Ok(None);
         }
+
+        // So is a range that was checked recently.
         let mut lazy = self.lazy.lock();
         if let Some(warm) = lazy.warm.iter_mut().find(|warm| warm.covers(offset, max_bytes)) {
             warm.reads -= 1;
             return Ok(None);
         }
+
+        // The indexes are needed to find the records, so they must be loaded first.
         if lazy.indexes.is_none()
             && let Some(cold) = self.cold_index_files()
         {
             return Ok(Some(cold));
         }
         self.load(&mut lazy)?;
+
+        // Ask the kernel about the bytes that the read would touch, plus some read-ahead.
         let entry = lazy.indexes.as_mut().and_then(|indexes| self.entry_before(indexes, offset).ok()?);
         let start = entry.map_or(0, |entry| u64::from(entry.position));
         let wanted = max_bytes as u64 + INDEX_SLACK_BYTES;
         let end = self.size.min(start.saturating_add(wanted.max(READ_AHEAD_BYTES)));
         let cold = ColdPart::of_records(&self.file_in(&mut lazy)?, start..end);
+
         if cold.is_none() {
-            // A read from this entry on would need bytes after `end`.
+            // Remember the range. It serves all offsets below the first index entry from which a read would go beyond
+            // `end`.
             let next = match &mut lazy.indexes {
                 Some(indexes) if end < self.size => {
                     let is_inside = |e: &OffsetEntry| u64::from(e.position) + wanted <= end;
@@ -74,7 +82,8 @@ impl Segment {
                 _ => None,
             };
             let end_offset = next.map_or(i64::MAX, |next| i64::from(next.relative) + self.base_offset);
-            // The reader has left this part, or will leave it soon.
+
+            // Drop this reader's previous range, and the oldest range if there are too many.
             lazy.warm.retain(|warm| !(warm.bytes.start..=warm.bytes.end).contains(&start));
             if lazy.warm.len() == MAX_TRACKED_READERS {
                 lazy.warm.remove(0);

@@ -1,4 +1,4 @@
-//! Finds batches in a segment. Loads, checks and rebuilds the indexes for that.
+//! Looks up batches in a segment, and loads, validates and rebuilds the indexes that this needs.
 
 use std::io;
 use std::sync::Arc;
@@ -19,7 +19,8 @@ pub(crate) struct Found {
     pub(crate) position: u64,
     /// Position after its last byte.
     pub(crate) end: u64,
-    /// Its first offset. For a wrapper of an old format it is the last one, except after [`Segment::locate`].
+    /// Its first offset. For a compressed wrapper of format 0 or 1, this is the last offset, unless it comes from
+    /// [`Segment::locate`].
     pub(crate) base_offset: i64,
 }
 
@@ -34,9 +35,9 @@ impl Indexes {
         })
     }
 
-    /// Notes the next batch, which begins at `position`.
+    /// Indexes the next batch, which begins at `position`.
     ///
-    /// If an entry cannot be written now, it stays in memory. A later sync of the index then reports the error.
+    /// An entry that cannot be written now stays in memory, and a later flush reports the error.
     pub(super) fn note(
         &mut self,
         segment_base: i64,
@@ -49,6 +50,8 @@ impl Indexes {
         if header.max_timestamp > largest.timestamp {
             *largest = Largest { timestamp: header.max_timestamp, offset: last_offset };
         }
+
+        // The indexes are sparse, with one entry per `index.interval.bytes`.
         if self.bytes_since_entry > u64::from(interval) {
             let entry =
                 OffsetEntry { relative: (last_offset - segment_base) as u32, position: position as u32 };
@@ -61,7 +64,7 @@ impl Indexes {
         self.bytes_since_entry += header.size() as u64;
     }
 
-    /// Adds the final time entry, and writes the entries that are in memory only.
+    /// Adds the final time index entry, and writes the entries that exist only in memory.
     pub(super) fn complete(&mut self, segment_base: i64, largest: Largest) -> Result<(), StorageError> {
         let done = self.times.push(time_entry(segment_base, largest)).and(self.offsets.write());
         done.and(self.times.write()).map_err(|e| StorageError::of("write", self.offsets.path())(e))
@@ -72,13 +75,16 @@ impl Segment {
     /// Finds the first batch whose last offset is at least `offset`; `None` if there is none. `limit` is the base
     /// offset of the next segment.
     pub(crate) fn find(&self, offset: i64, limit: i64) -> Result<Option<Found>, ReadError> {
+        // Most reads are near the end of the segment, and need no index.
         if let Some((position, base_offset, end)) = self.tail.find(offset) {
             return Ok(Some(Found { position, end: end.unwrap_or(self.size), base_offset }));
         }
+
+        // Search from the index. If an entry turns out to be wrong, rebuild the index and try once more.
         let mut lazy = self.lazy.lock();
         self.load(&mut lazy)?;
         match self.find_from_index(&mut lazy, offset, limit)? {
-            Some(answer) => Ok(answer),
+            Some(found) => Ok(found),
             None => {
                 self.rebuild(&mut lazy, "an entry does not match the log")?;
                 self.find_from_index(&mut lazy, offset, limit)?.ok_or_else(|| self.corrupt(0))
@@ -86,9 +92,9 @@ impl Segment {
         }
     }
 
-    /// Does the work of [`Segment::find`] with the index. The outer `None` means that the index entry is wrong.
+    /// Implements [`Segment::find`] with the index. The outer `None` means that the index entry is wrong.
     ///
-    /// If the batch of the offset is damaged, the result is an error. Batches after a damaged one are still found.
+    /// Fails if the batch with the offset is damaged. Batches after a damaged one can still be found.
     fn find_from_index(
         &self,
         lazy: &mut Lazy,
@@ -98,24 +104,31 @@ impl Segment {
         let file = self.file_in(lazy)?;
         let entry = lazy.indexes.as_mut().map_or(Ok(None), |indexes| self.entry_before(indexes, offset));
         let Ok(entry) = entry else { return Ok(None) };
+
+        // Walk forward from the index entry, or from the start of the segment.
         let start = entry.map_or(0, |e| u64::from(e.position));
         let begin = if entry.is_some() { None } else { Some(self.base_offset) };
         let mut walk = self.walk(&file, start, begin, limit);
         let mut first = true;
         loop {
             let step = walk.step().map_err(self.failed("read", FileKind::Log))?;
-            let misled = |batch: &Plausible| {
+
+            // The first step must find the batch that the index entry describes.
+            let is_mismatch = |batch: &Plausible| {
                 batch.position != start || entry.is_some_and(|e| !self.entry_fits(e, &batch.header))
             };
-            if first && entry.is_some() && step.as_ref().is_none_or(misled) {
+            if first && entry.is_some() && step.as_ref().is_none_or(is_mismatch) {
                 return Ok(None);
             }
             first = false;
+
             let Some(batch) = step else {
                 return if walk.ended_damaged() { Err(self.corrupt(self.size)) } else { Ok(Some(None)) };
             };
             if batch.header.last_offset() >= offset {
                 let base_offset = batch.header.base_offset;
+
+                // If damaged bytes precede this batch, the wanted offset may have been among them.
                 if base_offset > offset && batch.after_damage {
                     return Err(self.corrupt(batch.position));
                 }
@@ -124,8 +137,8 @@ impl Segment {
         }
     }
 
-    /// The index entry where a search for `offset` begins. In a range whose headers are not checked yet, this is the
-    /// entry before the closest one. So the walk can compare the batch of the closest entry with the batch before it.
+    /// The index entry at which a search for `offset` starts. Where the headers have not been checked yet, this goes
+    /// back one more entry, so that the walk can compare the closest entry's batch with its predecessor.
     pub(super) fn entry_before(&self, indexes: &mut Indexes, offset: i64) -> io::Result<Option<OffsetEntry>> {
         let last = indexes.offsets.floor(|e| i64::from(e.relative) + self.base_offset <= offset)?;
         match last {
@@ -136,8 +149,8 @@ impl Segment {
         }
     }
 
-    /// Whether an entry points to the batch with its offset, or to the first batch of an append
-    /// that ended with this offset.
+    /// Whether `header` can be the batch that an entry points to: the batch with the entry's offset, or the first batch
+    /// of an append that ended at that offset.
     fn entry_fits(&self, entry: OffsetEntry, header: &BatchHeader) -> bool {
         let offset = i64::from(entry.relative) + self.base_offset;
         header.base_offset >= self.base_offset && header.last_offset() <= offset
@@ -149,6 +162,7 @@ impl Segment {
         if let Some(largest) = lazy.largest {
             return Ok(largest);
         }
+
         self.load(&mut lazy)?;
         Ok(lazy.largest.unwrap_or(Largest { timestamp: -1, offset: self.base_offset }))
     }
@@ -160,7 +174,7 @@ impl Segment {
         Some(i64::from(entry.relative) + self.base_offset)
     }
 
-    /// The position where a search for the first record with a timestamp of at least `timestamp` may begin.
+    /// The position from which to search for the first record with a timestamp of at least `timestamp`.
     pub(crate) fn time_floor(&self, timestamp: i64) -> Result<u64, ReadError> {
         let mut lazy = self.lazy.lock();
         self.load(&mut lazy)?;
@@ -168,6 +182,8 @@ impl Segment {
             Some(indexes) => indexes.times.floor(|e| e.timestamp < timestamp),
             None => Ok(None),
         };
+
+        // Check the closest time index entry against the log before trusting it.
         let file = self.file_in(&mut lazy)?;
         let fits = match (floor(&mut lazy), &mut lazy.indexes) {
             (Ok(Some(entry)), Some(indexes)) => self.time_entry_fits(&file, indexes, entry),
@@ -177,6 +193,8 @@ impl Segment {
         if !fits {
             self.rebuild(&mut lazy, "a time entry does not match the log")?;
         }
+
+        // The time index gives an offset, which the offset index translates to a position.
         let entry = floor(&mut lazy).map_err(self.failed("read", FileKind::TimeIndex))?;
         let Some(entry) = entry else { return Ok(0) };
         let offset = i64::from(entry.relative) + self.base_offset;
@@ -193,18 +211,20 @@ impl Segment {
         }
     }
 
-    /// Loads the indexes and finds the largest timestamp, unless that is already done.
+    /// Loads the indexes and determines the largest timestamp, unless that has been done. Rebuilds invalid indexes.
     pub(super) fn load(&self, lazy: &mut Lazy) -> Result<(), ReadError> {
         if lazy.is_loaded() {
             return Ok(());
         }
+
         let file = self.file_in(lazy)?;
         let failed = || self.failed("read", FileKind::Index);
-        let offsets = OffsetIndex::load(self.kept_path(FileKind::Index)).map_err(failed())?;
-        let times = TimeIndex::load(self.kept_path(FileKind::TimeIndex)).map_err(failed())?;
+        let offsets = OffsetIndex::load(self.shared_path(FileKind::Index)).map_err(failed())?;
+        let times = TimeIndex::load(self.shared_path(FileKind::TimeIndex)).map_err(failed())?;
         let (Some(offsets), Some(times)) = (offsets, times) else {
             return self.rebuild(lazy, "missing or not increasing");
         };
+
         let mut indexes = Indexes { offsets, times, bytes_since_entry: 0 };
         match self.check(&file, &mut indexes)? {
             Some(largest) => {
@@ -216,8 +236,8 @@ impl Segment {
         }
     }
 
-    /// Compares the last entries with their batches, and reads the headers from there to the end. Returns the largest
-    /// timestamp, or `None` if an entry does not match.
+    /// Checks the last entry of each index against the log. Returns the largest timestamp, or `None` if an entry does
+    /// not match.
     fn check(&self, file: &Arc<SegmentFile>, indexes: &mut Indexes) -> Result<Option<Largest>, ReadError> {
         let mut largest = Largest { timestamp: -1, offset: self.base_offset };
         if let Some(&entry) = indexes.times.last() {
@@ -227,12 +247,15 @@ impl Segment {
             largest =
                 Largest { timestamp: entry.timestamp, offset: i64::from(entry.relative) + self.base_offset };
         }
+
         let entry = indexes.offsets.last().copied();
         let start = entry.map_or(0, |e| u64::from(e.position));
         if entry.is_some() && start >= self.size {
             return Ok(None);
         }
         indexes.bytes_since_entry = self.size - start;
+
+        // The batches after the last index entry may have larger timestamps.
         let mut scan = BatchScan::new(file, start, self.size, Depth::Header);
         loop {
             match scan.step().map_err(self.failed("read", FileKind::Log))? {
@@ -250,11 +273,12 @@ impl Segment {
         }
     }
 
-    /// Whether the batch with the entry's offset has the entry's timestamp as its largest one.
+    /// Whether the batch at the entry's offset has the entry's timestamp as its maximum.
     fn time_entry_fits(&self, file: &SegmentFile, indexes: &mut Indexes, entry: TimeEntry) -> bool {
         let offset = i64::from(entry.relative) + self.base_offset;
         let Ok(floor) = indexes.offsets.floor(|e| e.relative <= entry.relative) else { return false };
         let start = floor.map_or(0, |e| u64::from(e.position));
+
         let mut scan = BatchScan::new(file, start, self.size, Depth::Header);
         while let Ok(Step::Batch(header)) = scan.step() {
             if header.last_offset() >= offset {
@@ -275,6 +299,7 @@ impl Segment {
         if self.path(FileKind::Index).exists() {
             return Ok(());
         }
+
         let mut lazy = std::mem::take(self.lazy.get_mut());
         let result = self.write_new_indexes(&mut lazy);
         *self.lazy.get_mut() = lazy;
@@ -284,22 +309,25 @@ impl Segment {
 
     fn write_new_indexes(&self, lazy: &mut Lazy) -> Result<(), StorageError> {
         let file = self.file_in(lazy)?;
-        let mut indexes = Indexes::create(|kind| self.kept_path(kind))?;
+        let mut indexes = Indexes::create(|kind| self.shared_path(kind))?;
         let mut largest = Largest { timestamp: -1, offset: self.base_offset };
+
         let mut walk = self.walk(&file, 0, Some(self.base_offset), i64::MAX);
         let failed = || self.failed("read", FileKind::Log);
         while let Some(batch) = walk.step().map_err(failed())? {
             indexes.note(self.base_offset, self.interval, &batch.header, batch.position, &mut largest);
         }
+
         indexes.complete(self.base_offset, largest)?;
         lazy.indexes = Some(Box::new(indexes));
         lazy.largest = Some(largest);
         Ok(())
     }
 
-    /// Finds the offset after the last batch: reads headers from the last index entry to the end. `None` if the end
-    /// of the file or the index is not as a clean stop leaves it. The segment must be recovered then. A batch there that
-    /// this version cannot read is an error.
+    /// Finds the offset after the last batch, by reading the headers from the last index entry to the end.
+    ///
+    /// Returns `None` if the file or its index does not look like the result of a clean shutdown, and so needs
+    /// recovery. Fails if one of those batches has a format that this version cannot read.
     pub(crate) fn next_offset(&mut self) -> Result<Option<i64>, StorageError> {
         let index_path = self.path(FileKind::Index);
         let entry = OffsetIndex::last_on_disk(&index_path).map_err(StorageError::of("read", &index_path))?;
@@ -308,11 +336,14 @@ impl Segment {
         if entry.is_some() && start >= self.size {
             return Ok(None);
         }
+
         let file = self.file()?;
         let mut next_offset = self.base_offset;
         let mut scan = BatchScan::new(&file, start, self.size, Depth::Header);
         loop {
             let step = scan.step().map_err(self.failed("read", FileKind::Log))?;
+
+            // The header alone cannot tell an unknown format from damage, so read suspicious batches in full.
             let may_be_unknown = match &step {
                 Step::Batch(header) => header.is_control() || header.codec().is_none(),
                 Step::Bad(_) => true,
@@ -321,11 +352,12 @@ impl Segment {
             if may_be_unknown {
                 scan.check_last().map_err(self.failed("read", FileKind::Log))?;
             }
+
             match step {
                 Step::Batch(header) => {
-                    let misled =
+                    let is_mismatch =
                         scan.position() == start && entry.is_some_and(|e| !self.entry_fits(e, &header));
-                    if misled || header.base_offset < next_offset {
+                    if is_mismatch || header.base_offset < next_offset {
                         return Ok(None);
                     }
                     next_offset = header.next_offset();
@@ -336,8 +368,8 @@ impl Segment {
         }
     }
 
-    /// Cuts the file to its size and rebuilds the indexes. Called after all batches were checked. Unless the segment `is_intact`,
-    /// reads still compare the headers with each other.
+    /// Truncates the file to the segment's size and rebuilds the indexes, after recovery has validated all batches. If
+    /// the segment is not intact, reads keep checking the batch headers.
     pub(crate) fn recover(&mut self, is_intact: bool) -> Result<(), StorageError> {
         let file = self.file()?;
         let path = self.path(FileKind::Log);
@@ -347,6 +379,7 @@ impl Segment {
         if is_intact {
             self.trusted_from = 0;
         }
+
         let mut lazy = std::mem::take(self.lazy.get_mut());
         let result = self.write_new_indexes(&mut lazy);
         *self.lazy.get_mut() = lazy;
@@ -355,26 +388,29 @@ impl Segment {
 
     /// Loads the indexes, which an append needs.
     pub(super) fn load_for_append(&mut self) -> Result<(), StorageError> {
-        // Every append calls this method, so it must not copy the indexes.
+        // Every append comes through here, so return early without moving the indexes.
         if self.lazy.get_mut().is_loaded() {
             return Ok(());
         }
+
         let mut lazy = std::mem::take(self.lazy.get_mut());
         let result = self.load(&mut lazy);
         *self.lazy.get_mut() = lazy;
         result.map_err(|e| self.as_storage_error(e))
     }
 
-    /// Whether the indexes are full, so that a new segment must begin.
+    /// Whether an index has reached `segment.index.bytes`, so that a new segment must be rolled.
     pub(super) fn indexes_full(&mut self, segment_index_bytes: u32) -> Result<bool, StorageError> {
         self.load_for_append()?;
+
+        // Entries take 8 and 12 bytes. The time index must keep room for its final entry.
         let bytes = segment_index_bytes as usize;
         Ok(self.lazy.get_mut().indexes.as_ref().is_some_and(|indexes| {
             indexes.offsets.len() >= bytes / 8 || indexes.times.len() + 1 >= bytes / 12
         }))
     }
 
-    /// Calls [`Segment::find`], for operations that report damage as an IO error, and need the exact base offset.
+    /// Like [`Segment::find`], but reports damage as an IO error and always returns the exact base offset.
     pub(crate) fn locate(&self, offset: i64) -> Result<Option<Found>, StorageError> {
         let Some(found) = self.find(offset, i64::MAX).map_err(|e| self.as_storage_error(e))? else {
             return Ok(None);
@@ -384,8 +420,8 @@ impl Segment {
         Ok(Some(exact.map_or(found, |header| Found { base_offset: header.base_offset, ..found })))
     }
 
-    /// Like [`StorageError::of`] for a file of this segment. Its path is made only after an error: that costs more than a
-    /// step from one batch to the next.
+    /// Like [`StorageError::of`] for a file of this segment. The path is built only on error, because building it costs
+    /// more than stepping over a batch.
     pub(crate) fn failed(
         &self,
         action: &'static str,

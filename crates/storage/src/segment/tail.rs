@@ -1,4 +1,4 @@
-//! The positions of the last batches of a segment. A read near the end needs no search with them.
+//! Caches the positions of a segment's last batches, so that reads near the end need no index lookup.
 
 /// Number of batches that are remembered.
 const MAX_BATCHES: usize = 32;
@@ -15,7 +15,7 @@ impl Tail {
     pub(super) fn push(&mut self, base_offset: i64, last_offset: i64, position: u64) {
         let entry = (base_offset, last_offset, position);
         if self.ring.len() < MAX_BATCHES {
-            // A log that gets a single batch now and then needs room for one.
+            // Allocate room for just one entry at first, since many logs only get an occasional batch.
             self.ring.reserve_exact(usize::from(self.ring.is_empty()));
             self.ring.push(entry);
             self.next = self.ring.len() % MAX_BATCHES;
@@ -41,6 +41,8 @@ impl Tail {
     pub(super) fn find(&self, offset: i64) -> Option<(u64, i64, Option<u64>)> {
         let mut found = None;
         let mut end = None;
+
+        // Search backwards from the newest batch.
         for back in 1..=self.ring.len() {
             let at = (self.next + self.ring.len() - back) % self.ring.len();
             let (base_offset, last_offset, position) = self.ring[at];
@@ -62,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_only_what_it_is_sure_of() {
+    fn only_offsets_within_the_ring_are_found() {
         let mut tail = Tail::default();
         assert_eq!(tail.find(0), None);
         for i in 0..100_i64 {

@@ -1,8 +1,8 @@
-//! Compares the headers of batches with their neighbours before the batches are first served.
+//! Checks batch headers against their neighbours before the batches are first served.
 //!
-//! Batches that were written or recovered since the log was opened need no check. Of the others, the segment
-//! remembers the range that was checked last, so that many readers at the same place cost one check. Records are not
-//! read here. The reader of the records checks their checksum, but this checksum does not cover the offset.
+//! Batches that were written or recovered since the log was opened need no check. For the others, the segment remembers
+//! the range that it checked last, so that many readers at the same position cost only one check. Records are not read
+//! here. The consumer verifies their CRC, but the CRC does not cover the base offset.
 
 use std::ops::Range;
 
@@ -21,23 +21,29 @@ pub(super) struct Walked {
 }
 
 impl Segment {
-    /// The end of the valid batches between `found` and `end`: either `end`, or the position of the first damaged
+    /// Checks the batches from `found` up to the position `end`. Returns `end`, or the position of the first damaged
     /// batch. `limit` is the base offset of the next segment.
     pub(crate) fn plausible_end(&self, found: &Found, end: u64, limit: i64) -> Result<u64, ReadError> {
         let to = end.min(self.trusted_from);
         if found.position >= to {
             return Ok(end);
         }
+
+        // Continue after the range that has already been checked, or start a new range.
         let mut walked = self.walked.lock();
-        let (mut at, mut next_offset) = (found.position, Some(found.base_offset));
+        let mut at = found.position;
+        let mut next_offset = Some(found.base_offset);
         if walked.bytes.contains(&at) {
             if to <= walked.bytes.end {
                 return Ok(end);
             }
-            (at, next_offset) = (walked.bytes.end, walked.next_offset);
+            at = walked.bytes.end;
+            next_offset = walked.next_offset;
         } else {
             *walked = Walked { bytes: at..at, next_offset };
         }
+
+        // Walk the headers up to the first damage.
         let file = self.file()?;
         let mut walk = self.walk(&file, at, next_offset, limit);
         let failed = || self.failed("read", FileKind::Log);
@@ -48,16 +54,20 @@ impl Segment {
             }
             *walked = Walked { bytes: walked.bytes.start..at, next_offset: walk.next_offset() };
         }
-        match at {
-            _ if at >= to => Ok(end),
-            // The first batch is damaged, so nothing can be served.
-            _ if at == found.position => Err(self.corrupt(at)),
-            _ => Ok(at),
+
+        if at >= to {
+            return Ok(end);
         }
+
+        // If the very first batch is damaged, there is nothing to serve.
+        if at == found.position {
+            return Err(self.corrupt(at));
+        }
+        Ok(at)
     }
 
-    /// Begins a walk at the batch at `position`, to the end of the segment. The offset of this batch must be at least
-    /// `next_offset` (`None`: unknown).
+    /// Starts a walk from the batch at `position` to the end of the segment. That batch's offset must be at least
+    /// `next_offset`, if given.
     pub(crate) fn walk<'a>(
         &self,
         file: &'a SegmentFile,

@@ -1,4 +1,4 @@
-//! Why an append is refused, and which records are the reason.
+//! Validation errors, and the individual records that caused them.
 
 use protocol::ErrorCode;
 use protocol::batch::{BatchError, OpenRecordsError, RecordFormatError, RecordStreamError};
@@ -6,22 +6,22 @@ use protocol::compress::DecompressError;
 
 use crate::names::TopicPartition;
 
-/// Number of records that an error message lists at most.
+/// The maximum number of records that an error message lists.
 const NAMED_RECORDS: usize = 3;
 
-/// Why an append is refused. Nothing of it is appended.
+/// Why an append was rejected. None of its records are appended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ValidateError {
-    /// The bytes are not a batch, or they changed on their way (CORRUPT_MESSAGE).
+    /// The bytes are not a batch, or the CRC does not match (CORRUPT_MESSAGE).
     #[error(transparent)]
     Batch(BatchError),
-    /// A batch breaks a rule (INVALID_RECORD).
+    /// The batch as a whole is invalid (INVALID_RECORD).
     #[error("{0}")]
     Invalid(String),
-    /// The records are malformed, or their number is not the one in the header (INVALID_RECORD).
+    /// The records are malformed, or their number differs from the count in the header (INVALID_RECORD).
     #[error(transparent)]
     Format(#[from] RecordFormatError),
-    /// Single records break a rule (INVALID_TIMESTAMP if a timestamp is wrong, else INVALID_RECORD).
+    /// Individual records are invalid (INVALID_TIMESTAMP if any timestamp is wrong, otherwise INVALID_RECORD).
     #[error("{message}")]
     Records {
         /// The error code.
@@ -44,8 +44,8 @@ pub enum ValidateError {
     /// Zstandard in a Produce request before version 7 (UNSUPPORTED_COMPRESSION_TYPE).
     #[error("Produce requests with version {0} are not allowed to use ZStandard compression")]
     UnsupportedCompression(i16),
-    /// The records cannot be decompressed. Kafka has no code for that, so this is UNKNOWN_SERVER_ERROR. If only the
-    /// size limit is exceeded it is MESSAGE_TOO_LARGE: a producer then splits the batch.
+    /// The records cannot be decompressed. Kafka has no code for this, so it is UNKNOWN_SERVER_ERROR. Exceeding the
+    /// size limit gives MESSAGE_TOO_LARGE instead, which makes a producer split the batch.
     #[error("Failed to decompress record stream: {0}")]
     Decompress(#[from] DecompressError),
 }
@@ -64,7 +64,7 @@ impl ValidateError {
         }
     }
 
-    /// The refused records, by their index in the batch.
+    /// The rejected records, with their indexes in the batch.
     pub fn record_errors(&self) -> &[RecordError] {
         match self {
             ValidateError::Records { errors, .. } => errors,
@@ -104,16 +104,16 @@ pub(super) fn invalid(message: String) -> ValidateError {
     ValidateError::Invalid(message)
 }
 
-/// A refused record.
+/// A rejected record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordError {
     /// Its index in the batch.
     pub batch_index: i32,
-    /// Why it is refused.
+    /// Why it was rejected.
     pub problem: RecordProblem,
 }
 
-/// Why a record is refused.
+/// Why a record was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecordProblem {
     /// The record has no key, but the topic is compacted.
@@ -155,7 +155,7 @@ impl RecordError {
     }
 }
 
-/// Collects the refused records of a batch.
+/// Collects the rejected records of a batch.
 #[derive(Debug, Default)]
 pub(super) struct Problems(Vec<RecordError>);
 
@@ -170,10 +170,13 @@ impl Problems {
         if errors.is_empty() {
             return Ok(());
         }
+
+        // A timestamp problem takes precedence, because it has its own error code.
         if errors.iter().any(|error| error.problem != RecordProblem::NoKey) {
             let message = "One or more records have been rejected due to invalid timestamp".into();
             return Err(ValidateError::Records { code: ErrorCode::INVALID_TIMESTAMP, message, errors });
         }
+
         let named: Vec<_> = errors
             .iter()
             .take(NAMED_RECORDS)

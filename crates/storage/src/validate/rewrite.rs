@@ -1,4 +1,4 @@
-//! Rewrites a batch: with another codec, or because its offset deltas do not count up from 0.
+//! Rewrites a batch, to change its codec or because its offset deltas do not count up from 0.
 
 use std::cell::RefCell;
 
@@ -21,6 +21,7 @@ pub(super) fn rewrite(
     target: (Codec, Option<i32>),
     args: &ValidateArgs<'_>,
 ) -> Result<ValidatedBatch, ValidateError> {
+    // Reuse this thread's decompression buffer, unless it has grown too large to keep.
     let mut scratch = SCRATCH.take();
     let result = rewrite_through(&mut scratch, batch, header, target, args);
     if scratch.len() <= MAX_KEPT_BYTES {
@@ -44,6 +45,8 @@ fn rewrite_through(
     if args.timestamp_type == TimestampType::LogAppendTime {
         builder = builder.append_time(args.now_ms);
     }
+
+    // Validate each record and copy it to the new batch, which assigns consecutive offsets.
     let raw = RawBatch { position: 0, bytes: batch };
     let mut opened_bytes = 0;
     for record in raw.open_records(super::max_decompressed(raw.bytes.len(), args), scratch)? {
@@ -55,6 +58,7 @@ fn rewrite_through(
         };
         builder.push_copy(header.timestamp_of(&record), &record);
     }
+
     let max_timestamp = match args.timestamp_type {
         TimestampType::CreateTime => check.finish()?,
         TimestampType::LogAppendTime => {
@@ -62,6 +66,10 @@ fn rewrite_through(
             args.now_ms
         }
     };
-    let (records, rewritten) = (builder.count(), Some(builder.build()));
-    Ok(ValidatedBatch { records, max_timestamp, opened_bytes, rewritten })
+    Ok(ValidatedBatch {
+        records: builder.count(),
+        max_timestamp,
+        opened_bytes,
+        rewritten: Some(builder.build()),
+    })
 }
