@@ -38,7 +38,7 @@ const NOW: i64 = 1_700_000_000_000;
 const ENTRIES: i64 = 250_000;
 
 #[test]
-fn a_full_segment_takes_as_little_as_in_kafka_and_an_idle_one_next_to_nothing() {
+fn full_segment_uses_at_most_100_kib_of_heap_and_5_kib_when_idle() {
     let temp = tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap());
     let config = LogConfig { index_interval_bytes: 1, ..LogConfig::default() };
     let args = AppendArgs { leader_epoch: 0, now_ms: NOW, origin: AppendOrigin::Client, guard: None };
@@ -70,7 +70,7 @@ fn a_full_segment_takes_as_little_as_in_kafka_and_an_idle_one_next_to_nothing() 
 }
 
 #[test]
-fn a_released_log_keeps_little_whatever_it_has_written_and_read() {
+fn released_log_uses_at_most_1200_bytes_regardless_of_its_size() {
     let temp = tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap());
     let args = AppendArgs { leader_epoch: 0, now_ms: NOW, origin: AppendOrigin::Client, guard: None };
     let config = LogConfig { index_interval_bytes: 1, ..LogConfig::default() };

@@ -1,5 +1,5 @@
-//! Tests compaction with a consumer that reads only committed records. It must always end with the same last value
-//! for each key, however often the log is cleaned or crashes in between.
+//! Tests compaction from the view of a read_committed consumer. It must always see the same last value for each key,
+//! however often the log is cleaned or crashes.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -383,7 +383,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 40, max_shrink_iters: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_consumer_sees_no_difference(ops in proptest::collection::vec(op(), 1..80)) {
+    fn compaction_does_not_change_the_latest_committed_values(ops in proptest::collection::vec(op(), 1..80)) {
         let mut bench = Bench::new();
         ops.iter().for_each(|op| bench.run(op));
         // If nothing new is written, repeated cleanings must stop changing the log.
@@ -405,7 +405,7 @@ proptest! {
     }
 
     #[test]
-    fn a_crash_loses_nothing(ops in proptest::collection::vec(op(), 10..60), later in 0..3000_i64) {
+    fn crash_at_any_step_of_a_swap_loses_no_records(ops in proptest::collection::vec(op(), 10..60), later in 0..3000_i64) {
         let mut bench = Bench::new();
         ops.iter().for_each(|op| bench.run(op));
         bench.log.borrow_mut().roll(NOW).unwrap();
@@ -440,7 +440,7 @@ fn offsets(bench: &Bench) -> Vec<i64> {
 }
 
 #[test]
-fn a_tombstone_outlives_its_horizon_and_not_more() {
+fn tombstone_is_kept_exactly_until_its_delete_horizon() {
     let mut bench = sealed(&[&[1, 2], &[11], &[3]]);
     bench.clean();
     assert_eq!(offsets(&bench), [1, 2, 3], "the value goes, its tombstone stays");
@@ -488,7 +488,7 @@ fn markers_and_tombstones_stay_until_every_replica_has_them() {
 }
 
 #[test]
-fn a_snapshot_from_within_a_transaction_does_not_outlive_its_marker() {
+fn producer_snapshot_with_an_open_transaction_is_deleted_with_its_marker() {
     for abort in [false, true] {
         let mut bench = Bench::new();
         bench.append(TRANSACTIONAL, &[Some(1)], 0, false);
@@ -519,7 +519,7 @@ fn messages_of_the_old_formats_are_compacted() {
 }
 
 #[test]
-fn a_map_that_is_too_small_cleans_a_part() {
+fn small_offset_map_cleans_the_log_in_several_passes() {
     let bench = Bench::new();
     for round in 0..3000_i32 {
         let key = round.to_be_bytes();
@@ -551,7 +551,7 @@ fn a_map_that_is_too_small_cleans_a_part() {
 }
 
 #[test]
-fn a_map_that_is_too_small_for_a_batch_cleans_a_part_of_it() {
+fn small_offset_map_makes_progress_within_one_large_batch() {
     const KEYS: i64 = 3000;
     let bench = Bench::new();
     let mut log = bench.log.borrow_mut();
@@ -583,7 +583,7 @@ fn a_map_that_is_too_small_for_a_batch_cleans_a_part_of_it() {
 }
 
 #[test]
-fn what_is_young_unstable_or_active_is_left_alone() {
+fn recent_unstable_and_active_segments_are_not_cleanable() {
     let mut bench = sealed(&[&[1], &[1]]);
     bench.append(10, &[Some(1)], 0, false);
     bench.log.borrow_mut().roll(NOW).unwrap();
@@ -605,7 +605,7 @@ fn what_is_young_unstable_or_active_is_left_alone() {
 }
 
 #[test]
-fn a_truncation_in_between_wins() {
+fn truncation_during_a_cleaning_cancels_the_swap() {
     for truncate_at in 0..2 {
         let bench = sealed(&[&[1], &[1], &[1]]);
         let mut log = bench.log.borrow_mut();
@@ -628,7 +628,7 @@ fn a_truncation_in_between_wins() {
 }
 
 #[test]
-fn damage_is_left_as_it_is() {
+fn corrupt_segment_fails_the_cleaning_and_stays_unchanged() {
     let bench = sealed(&[&[1], &[1], &[2]]);
     let path = bench.dir.join("00000000000000000000.log");
     let mut bytes = fs::read(&path).unwrap();
@@ -643,7 +643,7 @@ fn damage_is_left_as_it_is() {
 }
 
 #[test]
-fn the_last_offset_below_the_bound_stays_known() {
+fn last_batch_of_the_cleaned_range_is_kept_as_an_empty_header() {
     let mut bench = sealed(&[&[1]]);
     bench.append(TRANSACTIONAL, &[Some(2), Some(3)], 0, false);
     bench.append(-1, &[Some(4)], 0, false);

@@ -87,7 +87,7 @@ fn last_batches(snapshot: &[u8]) -> Vec<(i64, [i64; 4], Option<BatchMetadata>)> 
 }
 
 #[test]
-fn golden_snapshots_come_out_of_golden_logs() {
+fn replaying_kafkas_logs_reproduces_kafkas_snapshots() {
     let mut states = ProducerStates::new(0, DAY);
     replay(&mut states, include_bytes!("../../testdata/txn/plain-0.log"));
     assert_eq!(
@@ -117,7 +117,7 @@ fn golden_snapshots_come_out_of_golden_logs() {
 }
 
 #[test]
-fn golden_snapshots_load_and_go_on() {
+fn replay_continues_from_a_snapshot_written_by_kafka() {
     let mut states = ProducerStates::new(0, DAY);
     let snapshot = include_bytes!("../../testdata/txn/txn-1-1.snapshot");
     states.load_snapshot(snapshot, 1, 1_700_000_000_000).unwrap();
@@ -141,7 +141,7 @@ fn golden_snapshots_load_and_go_on() {
 }
 
 #[test]
-fn a_batch_that_is_sent_again_after_a_clean_restart_is_known() {
+fn snapshot_detects_duplicates_of_all_five_retained_batches() {
     let mut log = Partition::new();
     for sequence in 0..7 {
         assert_eq!(log.send((1, 0, sequence), 1), Ok(None));
@@ -155,7 +155,7 @@ fn a_batch_that_is_sent_again_after_a_clean_restart_is_known() {
 }
 
 #[test]
-fn damaged_snapshots_change_nothing() {
+fn damaged_snapshot_is_rejected_without_changing_the_state() {
     let good = include_bytes!("../../testdata/txn/txn-1-3.snapshot");
     let mut states = ProducerStates::new(7, DAY);
     for at in 0..good.len() {
@@ -168,7 +168,7 @@ fn damaged_snapshots_change_nothing() {
 }
 
 #[test]
-fn sequences() {
+fn sequence_numbers_must_be_consecutive_within_an_epoch() {
     let mut log = Partition::new();
     assert_eq!(log.send((1, 0, 5), 2), Ok(None), "an unknown producer may begin anywhere");
     assert_eq!(log.send((1, 0, 5), 2), Ok(Some(0)), "the same again");
@@ -191,7 +191,7 @@ fn sequences() {
 }
 
 #[test]
-fn coordinators_need_no_sequences() {
+fn coordinator_appends_skip_the_sequence_check() {
     let mut log = Partition::new();
     for _ in 0..2 {
         let batch = data(log.end, (1, 0, -1), 1, false);
@@ -200,7 +200,7 @@ fn coordinators_need_no_sequences() {
 }
 
 #[test]
-fn transactions() {
+fn transaction_is_unstable_until_a_valid_marker_is_replicated() {
     let mut log = Partition::new();
     assert_eq!(log.send((9, 0, 0), 1), Ok(None));
     assert_eq!(log.send_txn((1, 0, 0)), Ok(None));
@@ -241,7 +241,7 @@ fn a_late_marker_does_not_end_the_next_transaction() {
 }
 
 #[test]
-fn last_stable_offset_of_aborted_transactions() {
+fn aborted_transaction_records_the_last_stable_offset_after_its_marker() {
     let mut states = ProducerStates::new(0, DAY);
     let mut log = data(0, (1, 0, 0), 1, true).to_vec();
     log.extend_from_slice(&data(1, (2, 0, 0), 1, true));
@@ -259,7 +259,7 @@ fn last_stable_offset_of_aborted_transactions() {
 }
 
 #[test]
-fn replicated_batches_are_never_refused() {
+fn replay_skips_epoch_and_sequence_checks() {
     let mut states = ProducerStates::new(0, DAY);
     let mut log = data(0, (1, 5, 7), 1, true).to_vec();
     log.extend_from_slice(&data(1, (1, 4, 99), 1, false));
@@ -276,7 +276,7 @@ fn replicated_batches_are_never_refused() {
 }
 
 #[test]
-fn verification() {
+fn first_transactional_append_needs_the_current_verification_guard() {
     let mut log = Partition::new();
     let send = |log: &mut Partition, sequence, guard| {
         let batch = data(log.end, (1, 0, sequence), 1, true);
@@ -307,7 +307,7 @@ fn verification() {
 }
 
 #[test]
-fn a_producer_is_idle_from_its_last_append_on() {
+fn producer_expiration_uses_the_append_time_not_the_record_timestamp() {
     let mut log = Partition::new();
     log.now_ms = 400 * DAY;
     assert_eq!(log.send((1, 0, 0), 2), Ok(None), "the records are more than a year old");
@@ -321,7 +321,7 @@ fn a_producer_is_idle_from_its_last_append_on() {
 }
 
 #[test]
-fn following_the_log() {
+fn state_tracks_the_log_start_and_end_offsets() {
     let mut log = Partition::new();
     assert_eq!(log.send_txn((1, 0, 0)), Ok(None));
     log.mark(1, 0, true, 0).unwrap();

@@ -84,7 +84,7 @@ fn records(batch: &[u8]) -> Vec<Owned> {
 }
 
 #[test]
-fn what_is_right_stays_as_it_is() {
+fn valid_batch_is_accepted_unchanged() {
     for codec in Codec::ALL {
         let batch = sent(codec);
         let mut bytes = batch.to_vec();
@@ -98,7 +98,7 @@ fn what_is_right_stays_as_it_is() {
 }
 
 #[test]
-fn golden_batches_stay_as_they_are() {
+fn batches_written_by_kafka_are_accepted_unchanged() {
     for (codec, golden) in CODECS {
         let mut bytes = golden.to_vec();
         let done = validate(&mut bytes, &args()).unwrap();
@@ -108,7 +108,7 @@ fn golden_batches_stay_as_they_are() {
 }
 
 #[test]
-fn every_compression_type() {
+fn batch_is_recompressed_only_if_the_topic_has_another_codec() {
     let (_, gzip) = CODECS[0];
     for (source, golden) in CODECS {
         for target in Codec::ALL {
@@ -129,7 +129,7 @@ fn every_compression_type() {
 }
 
 #[test]
-fn rewriting_keeps_the_producer() {
+fn rewriting_keeps_the_producer_id_epoch_and_sequence() {
     let mut builder = BatchBuilder::new(0).producer(7, 3, 99).transactional(true);
     builder.push_pair(NOW, Some(b"k"), None);
     let done =
@@ -140,7 +140,7 @@ fn rewriting_keeps_the_producer() {
 }
 
 #[test]
-fn append_time() {
+fn log_append_time_sets_the_max_timestamp_and_keeps_the_records() {
     let append_time = ValidateArgs { timestamp_type: TimestampType::LogAppendTime, ..args() };
     for codec in Codec::ALL {
         let mut batch = sent(codec);
@@ -159,7 +159,7 @@ fn append_time() {
 }
 
 #[test]
-fn golden_append_time() {
+fn log_append_time_batch_matches_kafka() {
     let header = BatchHeader::parse(APPEND_TIME).unwrap();
     let raw = RawBatch { position: 0, bytes: APPEND_TIME };
     let newest = raw.records().unwrap().map(|r| r.unwrap().timestamp_delta).max().unwrap();
@@ -172,7 +172,7 @@ fn golden_append_time() {
 }
 
 #[test]
-fn max_timestamp_is_put_right() {
+fn wrong_max_timestamp_is_corrected_in_place() {
     for codec in Codec::ALL {
         let mut batch = edit(codec, |batch| batch[35..43].copy_from_slice(&5i64.to_be_bytes()));
         let done = validate(&mut batch, &args()).unwrap();
@@ -182,7 +182,7 @@ fn max_timestamp_is_put_right() {
 }
 
 #[test]
-fn batch_rules() {
+fn invalid_batch_headers_are_rejected_with_kafkas_error_codes() {
     let invalid = ErrorCode::INVALID_RECORD;
     let put = |at: usize, bytes: Vec<u8>| {
         move |batch: &mut [u8]| batch[at..at + bytes.len()].copy_from_slice(&bytes)
@@ -228,7 +228,7 @@ fn batch_rules() {
 }
 
 #[test]
-fn too_large_after_rewriting_or_decompression() {
+fn size_limits_apply_after_rewriting_and_decompression() {
     let packed = sent(Codec::Gzip);
     let limit = packed.len() as u32 + 10;
     let plain = ValidateArgs { compression: to(Codec::None), max_message_bytes: limit, ..args() };
@@ -242,7 +242,7 @@ fn too_large_after_rewriting_or_decompression() {
 }
 
 #[test]
-fn keys_in_compacted_topics() {
+fn compacted_topic_rejects_records_without_a_key() {
     for codec in Codec::ALL {
         for compression in [CompressionType::Producer, to(Codec::Snappy)] {
             let mut builder = BatchBuilder::new(0).codec(codec, None);
@@ -269,7 +269,7 @@ fn keys_in_compacted_topics() {
 }
 
 #[test]
-fn records_with_the_same_timestamp_are_refused_one_by_one() {
+fn each_invalid_record_is_reported_even_if_timestamps_repeat() {
     let mut builder = BatchBuilder::new(0);
     for (age, has_key) in [(0, true), (0, false), (0, false), (0, true), (9, true), (9, true), (0, true)] {
         builder.push_pair(NOW - age, has_key.then_some(&b"key"[..]), None);
@@ -281,7 +281,7 @@ fn records_with_the_same_timestamp_are_refused_one_by_one() {
 }
 
 #[test]
-fn timestamps_out_of_range() {
+fn create_time_outside_the_allowed_range_is_rejected() {
     let late = ValidateArgs { timestamp_before_max_ms: 1, ..args() };
     let early = ValidateArgs { timestamp_after_max_ms: 0, now_ms: NOW - 1, ..args() };
     for codec in Codec::ALL {
@@ -311,7 +311,7 @@ fn timestamps_out_of_range() {
 }
 
 #[test]
-fn the_append_time_bit_of_a_client() {
+fn log_append_time_set_by_a_client_is_rejected_or_cleared() {
     let stamped = |timestamp| {
         let mut builder = BatchBuilder::new(0).append_time(timestamp);
         builder.push_pair(NOW, None, None);
@@ -327,7 +327,7 @@ fn the_append_time_bit_of_a_client() {
 }
 
 #[test]
-fn inner_offsets_of_old_clients() {
+fn compressed_batch_with_nonconsecutive_offset_deltas_is_rewritten() {
     for codec in Codec::ALL {
         let mut builder = BatchBuilder::new(0).codec(codec, None);
         for offset in [5, 9, 40] {
@@ -346,7 +346,7 @@ fn inner_offsets_of_old_clients() {
 }
 
 #[test]
-fn other_origins() {
+fn coordinator_may_append_several_batches_and_markers_stay_uncompressed() {
     let coordinator = ValidateArgs { origin: AppendOrigin::Coordinator, ..args() };
     let mut marker = BatchBuilder::new(0).producer(1, 0, -1).transactional(true).control();
     marker.push_pair(NOW, Some(&[0, 0, 0, 1]), Some(&[0; 6]));
@@ -362,7 +362,7 @@ fn other_origins() {
 }
 
 #[test]
-fn request_versions() {
+fn produce_request_needs_one_v2_batch_and_version_7_for_zstd() {
     let request = |version, batch: &[u8]| check_request(version, batch).map_err(|error| error.code());
     let (plain, zstd) = (sent(Codec::None), sent(Codec::Zstd));
     assert_eq!(request(3, &plain), Ok(()));
@@ -400,7 +400,7 @@ fn any_pair() -> impl Strategy<Value = OwnedPair> {
 
 proptest! {
     #[test]
-    fn records_survive(
+    fn validation_preserves_the_records_for_any_pair_of_codecs(
         source in proptest::sample::select(&Codec::ALL[..]),
         compression in any_compression(),
         pairs in vec(any_pair(), 1..20),
@@ -413,7 +413,7 @@ proptest! {
 
     /// The CRC is corrected, so that the damage reaches the checks of the records.
     #[test]
-    fn damage_never_panics(
+    fn validation_never_panics_on_a_corrupted_batch(
         source in proptest::sample::select(&Codec::ALL[..]),
         compression in any_compression(),
         pairs in vec(any_pair(), 1..5),

@@ -11,7 +11,7 @@ use minikafka_storage::names::PartitionDir;
 use uuid::Uuid;
 
 #[test]
-fn a_directory_in_use_is_refused_before_anything_is_touched() {
+fn locked_directory_cannot_be_opened_again() {
     let temp = super::temp_dir();
     let path = temp.path().join("data");
     let first = LogDir::open(&path).unwrap();
@@ -24,7 +24,7 @@ fn a_directory_in_use_is_refused_before_anything_is_touched() {
 }
 
 #[test]
-fn the_clean_mark_stays_until_it_is_removed() {
+fn clean_shutdown_marker_stays_until_it_is_removed() {
     let temp = super::temp_dir();
     let dir = LogDir::open(temp.path()).unwrap();
     assert_eq!(dir.clean_shutdown().unwrap(), None);
@@ -41,7 +41,7 @@ fn the_clean_mark_stays_until_it_is_removed() {
 }
 
 #[test]
-fn meta_properties_come_back_and_bad_ones_say_why() {
+fn meta_properties_round_trip_and_invalid_ones_are_rejected() {
     let temp = super::temp_dir();
     let dir = LogDir::open(temp.path()).unwrap();
     assert_eq!(dir.meta_properties().unwrap(), None);
@@ -71,7 +71,7 @@ fn meta_properties_come_back_and_bad_ones_say_why() {
 }
 
 #[test]
-fn damaged_checkpoints_are_named_not_obeyed() {
+fn malformed_checkpoint_is_reported_as_an_error() {
     let temp = super::temp_dir();
     let dir = LogDir::open(temp.path()).unwrap();
     let path = temp.path().join(Checkpoint::RecoveryPoint.file_name());
@@ -94,7 +94,7 @@ fn damaged_checkpoints_are_named_not_obeyed() {
 }
 
 #[test]
-fn folders_of_replicas_are_found_and_others_refused() {
+fn partition_directories_are_listed_and_unknown_ones_are_an_error() {
     let temp = super::temp_dir();
     let dir = LogDir::open(temp.path()).unwrap();
     let orders = TopicPartition::new("orders", 3);

@@ -1,4 +1,4 @@
-//! The leader epochs of a log agree with its batches, whatever an older process has left in their file.
+//! A log's leader epochs agree with its batches, even if the checkpoint file is stale.
 
 use std::fs;
 
@@ -25,9 +25,9 @@ fn epochs(log: &Log) -> Vec<(i32, i64)> {
     log.leader_epochs().iter().map(|entry| (entry.epoch, entry.start_offset)).collect()
 }
 
-/// Otherwise the next leader lets this replica truncate committed records.
+/// If the empty epoch stayed, the next leader would make this replica truncate committed records.
 #[test]
-fn an_epoch_without_records_does_not_claim_older_records_that_come_later() {
+fn empty_leader_epoch_is_dropped_when_records_of_an_earlier_epoch_arrive() {
     for restarts_first in [false, true] {
         let temp = temp_dir();
         let (mut log, _) = open(&temp.path().join("t-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
@@ -42,7 +42,7 @@ fn an_epoch_without_records_does_not_claim_older_records_that_come_later() {
 }
 
 #[test]
-fn the_batches_correct_an_old_file_after_a_loss_of_power() {
+fn recovery_corrects_a_stale_epoch_checkpoint_from_the_batches() {
     for old in ["1\n0 0", "2\n0 0\n1 2", "2\n0 0\n1 4", "2\n0 0\n3 7", "2\n0 0\n9 2", "3\n0 0\n2 4\n5 9"] {
         let temp = temp_dir();
         let dir = temp.path().join("t-0");
@@ -73,7 +73,7 @@ fn a_batch_with_a_damaged_epoch_is_reported_and_left_unchanged() {
 }
 
 #[test]
-fn a_noted_epoch_is_written_only_before_its_first_record() {
+fn deferred_epoch_is_checkpointed_only_with_its_first_append() {
     let temp = temp_dir();
     let (mut log, _) = open(&temp.path().join("t-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
     follow(&mut log, 0);

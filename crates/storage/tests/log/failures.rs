@@ -14,7 +14,7 @@ const CHILD_WITHOUT_FILES: &str = "MINIKAFKA_NO_FILES_DIR";
 /// Runs [`full_disk`] in a process whose files cannot grow beyond 64 KiB. Its writes first
 /// become short and then fail.
 #[test]
-fn a_full_disk_neither_acknowledges_nor_corrupts() {
+fn full_disk_fails_appends_without_corrupting_the_log() {
     let temp = super::temp_dir();
     let binary = std::env::current_exe().unwrap();
     // An ignored signal stays ignored across exec. So the write fails, and the process is not killed.
@@ -37,7 +37,7 @@ fn a_full_disk_neither_acknowledges_nor_corrupts() {
 }
 
 #[test]
-#[ignore = "run by a_full_disk_neither_acknowledges_nor_corrupts"]
+#[ignore = "run by full_disk_fails_appends_without_corrupting_the_log"]
 fn full_disk() {
     let temp = std::path::PathBuf::from(std::env::var_os(CHILD).unwrap());
     let (mut log, _) = open(&temp.join("t-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
@@ -58,7 +58,7 @@ fn full_disk() {
 }
 
 #[test]
-fn a_failed_sync_closes_the_log_to_writes() {
+fn log_rejects_writes_after_a_failed_sync() {
     let temp = super::temp_dir();
     let (mut log, _) = open(&temp.path().join("t-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
     append(&mut log, 1, 1);
@@ -77,7 +77,7 @@ fn a_failed_sync_closes_the_log_to_writes() {
 }
 
 #[test]
-fn a_flush_that_a_truncation_overtook_proves_nothing() {
+fn flush_started_before_a_truncation_does_not_advance_the_recovery_point() {
     let temp = super::temp_dir();
     let (mut log, _) = open(&temp.path().join("t-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
     for _ in 0..4 {
@@ -98,7 +98,7 @@ fn a_flush_that_a_truncation_overtook_proves_nothing() {
 
 /// During the flush the log moves to another directory, and its old folder is removed.
 #[test]
-fn a_flush_of_a_log_that_was_replaced_says_nothing_of_the_new_one() {
+fn flush_of_a_replaced_log_does_not_affect_its_replacement() {
     let temp = super::temp_dir();
     let [old, new] = ["a", "b"].map(|dir| temp.path().join(dir).join("t-0"));
     let [mut before, mut log] = [&old, &new].map(|dir| {
@@ -115,9 +115,9 @@ fn a_flush_of_a_log_that_was_replaced_says_nothing_of_the_new_one() {
     assert_eq!((log.recovery_point(), log.poisoned()), (0, None));
 }
 
-/// Runs [`no_files`] in its own process, because no other test could open a file at the same time.
+/// Runs [`no_files`] in its own process, because it uses up all file descriptors.
 #[test]
-fn a_log_goes_on_after_there_were_no_more_files_to_open() {
+fn log_stays_usable_after_running_out_of_file_descriptors() {
     let temp = super::temp_dir();
     let script =
         "ulimit -n 64; exec \"$0\" --exact failures::no_files --ignored --nocapture --test-threads 1";
@@ -130,7 +130,7 @@ fn a_log_goes_on_after_there_were_no_more_files_to_open() {
 }
 
 #[test]
-#[ignore = "run by a_log_goes_on_after_there_were_no_more_files_to_open"]
+#[ignore = "run by log_stays_usable_after_running_out_of_file_descriptors"]
 fn no_files() {
     let dir = std::path::PathBuf::from(std::env::var_os(CHILD_WITHOUT_FILES).unwrap()).join("t-0");
     let config = LogConfig { segment_bytes: 4000, ..LogConfig::default() };

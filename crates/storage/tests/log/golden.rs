@@ -121,7 +121,7 @@ fn rewrite(name: &str, topic: &str, as_leader: bool) {
 }
 
 #[test]
-fn an_idle_topic_has_kafkas_files() {
+fn empty_log_has_the_same_files_as_in_kafka() {
     rewrite("empty-0", "empty", true);
 }
 
@@ -156,7 +156,7 @@ fn compressed_batches_are_the_same_byte_for_byte() {
 }
 
 #[test]
-fn transactions_leave_kafkas_index_and_snapshots() {
+fn transaction_indexes_and_producer_snapshots_match_kafka() {
     rewrite("txn-0", "txn", false);
     rewrite("txn-1", "txn", false);
     for partition in 0..4 {
@@ -205,7 +205,7 @@ fn open_all(data: &Path, clean: bool) -> BTreeMap<String, (i64, i64, i64)> {
 }
 
 #[test]
-fn a_cleanly_stopped_kafka_opens_without_a_scan() {
+fn logs_of_a_cleanly_stopped_kafka_open_without_recovery() {
     let (_golden, data) = unpack(CLEAN);
     let found = open_all(&data, true);
     assert_eq!(found.len(), 22 + 1);
@@ -216,7 +216,7 @@ fn a_cleanly_stopped_kafka_opens_without_a_scan() {
 }
 
 #[test]
-fn a_killed_kafka_is_recovered() {
+fn logs_of_a_killed_kafka_are_recovered() {
     let (_golden, data) = unpack(KILLED);
     let found = open_all(&data, false);
     assert_eq!(found["deleted-0"], (5, 10, 10));
@@ -252,7 +252,7 @@ fn checkpoints_are_written_as_kafka_writes_them() {
 /// Kafka's cleaner and ours turn the same segments into the same one. `compacted-0` has the segments before and after
 /// Kafka's cleaning; the old ones are named `.deleted`.
 #[test]
-fn compaction_writes_kafkas_bytes() {
+fn compacted_segment_matches_kafka_byte_for_byte() {
     let theirs: BTreeMap<&str, &Vec<u8>> = clean_files()
         .iter()
         .filter_map(|(path, bytes)| Some((path.strip_prefix("compacted-0/")?, bytes)))

@@ -1,4 +1,4 @@
-//! Whatever a power loss takes from the unsynced segments, the log that is left is a prefix of the one that was written.
+//! After a power loss, the recovered log is always a prefix of what was written, whichever unsynced writes were lost.
 
 use std::fs;
 use std::path::Path;
@@ -52,7 +52,7 @@ fn the_log_ends_at_the_first_lost_write() {
 }
 
 #[test]
-fn a_gap_that_a_follower_has_copied_is_no_lost_write_and_hides_none() {
+fn recovery_distinguishes_a_gap_copied_from_the_leader_from_a_lost_write() {
     let temp = temp_dir();
     let dir = temp.path().join("t-0");
     let (mut log, _) = open(&dir, &compacted(), OpenArgs::new_log(NOW));

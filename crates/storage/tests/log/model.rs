@@ -182,7 +182,7 @@ fn compare(log: &Log, model: &Model) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 60, max_shrink_iters: 500, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
-    fn a_log_is_a_list_of_batches(ops in proptest::collection::vec(op(), 1..60)) {
+    fn log_matches_the_model_through_random_operations_and_crashes(ops in proptest::collection::vec(op(), 1..60)) {
         let temp = super::temp_dir();
         let dir = temp.path().join("t-0");
         let config = LogConfig {

@@ -40,7 +40,7 @@ fn marker(commit: bool) -> BytesMut {
 }
 
 #[test]
-fn duplicates_get_their_first_offsets_before_and_after_a_crash() {
+fn duplicates_get_their_original_offsets_before_and_after_a_crash() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let (mut log, _) = open(&dir, &small(), OpenArgs::new_log(NOW));
@@ -118,7 +118,7 @@ fn restarts_do_not_pile_up_snapshots() {
 }
 
 #[test]
-fn transactions_bound_stable_reads_and_aborted_ones_are_listed() {
+fn last_stable_offset_and_aborted_transactions_survive_recovery_and_truncation() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let (mut log, _) = open(&dir, &small(), OpenArgs::new_log(NOW));
@@ -189,7 +189,7 @@ fn aborted_transactions_are_known_after_all_indexes_were_removed() {
 }
 
 #[test]
-fn a_damaged_epoch_file_is_made_anew_from_the_batches() {
+fn damaged_epoch_checkpoint_is_rebuilt_from_the_batches() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let (mut log, _) = open(&dir, &small(), OpenArgs::new_log(NOW));
@@ -222,7 +222,7 @@ fn a_damaged_epoch_file_is_made_anew_from_the_batches() {
 }
 
 #[test]
-fn a_producer_of_old_records_is_known_while_it_is_active() {
+fn active_producer_with_old_timestamps_does_not_expire() {
     const DAY: i64 = 86_400_000;
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
@@ -257,7 +257,7 @@ fn a_producer_of_old_records_is_known_while_it_is_active() {
 
 /// Records of a follower below the log start of its new leader may never have been committed.
 #[test]
-fn producers_below_the_log_start_are_forgotten_for_good() {
+fn producers_below_the_log_start_stay_forgotten_after_a_crash() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let of = |producer_id, sequence| {
@@ -288,9 +288,9 @@ fn producers_below_the_log_start_are_forgotten_for_good() {
     assert_eq!((info.duplicate, info.first_offset), (false, 20));
 }
 
-/// Otherwise consumers would take the next transactions at these offsets for aborted.
+/// If they stayed in the index, consumers would treat later transactions at the same offsets as aborted.
 #[test]
-fn aborted_transactions_go_with_their_lost_records() {
+fn aborted_transactions_are_dropped_when_their_records_are_lost() {
     for clean_shutdown in [false, true] {
         let temp = super::temp_dir();
         let dir = temp.path().join("t-0");

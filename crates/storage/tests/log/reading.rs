@@ -47,7 +47,7 @@ fn every_offset_is_found_in_every_segment_before_and_after_a_restart() {
 }
 
 #[test]
-fn bounds_and_limits_are_kafkas() {
+fn reads_respect_the_upper_bound_and_max_bytes() {
     let temp = super::temp_dir();
     let (mut log, _) = open(&temp.path().join("t-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
     let size = batch(2, 100, NOW).len();
@@ -80,7 +80,7 @@ fn bounds_and_limits_are_kafkas() {
 }
 
 #[test]
-fn slices_stay_readable_when_the_log_goes_on() {
+fn slice_stays_readable_after_its_segment_is_deleted() {
     let temp = super::temp_dir();
     let (mut log, _) = open(&temp.path().join("t-0"), &small(), OpenArgs::new_log(NOW));
     append(&mut log, 3, 50);
@@ -125,7 +125,7 @@ fn offsets_are_found_by_timestamp_within_batches() {
 }
 
 #[test]
-fn the_largest_timestamp_need_not_be_the_last() {
+fn max_timestamp_lookup_finds_the_first_record_with_the_largest_timestamp() {
     let temp = super::temp_dir();
     let (mut log, _) = open(&temp.path().join("t-0"), &small(), OpenArgs::new_log(NOW));
     assert_eq!(log.offset_of_max_timestamp().unwrap(), None);
@@ -137,7 +137,7 @@ fn the_largest_timestamp_need_not_be_the_last() {
 }
 
 #[test]
-fn a_batch_of_log_append_time_has_one_timestamp() {
+fn timestamp_lookup_uses_the_log_append_time_of_the_batch() {
     let temp = super::temp_dir();
     let (mut log, _) = open(&temp.path().join("t-0"), &small(), OpenArgs::new_log(NOW));
     let mut builder = BatchBuilder::new(0).append_time(NOW + 77);
@@ -151,7 +151,7 @@ fn a_batch_of_log_append_time_has_one_timestamp() {
 }
 
 #[test]
-fn garbled_indexes_are_found_out_and_written_anew() {
+fn corrupted_indexes_are_detected_and_rebuilt() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let (mut log, _) = open(&dir, &small(), OpenArgs::new_log(NOW));
@@ -201,7 +201,7 @@ fn garbled_indexes_are_found_out_and_written_anew() {
 }
 
 #[test]
-fn others_write_while_the_log_is_searched_by_timestamp() {
+fn timestamp_lookup_does_not_block_appends() {
     let temp = super::temp_dir();
     let config = LogConfig { segment_bytes: 1 << 30, ..small() };
     let (mut log, _) = open(&temp.path().join("t-0"), &config, OpenArgs::new_log(NOW));

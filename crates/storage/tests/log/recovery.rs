@@ -41,7 +41,7 @@ fn segments(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_torn_tail_is_cut_off_wherever_it_tore() {
+fn torn_write_is_truncated_at_any_position() {
     let temp = super::temp_dir();
     let (dir, all, size) = written(temp.path());
     let active = segments(&dir).pop().unwrap();
@@ -69,7 +69,7 @@ fn a_torn_tail_is_cut_off_wherever_it_tore() {
 }
 
 #[test]
-fn appends_go_on_after_a_recovery() {
+fn appends_continue_at_the_log_end_after_recovery() {
     let temp = super::temp_dir();
     let (dir, all, _) = written(temp.path());
     let (mut log, report) = crashed(&dir, 0);
@@ -94,7 +94,7 @@ fn only_segments_from_the_recovery_point_on_are_scanned() {
 }
 
 #[test]
-fn damage_in_the_middle_is_taken_out_and_kept_aside() {
+fn corrupt_batch_in_the_middle_is_removed_and_quarantined() {
     let temp = super::temp_dir();
     let (dir, all, size) = written(temp.path());
     // Flip a bit in the records of the third batch. Its segment is the first of several.
@@ -117,7 +117,7 @@ fn damage_in_the_middle_is_taken_out_and_kept_aside() {
 }
 
 #[test]
-fn missing_records_are_remembered_until_the_loss_is_settled() {
+fn missing_records_are_reported_at_each_startup_until_cleared() {
     let temp = super::temp_dir();
     let (dir, _, size) = written(temp.path());
     let first = &segments(&dir)[0];
@@ -135,7 +135,7 @@ fn missing_records_are_remembered_until_the_loss_is_settled() {
 }
 
 #[test]
-fn damage_at_the_end_of_a_sealed_segment_costs_no_later_segment() {
+fn corrupt_end_of_a_sealed_segment_keeps_the_later_segments() {
     let temp = super::temp_dir();
     let (dir, all, size) = written(temp.path());
     let first = &segments(&dir)[0];
@@ -149,7 +149,7 @@ fn damage_at_the_end_of_a_sealed_segment_costs_no_later_segment() {
 }
 
 #[test]
-fn a_bad_tail_below_the_recovery_point_was_not_torn() {
+fn corrupt_last_batch_below_the_recovery_point_is_quarantined_not_truncated() {
     let temp = super::temp_dir();
     let (dir, all, size) = written(temp.path());
     let active = segments(&dir).pop().unwrap();
@@ -163,7 +163,7 @@ fn a_bad_tail_below_the_recovery_point_was_not_torn() {
 }
 
 #[test]
-fn a_flipped_offset_condemns_its_own_batch_only() {
+fn corrupted_base_offset_removes_only_that_batch() {
     let temp = super::temp_dir();
     let (dir, all, size) = written(temp.path());
     let first = &segments(&dir)[0];
@@ -203,7 +203,7 @@ fn assert_readable(log: &Log, all: &[u8], size: usize, damaged: Range<i64>) {
 }
 
 #[test]
-fn a_header_that_was_changed_on_the_disk_is_not_given_out_and_costs_no_other_batch() {
+fn batch_with_a_corrupt_header_is_not_served_and_the_others_stay_readable() {
     let temp = super::temp_dir();
     let (dir, all, size) = written(temp.path());
     let first = &segments(&dir)[0];
@@ -236,7 +236,7 @@ fn a_header_that_was_changed_on_the_disk_is_not_given_out_and_costs_no_other_bat
 }
 
 #[test]
-fn a_log_that_must_not_lose_anything_is_not_opened_without_it() {
+fn metadata_log_with_missing_or_damaged_records_fails_to_open() {
     let temp = super::temp_dir();
     let (dir, _, size) = written(temp.path());
     let durable = |durable_end| OpenArgs {
@@ -279,7 +279,7 @@ fn a_log_that_must_not_lose_anything_is_not_opened_without_it() {
 }
 
 #[test]
-fn producers_behind_damage_are_known() {
+fn producer_state_is_rebuilt_from_the_batches_after_a_corrupt_one() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let (mut log, _) = open(&dir, &config(), OpenArgs::new_log(NOW));
@@ -307,7 +307,7 @@ fn producers_behind_damage_are_known() {
 }
 
 #[test]
-fn missing_files_are_made_anew_and_strays_removed() {
+fn missing_indexes_are_rebuilt_and_stray_files_removed() {
     let temp = super::temp_dir();
     let (dir, all, _) = written(temp.path());
     let (mut log, _) = crashed(&dir, 0);
@@ -331,7 +331,7 @@ fn missing_files_are_made_anew_and_strays_removed() {
 
 /// After a clean stop or a crash, there is a file with a segment's name that begins below the log end.
 #[test]
-fn a_last_segment_that_is_not_of_this_log_hides_nothing() {
+fn stray_last_segment_is_removed_and_hides_no_records() {
     for (clean_shutdown, content) in
         [(true, vec![]), (true, vec![0xee; 700]), (false, vec![]), (false, vec![0xee; 700])]
     {
@@ -361,7 +361,7 @@ fn a_last_segment_that_is_not_of_this_log_hides_nothing() {
 
 /// The last segment belongs to this log. The segment before it claims some of its offsets.
 #[test]
-fn segments_that_overlap_are_not_believed_after_a_clean_stop() {
+fn overlapping_segments_are_recovered_even_after_a_clean_shutdown() {
     let temp = super::temp_dir();
     let (dir, all, size) = written(temp.path());
     let (mut log, _) = crashed(&dir, 0);
@@ -382,7 +382,7 @@ fn segments_that_overlap_are_not_believed_after_a_clean_stop() {
 }
 
 #[test]
-fn offsets_end_before_they_cannot_be_counted() {
+fn offsets_near_the_maximum_do_not_overflow() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let args = OpenArgs {
@@ -421,7 +421,7 @@ fn a_log_that_ends_below_its_start_is_emptied() {
 }
 
 #[test]
-fn a_compaction_that_was_decided_is_completed() {
+fn leftover_swap_file_replaces_its_old_segments_at_startup() {
     let temp = super::temp_dir();
     let (dir, all, size) = written(temp.path());
     // The first two segments were compacted into one that has the first and the last batch.
@@ -435,7 +435,8 @@ fn a_compaction_that_was_decided_is_completed() {
     assert!(!logs[1].exists());
 }
 
-/// Apache Kafka takes the largest timestamp of a cleanly closed segment from that entry, and deletes by it.
+/// Apache Kafka reads the largest timestamp of a cleanly closed segment from the last time index entry, and uses it for
+/// retention.
 #[test]
 fn after_a_clean_stop_the_time_index_ends_with_the_largest_timestamp() {
     let temp = super::temp_dir();

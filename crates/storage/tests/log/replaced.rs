@@ -1,4 +1,4 @@
-//! The `replaced*` subfolders of data format 4 still open.
+//! Logs with the `replaced*` subdirectories of data format 4 can be opened.
 
 use std::fs;
 use std::path::{Path, PathBuf};

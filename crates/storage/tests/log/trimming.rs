@@ -42,7 +42,7 @@ fn segments_are_rolled_by_size_time_index_and_offset_range() {
 
 #[test]
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
-fn a_preallocated_segment_has_its_room_until_it_is_rolled() {
+fn preallocated_space_is_freed_when_the_segment_is_rolled() {
     use std::os::unix::fs::MetadataExt;
     const ROOM: u32 = 1 << 20;
     let temp = super::temp_dir();
@@ -60,7 +60,7 @@ fn a_preallocated_segment_has_its_room_until_it_is_rolled() {
 }
 
 #[test]
-fn a_follower_takes_batches_as_they_are_and_in_order() {
+fn follower_appends_batches_unchanged_and_rejects_out_of_order_or_corrupt_ones() {
     let temp = super::temp_dir();
     let config = LogConfig { segment_bytes: 1000, ..LogConfig::default() };
     let (mut leader, _) = open(&temp.path().join("leader-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
@@ -117,7 +117,7 @@ fn truncation_at_the_log_end_drops_an_epoch_that_wrote_nothing() {
 }
 
 #[test]
-fn truncation_cuts_batches_epochs_and_files() {
+fn truncation_removes_whole_batches_with_their_epochs_and_segments() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let config = LogConfig { segment_bytes: 2000, index_interval_bytes: 300, ..LogConfig::default() };
@@ -152,7 +152,7 @@ fn truncation_cuts_batches_epochs_and_files() {
 }
 
 #[test]
-fn retention_goes_by_time_size_and_log_start_below_the_high_watermark() {
+fn retention_deletes_by_time_size_and_log_start_but_only_below_the_high_watermark() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let config = LogConfig { segment_bytes: 1000, retention_ms: 10_000, ..LogConfig::default() };
@@ -214,9 +214,9 @@ fn log_start_never_passes_the_high_watermark() {
     assert_eq!(log.log_start_offset(), 4);
 }
 
-/// The log start reaches the disk later than the change. So after a crash, deleted records may be back in the log.
+/// The log start offset is checkpointed with a delay, so deleted records may reappear after a crash.
 #[test]
-fn epochs_last_as_long_as_the_records() {
+fn leader_epochs_are_kept_until_their_segments_are_deleted() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let config = LogConfig { segment_bytes: 1000, ..LogConfig::default() };

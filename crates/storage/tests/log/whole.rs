@@ -1,4 +1,4 @@
-//! An open finds what a log has lost at rest, and takes nothing else for a loss.
+//! Opening a log detects records that were lost while it was closed, and does not mistake legitimate gaps for a loss.
 
 use std::cell::RefCell;
 use std::fs;
@@ -80,7 +80,7 @@ pub(super) fn assert_whole(dir: &Path, config: &LogConfig, args: OpenArgs) -> Lo
 }
 
 #[test]
-fn a_loss_that_the_files_prove_is_found_and_can_be_settled() {
+fn truncated_or_missing_middle_segment_is_reported_until_cleared() {
     type Harm = fn(&Path);
     let harms: [(Harm, i64); 4] = [
         (|dir| cut(&path(dir, FileKind::Log, 10), 6 * size()), 16),
@@ -108,7 +108,7 @@ fn a_loss_that_the_files_prove_is_found_and_can_be_settled() {
 }
 
 #[test]
-fn a_segment_that_is_gone_without_a_trace_is_a_hole() {
+fn segment_deleted_with_all_its_files_is_reported_as_missing() {
     // After a crash, the checkpoint may not show yet that the segment was synced.
     for args in [stopped(true), stopped(false), OpenArgs { recovery_point: 0, ..stopped(false) }] {
         let temp = temp_dir();
@@ -120,7 +120,7 @@ fn a_segment_that_is_gone_without_a_trace_is_a_hole() {
 }
 
 #[test]
-fn records_that_are_fetched_again_close_the_hole() {
+fn refetching_missing_records_restores_the_full_log() {
     for (gone, again) in [(0, 0..40), (10, 10..40)] {
         let temp = temp_dir();
         let dir = written(temp.path());
@@ -136,7 +136,7 @@ fn records_that_are_fetched_again_close_the_hole() {
 }
 
 #[test]
-fn deleted_records_are_not_missing() {
+fn records_deleted_by_retention_are_not_reported_as_missing() {
     let temp = temp_dir();
     let dir = written(temp.path());
     let epochs = fs::read(dir.join(LEADER_EPOCH_FILE)).unwrap();
@@ -152,7 +152,7 @@ fn deleted_records_are_not_missing() {
 }
 
 #[test]
-fn missing_oldest_segments_raise_the_log_start_and_are_no_loss() {
+fn missing_oldest_segments_advance_the_log_start_without_reporting_a_loss() {
     let harms: [fn(&Path, i64); 3] = [
         remove_segment,
         |dir, base| fs::remove_file(path(dir, FileKind::Log, base)).unwrap(),
@@ -173,7 +173,7 @@ fn missing_oldest_segments_raise_the_log_start_and_are_no_loss() {
 }
 
 #[test]
-fn emptied_oldest_segments_are_no_loss() {
+fn emptied_oldest_segments_are_not_reported_as_missing() {
     let temp = temp_dir();
     let dir = written(temp.path());
     [0, 10].into_iter().for_each(|base| cut(&path(&dir, FileKind::Log, base), 0));
@@ -182,7 +182,7 @@ fn emptied_oldest_segments_are_no_loss() {
 }
 
 #[test]
-fn a_hole_ends_when_the_segments_before_it_are_removed() {
+fn missing_range_is_dropped_once_the_log_starts_after_it() {
     let temp = temp_dir();
     let dir = written(temp.path());
     remove_segment(&dir, 10);
@@ -204,7 +204,7 @@ fn a_log_can_be_truncated_at_a_batch_with_a_damaged_header() {
 }
 
 #[test]
-fn gaps_of_a_leader_are_not_missing_in_its_follower() {
+fn gaps_copied_from_the_leader_are_not_reported_as_missing() {
     let temp = temp_dir();
     let dir = temp.path().join("t-0");
     let (mut log, _) = open(&dir, &compacted(), OpenArgs::new_log(NOW));
@@ -218,7 +218,7 @@ fn gaps_of_a_leader_are_not_missing_in_its_follower() {
 }
 
 #[test]
-fn a_cleaning_that_no_checkpoint_shows_is_no_loss() {
+fn gap_from_an_interrupted_kafka_compaction_is_not_reported_as_missing() {
     for kept in [0..0, 3..4] {
         let temp = temp_dir();
         let dir = written(temp.path());
@@ -260,7 +260,7 @@ fn clean_all(log: &RefCell<Log>) -> u64 {
 }
 
 #[test]
-fn a_segment_that_is_lost_from_the_cleaned_part_is_a_hole() {
+fn segment_lost_from_the_compacted_range_is_reported_as_missing() {
     // The cleaning removes nothing, the start of each segment, its end, or all but one record.
     for replaced in [0..0, 0..3, 7..10, 1..10] {
         let temp = temp_dir();
@@ -311,7 +311,7 @@ fn clean_with_a_gap(dir: &Path) {
 }
 
 #[test]
-fn a_log_without_a_manifest_keeps_its_gaps_and_is_watched_from_then_on() {
+fn log_without_a_manifest_accepts_existing_gaps_and_detects_new_ones() {
     let harms: [fn(&Path); 2] = [|file| fs::remove_file(file).unwrap(), |file| cut(file, 12)];
     for harm in harms {
         let temp = temp_dir();
@@ -325,7 +325,7 @@ fn a_log_without_a_manifest_keeps_its_gaps_and_is_watched_from_then_on() {
 }
 
 #[test]
-fn a_stale_manifest_costs_no_record() {
+fn stale_manifest_does_not_truncate_the_log() {
     let temp = temp_dir();
     let (mut short, _) = open(&temp.path().join("t-1"), &config(), OpenArgs::new_log(NOW));
     (0..11).for_each(|offset| follow(&mut short, offset, 0));
@@ -343,7 +343,7 @@ fn a_stale_manifest_costs_no_record() {
 }
 
 #[test]
-fn the_marks_of_earlier_formats_are_understood() {
+fn filler_segments_and_missing_markers_of_earlier_formats_are_accepted() {
     let temp = temp_dir();
     let dir = written(temp.path());
     fs::remove_file(dir.join(MANIFEST_FILE)).unwrap();
@@ -365,7 +365,7 @@ fn epochs(log: &Log) -> Vec<(i32, i64)> {
 }
 
 #[test]
-fn a_wrong_file_of_leader_epochs_is_rebuilt() {
+fn epoch_checkpoint_that_contradicts_the_batches_is_rebuilt() {
     for wrong in ["0", "1\n0 0", "2\n0 0\n258 25", "2\n1 0\n2 25", "3\n0 0\n2 25\n7 39"] {
         let temp = temp_dir();
         let dir = written(temp.path());
@@ -375,7 +375,7 @@ fn a_wrong_file_of_leader_epochs_is_rebuilt() {
 }
 
 #[test]
-fn a_wrong_epoch_in_the_last_batch_of_a_segment_is_corrected_only_if_no_replica_replaces_it() {
+fn corrupted_batch_epoch_is_rewritten_only_when_the_loss_is_cleared() {
     for (base_offset, wrong, is_clean) in [(30, 258, true), (30, 258, false), (30, 0, true), (10, 258, true)]
     {
         let temp = temp_dir();
@@ -397,7 +397,7 @@ fn a_wrong_epoch_in_the_last_batch_of_a_segment_is_corrected_only_if_no_replica_
 }
 
 #[test]
-fn several_batches_with_a_later_epoch_than_the_metadata_stay_as_they_are() {
+fn epoch_newer_than_the_metadata_is_kept_if_several_batches_have_it() {
     let temp = temp_dir();
     let mut log = assert_whole(&written(temp.path()), &config(), stopped(true));
     assert_eq!([2, 1].map(|epoch| log.check_epochs(epoch, false).unwrap()), [None, None]);
@@ -430,7 +430,7 @@ fn txn_indexes(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_missing_or_cut_index_of_aborted_transactions_is_rebuilt() {
+fn missing_or_truncated_transaction_index_is_rebuilt() {
     let harms: [fn(&Path); 5] = [
         |index| fs::write(index, vec![0; fs::read(index).unwrap().len()]).unwrap(),
         |index| fs::remove_file(index).unwrap(),
@@ -453,7 +453,7 @@ fn a_missing_or_cut_index_of_aborted_transactions_is_rebuilt() {
 }
 
 #[test]
-fn whole_indexes_of_aborted_transactions_are_not_built_again() {
+fn intact_transaction_indexes_are_not_rebuilt() {
     for has_kafkas_files in [false, true] {
         let temp = temp_dir();
         let dir = with_transactions(temp.path()).dir().to_owned();
@@ -481,7 +481,7 @@ fn an_empty_transaction_index_is_rebuilt_without_a_manifest_too() {
     assert_eq!(assert_whole(&dir, &config(), stopped(true)).aborted_transactions(0, 40).unwrap().len(), 6);
 }
 
-/// What Apache Kafka and earlier releases do first when they open a log.
+/// Removes `*.deleted` files, as Apache Kafka and earlier releases do when they open a log.
 fn tidy_like_kafka(dir: &Path) {
     let files = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     files
@@ -490,7 +490,7 @@ fn tidy_like_kafka(dir: &Path) {
 }
 
 #[test]
-fn an_interrupted_cleaning_that_the_manifest_does_not_show_is_no_lost_write() {
+fn gap_from_a_compaction_unknown_to_the_manifest_does_not_truncate_the_log() {
     for leftover in
         [None, Some(FileKind::Log.name(10) + ".cleaned"), Some(FileKind::Log.name(0) + ".deleted")]
     {
@@ -512,7 +512,7 @@ fn an_interrupted_cleaning_that_the_manifest_does_not_show_is_no_lost_write() {
 }
 
 #[test]
-fn without_a_manifest_only_an_unsynced_gap_is_a_hole() {
+fn without_a_manifest_only_an_unsynced_gap_is_reported_as_missing() {
     for (recovery_point, hole) in [(0, Some(10)), (40, None)] {
         let temp = temp_dir();
         let dir = written(temp.path());
@@ -525,7 +525,7 @@ fn without_a_manifest_only_an_unsynced_gap_is_a_hole() {
 
 /// The segments were copied before a cleaning, and the manifest after it. The cleaning removed the transaction indexes.
 #[test]
-fn a_copy_made_during_a_cleaning_knows_its_aborted_transactions() {
+fn backup_taken_during_compaction_rebuilds_its_transaction_indexes() {
     let [original, copy] = [temp_dir(), temp_dir()];
     let log = RefCell::new(with_transactions(original.path()));
     log.borrow_mut().set_high_watermark(40);
@@ -538,7 +538,7 @@ fn a_copy_made_during_a_cleaning_knows_its_aborted_transactions() {
 
 /// The second segment was copied before a cleaning merged the first three, and the first one afterwards.
 #[test]
-fn a_copy_with_a_merged_segment_and_some_old_ones_has_all_records() {
+fn backup_with_a_merged_segment_and_some_old_ones_keeps_all_records() {
     for recovery_point in [0, 40] {
         let temp = temp_dir();
         let dir = written(temp.path());
@@ -553,7 +553,7 @@ fn a_copy_with_a_merged_segment_and_some_old_ones_has_all_records() {
 }
 
 #[test]
-fn a_late_flush_of_a_deleted_log_leaves_the_new_log_of_that_name_alone() {
+fn late_flush_of_a_deleted_log_does_not_touch_a_new_log_with_the_same_name() {
     let temp = temp_dir();
     let dir = temp.path().join("t-0");
     let (mut old, _) = open(&dir, &config(), OpenArgs::new_log(NOW));
