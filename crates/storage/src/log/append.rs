@@ -237,8 +237,8 @@ impl Log {
         mut summary: Summary,
         mut now_ms: i64,
     ) -> Result<bool, StorageError> {
-        // If a test has advanced the clock, the active segment is older than its timestamps say. So may be the records
-        // that a follower appends, so only the difference is added.
+        // If a test has advanced the clock, the active segment is older than its timestamps say. Records that a
+        // follower appends may have aged too, so only the difference between the two is added.
         if self.ages.is_some() {
             let between = self
                 .older_by(self.active().base_offset())

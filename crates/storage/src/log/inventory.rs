@@ -129,8 +129,8 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
         }
     }
 
-    // Files are renamed from `.cleaned` to `.swap` in descending order of offsets. So a `.swap` file at or above the
-    // lowest `.cleaned` file belongs to an incomplete swap.
+    // A swap renames its files from `.cleaned` to `.swap`, starting with the highest segment. So a `.swap` file at or
+    // above the lowest `.cleaned` file belongs to an incomplete swap.
     let (dropped, mut swaps): (Vec<_>, Vec<_>) =
         swaps.into_iter().partition(|(_, offset, _)| *offset >= smallest_cleaned);
     let mut removed = dropped.len() + leftovers.len();

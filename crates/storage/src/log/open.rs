@@ -343,8 +343,8 @@ impl Opening {
         // After a clean shutdown, the last batch headers normally give the end without a scan.
         let known_end = if self.args.clean_shutdown && is_contiguous { active.next_offset()? } else { None };
 
-        // Recovery would start at the segment that contains the recovery point. If the last two segments may overlap,
-        // it must cover both.
+        // Choose the first segment to recover: the one that contains the recovery point, or the last one after a clean
+        // shutdown. If the last two segments may overlap, both are included.
         let newest = self.segments.len() - 1;
         let first = if self.args.clean_shutdown {
             newest
@@ -477,6 +477,7 @@ impl Opening {
 
         let removed_bytes = self.remove_damage(at, &checked)?;
 
+        // Collect the leader epochs, ignoring any that go backwards.
         let latest = epochs.last().map_or(-1, |run| run.epoch);
         epochs.extend(checked.epochs.runs.drain(..).filter(|run| run.epoch >= latest));
 

@@ -49,7 +49,7 @@ impl Segment {
             return Ok(None);
         }
 
-        // So is a range that was checked recently.
+        // A range that was checked recently is assumed to be in memory too.
         let mut lazy = self.lazy.lock();
         if let Some(warm) = lazy.warm.iter_mut().find(|warm| warm.covers(offset, max_bytes)) {
             warm.reads -= 1;
