@@ -1,9 +1,11 @@
-//! Produce requests with acks=all that wait until their records are committed. A second queue of the same kind holds
-//! what waits only for the sync that `flush.messages` requires: there, the recovery point stands for the high watermark.
+//! Produce requests with acks=all that are waiting for their records to be committed.
 //!
-//! The result of a batch is fixed when the high watermark passes the batch, or when the leadership ends before.
-//! The request reads the results when its response is due, which may be much later. By then, the broker may
-//! have lost the leadership and got it back, and the log may have other records at the same offsets.
+//! A batch's result is fixed as soon as the high watermark passes it or the leadership ends. It cannot be
+//! derived when the response is sent, which may be much later: by then the broker may have lost and regained
+//! the leadership, and the log may have other records at the same offsets.
+//!
+//! Each partition has a second queue of the same type for waiters that need only the sync that
+//! `flush.messages` requires. In that queue, the recovery point takes the place of the high watermark.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,6 +51,7 @@ impl PendingAck {
         verdicts.open -= 1;
         let is_last = verdicts.open == 0;
         drop(verdicts);
+
         if is_last {
             self.settled.notify_one();
         }
@@ -67,7 +70,7 @@ pub(crate) struct AckQueue {
 #[derive(Debug, Default)]
 struct Waiting {
     next: u64,
-    /// By the high watermark that commits the batch, and a unique number.
+    /// Keyed by the high watermark that commits the batch, and a sequence number to keep the keys unique.
     batches: BTreeMap<(i64, u64), (Arc<PendingAck>, usize)>,
 }
 
@@ -75,22 +78,24 @@ impl AckQueue {
     /// Adds a batch. It is committed when the high watermark reaches `offset`.
     pub(crate) fn add(self: &Arc<Self>, offset: i64, ack: &Arc<PendingAck>) -> AckPlace {
         let place = ack.add();
+
         let mut waiting = self.waiting.lock();
         let key = (offset, waiting.next);
         waiting.next += 1;
         waiting.batches.insert(key, (ack.clone(), place));
         self.len.store(waiting.batches.len(), Ordering::Release);
+
         AckPlace { queue: self.clone(), key, ack: ack.clone(), place }
     }
 
-    /// The high watermark has reached `offset`.
+    /// Completes the batches that a high watermark of `offset` commits.
     pub(crate) fn committed(&self, offset: i64) {
         if self.len.load(Ordering::Acquire) > 0 {
             self.settle(offset, ErrorCode::NONE);
         }
     }
 
-    /// This leadership will not commit the waiting batches.
+    /// Fails all waiting batches with `error`.
     pub(crate) fn fail(&self, error: ErrorCode) {
         if planted::is(planted::Bug::AckAfterResignation) {
             return;
@@ -104,11 +109,12 @@ impl AckQueue {
             let (ack, place) = first.remove();
             ack.settle(place, verdict);
         }
+
         self.len.store(waiting.batches.len(), Ordering::Release);
     }
 }
 
-/// The place of a batch in the queue of its partition. Dropping it removes the batch from the queue.
+/// A batch's entry in the queue of its partition. Dropping it removes the batch from the queue.
 #[derive(Debug)]
 pub(crate) struct AckPlace {
     queue: Arc<AckQueue>,

@@ -11,16 +11,16 @@ pub(crate) struct FollowOrder {
     pub(crate) leader: Option<(i32, i32)>,
 }
 
-/// The offset where a log diverges from the leader's log. The log ends
-/// at `log_end`, and the leader's epoch `epoch` ends at `end_offset`.
+/// The offset to which a follower must truncate, given that `epoch` ends at `end_offset` in the leader's log.
 ///
-/// `own` is the last epoch of this log that is not above `epoch`, with its end offset.
+/// `log_end` is the follower's log end offset, and `own` is its latest epoch that is not above `epoch`, with
+/// that epoch's end offset.
 pub(crate) fn where_logs_part(own: Option<(i32, i64)>, log_end: i64, epoch: i32, end_offset: i64) -> i64 {
-    let parts = match own {
+    let diverges_at = match own {
         Some((own, end)) if own == epoch => end.min(end_offset),
         // This log does not have `epoch`. The next request asks the leader for the epoch before it.
         Some((_, end)) => end,
         None => end_offset,
     };
-    parts.min(log_end)
+    diverges_at.min(log_end)
 }

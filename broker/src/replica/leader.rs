@@ -1,8 +1,9 @@
-//! The leader's knowledge of its followers. The high watermark and the in-sync replicas depend on it.
+//! What a leader knows about its followers, from which it derives the high watermark and changes to the ISR.
 //!
 //! The code is pure: the time, the leader's offsets, and whether a broker may join the ISR are arguments. The
-//! partition has the committed ISR. This module has only the proposed ISR, until the controller responds. A new member
-//! counts for the high watermark at once. A removed member counts until the change is committed ("maximal ISR").
+//! partition holds the committed ISR, and this module holds the pending one until the controller responds.
+//! The high watermark uses the union of the two, Kafka's "maximal ISR": a new member is included as soon as
+//! it is proposed, and a removed member until its removal is committed.
 //!
 //! Source: Kafka's `Partition` and `Replica`; KIP-497, KIP-841, KIP-903, KIP-966.
 
@@ -17,14 +18,15 @@ const UNKNOWN_OFFSET: i64 = -1;
 /// The leader's view of a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Follower {
-    /// The offset of its last fetch. It has all records below. -1 until its first fetch.
+    /// The offset of its last fetch, which acknowledges all earlier records. -1 until its first fetch.
     pub(crate) log_end_offset: i64,
     /// The first offset of its log. -1 until its first fetch.
     pub(crate) log_start_offset: i64,
-    /// The last time when its log was as long as the leader's log, in ms since 1970.
+    /// When it was last caught up with the leader's log end, in ms since 1970.
     pub(crate) last_caught_up_ms: i64,
-    /// The leader's log end at the follower's last fetch. `fetched_at_ms` is the time of this fetch.
+    /// The leader's log end offset at the time of the follower's last fetch.
     leader_end_at_fetch: i64,
+    /// The time of the follower's last fetch.
     fetched_at_ms: i64,
     /// The broker epoch from its registration. -1 if it is unknown.
     pub(crate) broker_epoch: i64,
@@ -48,7 +50,7 @@ impl Follower {
     }
 }
 
-/// The data about a follower in its fetch.
+/// What a Fetch request says about the follower that sent it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FollowerFetch {
     /// The id of the replica.
@@ -61,7 +63,7 @@ pub(crate) struct FollowerFetch {
     pub(crate) broker_epoch: i64,
 }
 
-/// The followers of a led partition in one leader epoch.
+/// The leader's state for one partition during one leader epoch.
 #[derive(Debug)]
 pub(crate) struct Leadership {
     /// The first offset of this leader's epoch.
@@ -69,37 +71,43 @@ pub(crate) struct Leadership {
     me: i32,
     followers: BTreeMap<i32, Follower>,
     /// The ISR that was proposed to the controller, until the controller responds.
-    proposed: Option<Vec<i32>>,
-    /// The followers whose fetches leave this partition out, each with the time of the last fetch in its session.
+    pending_isr: Option<Vec<i32>>,
+    /// Caught-up followers whose fetch sessions skip this partition, each with the time of its session's last
+    /// fetch.
     idle: Vec<(i32, Arc<AtomicI64>)>,
 }
 
 impl Leadership {
-    /// Begins an epoch. Members of the ISR count as caught up now. Other replicas must first catch up.
+    /// Starts a leader epoch. ISR members are considered caught up as of now, and other replicas must catch
+    /// up first.
     pub(crate) fn new(me: i32, epoch_start_offset: i64, replicas: &[i32], isr: &[i32], now_ms: i64) -> Self {
         let others = replicas.iter().filter(|id| **id != me);
         let followers = others.map(|id| (*id, Follower::new(isr.contains(id), now_ms))).collect();
-        Self { epoch_start_offset, me, followers, proposed: None, idle: Vec::new() }
+        Self { epoch_start_offset, me, followers, pending_isr: None, idle: Vec::new() }
     }
 
-    /// The partition has changed within the same epoch. Replicas
-    /// may be added or removed, and a proposal is no longer valid.
+    /// Applies a new partition epoch within the same leader epoch, which may add or remove replicas.
     pub(crate) fn reassigned(&mut self, replicas: &[i32], isr: &[i32], now_ms: i64) {
-        self.proposed = None;
+        // The pending ISR was proposed for the previous partition epoch.
+        self.pending_isr = None;
+
         self.followers.retain(|id, _| replicas.contains(id));
         for id in replicas.iter().filter(|id| **id != self.me) {
             self.followers.entry(*id).or_insert_with(|| Follower::new(isr.contains(id), now_ms));
         }
     }
 
-    /// Notes the fetch of a follower. Returns false if the replica is not
-    /// assigned, or if the fetch comes from an earlier process of its broker.
+    /// Records a follower's fetch. Returns false if the replica is not assigned or its broker epoch is stale.
     pub(crate) fn fetched(&mut self, fetch: FollowerFetch, leader_end: i64, now_ms: i64) -> bool {
         let Some(follower) = self.followers.get_mut(&fetch.id) else { return false };
         if fetch.broker_epoch >= 0 && fetch.broker_epoch < follower.broker_epoch {
             return false;
         }
+
         self.idle.retain(|(id, _)| *id != fetch.id);
+
+        // Under constant load a follower may never reach the current log end. If it has reached the log end
+        // as of its previous fetch, it was caught up at that time.
         let caught_up_ms = if fetch.offset >= leader_end {
             now_ms
         } else if fetch.offset >= follower.leader_end_at_fetch {
@@ -107,6 +115,7 @@ impl Leadership {
         } else {
             follower.last_caught_up_ms
         };
+
         *follower = Follower {
             log_end_offset: fetch.offset,
             log_start_offset: fetch.log_start_offset,
@@ -118,23 +127,30 @@ impl Leadership {
         true
     }
 
-    /// From now on, each fetch in the session of a follower counts as one with this log. Returns false if the last noted fetch
-    /// had another one: a fetch that meets a stalled directory is not noted.
+    /// Marks a follower as idle: from now on, every fetch in its session implies that its log still covers
+    /// `log`.
+    ///
+    /// Returns false if its last recorded fetch reported other offsets. That can happen because fetches are
+    /// not recorded while the log directory is stalled.
     pub(crate) fn set_idle(&mut self, id: i32, log: Range<i64>, last_fetch_ms: &Arc<AtomicI64>) -> bool {
-        let has_all = self.followers.get(&id).is_some_and(|f| (f.log_start_offset..f.log_end_offset) == log);
-        if has_all {
-            self.idle.retain(|(other, _)| *other != id);
-            self.idle.push((id, last_fetch_ms.clone()));
+        let Some(follower) = self.followers.get(&id) else { return false };
+        if (follower.log_start_offset..follower.log_end_offset) != log {
+            return false;
         }
-        has_all
+
+        self.idle.retain(|(other, _)| *other != id);
+        self.idle.push((id, last_fetch_ms.clone()));
+        true
     }
 
-    /// The log end has moved. Idle followers were caught up until their last fetch.
+    /// Called after an append. Idle followers stop being idle, and were caught up as of their session's last
+    /// fetch.
     pub(crate) fn appended(&mut self) {
         while let Some((id, last_fetch_ms)) = self.idle.pop() {
             if let Some(follower) = self.followers.get_mut(&id) {
                 let at_ms = follower.last_caught_up_ms.max(last_fetch_ms.load(Ordering::Relaxed));
-                (follower.last_caught_up_ms, follower.fetched_at_ms) = (at_ms, at_ms);
+                follower.last_caught_up_ms = at_ms;
+                follower.fetched_at_ms = at_ms;
             }
         }
     }
@@ -144,9 +160,8 @@ impl Leadership {
         self.followers.iter().all(|(id, f)| f.log_end_offset != UNKNOWN_OFFSET || !replicas.contains(id))
     }
 
-    /// The offset below which all relevant replicas have every record: the members of
-    /// the ISR, the proposed members, and the replicas that will soon be proposed.
-    pub(crate) fn committed(
+    /// Returns the lowest log end offset among the leader, the maximal ISR, and followers that are about to join it.
+    pub(crate) fn compute_high_watermark(
         &self,
         isr: &[i32],
         leader_end: i64,
@@ -154,12 +169,6 @@ impl Leadership {
         lag_max_ms: i64,
         may_join: impl Fn(i32, i64) -> bool,
     ) -> i64 {
-        let counts = |id: i32, follower: &Follower| {
-            isr.contains(&id)
-                || self.proposed.as_ref().is_some_and(|proposed| proposed.contains(&id))
-                || (follower.is_caught_up(leader_end, now_ms, lag_max_ms)
-                    && may_join(id, follower.broker_epoch))
-        };
         if planted::is(planted::Bug::MinimalIsrCommits) {
             let members = self.followers.iter().filter(|(id, _)| isr.contains(id));
             return members.map(|(_, follower)| follower.log_end_offset).fold(leader_end, i64::min);
@@ -168,15 +177,34 @@ impl Leadership {
             let members = self.followers.iter().filter(|(id, _)| isr.contains(id));
             return members.map(|(_, follower)| follower.log_end_offset).max().unwrap_or(leader_end);
         }
-        let behind = self.followers.iter().filter(|(_, f)| f.log_end_offset < leader_end);
-        let held = behind.filter(|(id, follower)| counts(**id, follower));
-        held.map(|(_, follower)| follower.log_end_offset).fold(leader_end, i64::min)
+
+        let mut high_watermark = leader_end;
+        for (&id, follower) in &self.followers {
+            if follower.log_end_offset >= leader_end {
+                continue;
+            }
+
+            // Also wait for a caught-up follower that is eligible for the ISR. Otherwise the high watermark
+            // could stay ahead of it for as long as records arrive, and it would never qualify.
+            let must_wait = self.is_in_maximal_isr(isr, id)
+                || (follower.is_caught_up(leader_end, now_ms, lag_max_ms)
+                    && may_join(id, follower.broker_epoch));
+            if must_wait {
+                high_watermark = high_watermark.min(follower.log_end_offset);
+            }
+        }
+        high_watermark
     }
 
-    /// Proposes an ISR with `id`. `None` if that replica does not qualify, or if another proposal is open.
+    /// Whether the replica is in the committed ISR or in the pending one.
+    fn is_in_maximal_isr(&self, isr: &[i32], id: i32) -> bool {
+        isr.contains(&id) || self.pending_isr.as_ref().is_some_and(|pending| pending.contains(&id))
+    }
+
+    /// Proposes adding `id` to the ISR. Returns `None` if it does not qualify, or if another proposal is
+    /// pending.
     ///
-    /// `committed` is the range from the log start to the high watermark. If a follower's log starts
-    /// lower, it may have records that were never committed. It must first learn the new log start.
+    /// `committed` is the range from the log start offset to the high watermark.
     pub(crate) fn expand(
         &mut self,
         isr: &[i32],
@@ -185,16 +213,23 @@ impl Leadership {
         may_join: impl Fn(i32, i64) -> bool,
     ) -> Option<Vec<i32>> {
         let follower = self.followers.get(&id)?;
-        let has_all = follower.log_end_offset >= committed.end.max(self.epoch_start_offset)
-            && follower.log_start_offset >= committed.start;
-        let has_all = has_all || planted::is(planted::Bug::EarlyIsrExpansion);
-        if isr.contains(&id) || !has_all || !may_join(id, follower.broker_epoch) {
+
+        // The previous leader may have committed records up to the start of this epoch, even if this
+        // leader's high watermark has not got there yet.
+        let has_committed_records = follower.log_end_offset >= committed.end.max(self.epoch_start_offset);
+        // Below the leader's log start offset, the follower may have records that were never committed.
+        let has_log_start = follower.log_start_offset >= committed.start;
+        let is_in_sync =
+            (has_committed_records && has_log_start) || planted::is(planted::Bug::EarlyIsrExpansion);
+        if isr.contains(&id) || !is_in_sync || !may_join(id, follower.broker_epoch) {
             return None;
         }
+
         self.propose([isr, &[id]].concat())
     }
 
-    /// Proposes an ISR without the replicas that lag longer than `lag_max_ms`. `None` if there are none.
+    /// Proposes removing the replicas that have lagged for longer than `lag_max_ms`. Returns `None` if there
+    /// are none, or if another proposal is pending.
     pub(crate) fn shrink(
         &mut self,
         isr: &[i32],
@@ -206,13 +241,16 @@ impl Leadership {
             let follower = self.followers.get(id);
             *id == self.me || follower.is_some_and(|f| f.is_caught_up(leader_end, now_ms, lag_max_ms))
         };
-        let left: Vec<i32> = isr.iter().copied().filter(in_sync).collect();
-        if left.len() == isr.len() { None } else { self.propose(left) }
+        let remaining: Vec<i32> = isr.iter().copied().filter(in_sync).collect();
+        if remaining.len() == isr.len() {
+            return None;
+        }
+
+        self.propose(remaining)
     }
 
-    /// The follower from which a consumer in `rack` should read `offset` (KIP-392).
-    /// The follower must be in sync and in the consumer's rack. The one with the
-    /// longest log is selected. `None` means that the consumer reads from the leader.
+    /// Selects the preferred read replica for a consumer in `rack` that wants to read `offset` (KIP-392).
+    /// Returns `None` if the consumer should read from the leader.
     pub(crate) fn preferred(
         &self,
         isr: &[i32],
@@ -223,10 +261,13 @@ impl Leadership {
         if is_in_rack(self.me, rack) {
             return None;
         }
-        let has = |f: &Follower| f.log_start_offset <= offset && offset <= f.log_end_offset;
-        let fit =
-            self.followers.iter().filter(|(id, f)| isr.contains(id) && has(f) && is_in_rack(**id, rack));
-        fit.max_by_key(|(id, f)| (f.log_end_offset, f.last_caught_up_ms, **id)).map(|(id, _)| *id)
+
+        // Among the in-sync followers in that rack that have the offset, choose the one with the longest log.
+        let candidates = self.followers.iter().filter(|(id, follower)| {
+            let has_offset = follower.log_start_offset <= offset && offset <= follower.log_end_offset;
+            isr.contains(id) && has_offset && is_in_rack(**id, rack)
+        });
+        candidates.max_by_key(|(id, f)| (f.log_end_offset, f.last_caught_up_ms, **id)).map(|(id, _)| *id)
     }
 
     /// The first offset of a follower's log at its last fetch. -1 until its first fetch.
@@ -234,29 +275,31 @@ impl Leadership {
         self.followers.get(&id).map_or(UNKNOWN_OFFSET, |follower| follower.log_start_offset)
     }
 
-    /// The smallest first offset in this log, which begins at `own`, and in the logs of live followers (KIP-107).
+    /// The lowest log start offset among the leader (`own`) and its live followers (KIP-107).
     pub(crate) fn low_watermark(&self, own: i64, is_alive: impl Fn(i32) -> bool) -> i64 {
         let alive = self.followers.iter().filter(|(id, _)| is_alive(**id));
         alive.map(|(_, follower)| follower.log_start_offset).fold(own, i64::min)
     }
 
+    /// Makes `isr` the pending ISR, unless one is pending already.
     fn propose(&mut self, isr: Vec<i32>) -> Option<Vec<i32>> {
-        if self.proposed.is_some() {
+        if self.pending_isr.is_some() {
             return None;
         }
-        self.proposed = Some(isr.clone());
+
+        self.pending_isr = Some(isr.clone());
         Some(isr)
     }
 
     /// The members of the proposed ISR, until the controller responds.
     #[cfg(feature = "simulation")]
     pub(crate) fn proposed(&self) -> &[i32] {
-        self.proposed.as_deref().unwrap_or_default()
+        self.pending_isr.as_deref().unwrap_or_default()
     }
 
-    /// The controller has responded to the proposal, or will never do so.
-    pub(crate) fn settle(&mut self) {
-        self.proposed = None;
+    /// Forgets the pending ISR, once the controller has committed or rejected it.
+    pub(crate) fn clear_pending_isr(&mut self) {
+        self.pending_isr = None;
     }
 
     /// The broker epoch of a member in a proposal (KIP-903). -1 if it is unknown, and for the leader itself.
@@ -281,24 +324,24 @@ mod tests {
         Leadership::new(1, 10, &[1, 2, 3], &[1, 2], NOW)
     }
 
-    fn committed(leadership: &Leadership, isr: &[i32], leader_end: i64, now_ms: i64) -> i64 {
-        leadership.committed(isr, leader_end, now_ms, LAG, |_, _| true)
+    fn high_watermark(leadership: &Leadership, isr: &[i32], leader_end: i64, now_ms: i64) -> i64 {
+        leadership.compute_high_watermark(isr, leader_end, now_ms, LAG, |_, _| true)
     }
 
     #[test]
     fn the_slowest_member_of_the_isr_holds_the_high_watermark() {
         let mut l = leadership();
-        assert_eq!(committed(&l, &[1, 2], 20, NOW), -1);
+        assert_eq!(high_watermark(&l, &[1, 2], 20, NOW), -1);
         assert!(l.fetched(fetch(2, 15), 20, NOW));
-        assert_eq!(committed(&l, &[1, 2], 20, NOW), 15);
+        assert_eq!(high_watermark(&l, &[1, 2], 20, NOW), 15);
         assert!(l.fetched(fetch(2, 20), 20, NOW + 1));
-        assert_eq!(committed(&l, &[1, 2], 20, NOW + 1), 20);
+        assert_eq!(high_watermark(&l, &[1, 2], 20, NOW + 1), 20);
         assert_eq!(
-            committed(&l, &[1], 25, NOW + 1),
+            high_watermark(&l, &[1], 25, NOW + 1),
             20,
             "2 has left the ISR, but it is caught up and will join again"
         );
-        assert_eq!(l.committed(&[1], 25, NOW + 1, LAG, |id, _| id != 2), 25, "2 is fenced");
+        assert_eq!(l.compute_high_watermark(&[1], 25, NOW + 1, LAG, |id, _| id != 2), 25, "2 is fenced");
     }
 
     #[test]
@@ -308,11 +351,15 @@ mod tests {
         l.fetched(fetch(3, 20), 20, NOW);
         assert_eq!(l.expand(&[1, 2], 3, &(0..20), |_, _| true), Some(vec![1, 2, 3]));
         l.fetched(fetch(2, 22), 22, NOW + 1);
-        assert_eq!(l.committed(&[1, 2], 22, NOW + 1, 0, |_, _| false), 20, "3 is proposed and has 20");
+        assert_eq!(
+            l.compute_high_watermark(&[1, 2], 22, NOW + 1, 0, |_, _| false),
+            20,
+            "3 is proposed and has 20"
+        );
         assert_eq!(l.shrink(&[1, 2], 22, LATER, LAG), None, "one proposal at a time");
-        l.settle();
+        l.clear_pending_isr();
         assert_eq!(l.shrink(&[1, 2, 3], 22, LATER, LAG), Some(vec![1, 2]));
-        assert_eq!(committed(&l, &[1, 2, 3], 22, LATER), 20, "the shrunk ISR is not committed yet");
+        assert_eq!(high_watermark(&l, &[1, 2, 3], 22, LATER), 20, "the shrunk ISR is not committed yet");
     }
 
     #[test]
@@ -336,7 +383,7 @@ mod tests {
             l.fetched(fetch(2, at * 10), (at + 1) * 10, NOW + at * 1000);
         }
         assert_eq!(l.shrink(&[1, 2], 1_000, NOW + 98_000 + LAG + 1, LAG), Some(vec![1]));
-        l.settle();
+        l.clear_pending_isr();
         assert_eq!(l.shrink(&[1, 2], 1_000, NOW + 98_000 + LAG, LAG), None);
     }
 
@@ -353,8 +400,8 @@ mod tests {
         sessions[0].store(LATER, Ordering::Relaxed);
         l.appended();
         assert_eq!(l.shrink(&[1, 2, 3], 21, LATER + 1, LAG), Some(vec![1, 2]));
-        l.settle();
-        // A session that goes on without fetching the new record does not count any more.
+        l.clear_pending_isr();
+        // Later fetches that do not ask for the new record do not keep the follower in sync.
         sessions[0].store(LATER + LAG, Ordering::Relaxed);
         l.appended();
         assert_eq!(l.shrink(&[1, 2], 22, LATER + LAG + 1, LAG), Some(vec![1]));

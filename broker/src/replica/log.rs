@@ -80,7 +80,7 @@ replica_log! {
         expect(unreachable_pub, reason = "only a simulation brings a log of its own")
     )]
     reads {
-        /// The folder of the log.
+        /// The directory of the log.
         fn dir(&self) -> &Path;
         /// The first offset that can be read.
         fn log_start_offset(&self) -> i64;
@@ -100,23 +100,23 @@ replica_log! {
         fn lacks_only_below(&self, offset: i64) -> bool;
         /// The largest known epoch that is not above `epoch`, and its end offset.
         fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)>;
-        /// The leader epochs before the node started. They include those without a record, and those whose records are
-        /// missing now.
+        /// The leader epochs that the log knew before the node started, including epochs that had no records
+        /// or whose records have been lost.
         fn epochs_before_open(&self) -> &LeaderEpochs;
     }
     writes {
-        /// Sets new settings.
+        /// Applies new settings.
         fn set_config(&mut self, config: Arc<LogConfig>);
         /// Sets the high watermark, and limits it to the range of the log. Returns the new value.
         fn set_high_watermark(&mut self, offset: i64) -> i64;
-        /// Notes the start of a leader epoch.
+        /// Records the start of a leader epoch on disk.
         ///
         /// # Errors
         /// The disk failed.
         fn assign_leader_epoch(&mut self, epoch: i32, start_offset: i64) -> Result<(), StorageError>;
-        /// Notes the start of a leader epoch in memory. It is written before the next record.
+        /// Records the start of a leader epoch in memory. It is written to disk before the next record.
         fn note_leader_epoch(&mut self, epoch: i32, start_offset: i64);
-        /// Appends batches of a client. Gives them their offsets and the leader epoch.
+        /// Appends a client's batches, and assigns their offsets and leader epoch.
         ///
         /// # Errors
         /// Nothing was appended.
@@ -124,7 +124,7 @@ replica_log! {
         /// Appends batches of the leader unchanged.
         ///
         /// # Errors
-        /// The batches do not fit, or the disk failed.
+        /// The offsets do not continue the log, a batch is invalid, or the disk failed.
         fn append_as_follower(&mut self, records: &[u8], now_ms: i64) -> Result<AppendInfo, AppendError>;
         /// Writes everything below an offset to the disk.
         ///
@@ -146,7 +146,8 @@ replica_log! {
         /// # Errors
         /// The disk failed.
         fn quarantine_from(&mut self, offset: i64) -> Result<(), StorageError>;
-        /// The same, if the copy and `kept_bytes` together take only a small share of the free space.
+        /// Like `quarantine_from`, but only if the copy and `kept_bytes` together need a small share of the
+        /// free space.
         ///
         /// # Errors
         /// The disk failed.

@@ -22,10 +22,14 @@ pub(crate) fn append_for_all(
 ) -> Result<Option<AckPlace>, ErrorCode> {
     let mut state = partition.enter_soon().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
     writable(partition, &state, -1)?;
+
     let appended = partition.append_as_leader(&mut state, batch, by, now_ms);
-    let place =
-        appended.as_ref().ok().and_then(|info| partition.await_commit(&state, info.last_offset + 1, ack));
+    let place = match &appended {
+        Ok(info) => partition.await_commit(&state, info.last_offset + 1, ack),
+        Err(_) => None,
+    };
     drop(state);
+
     let info = appended.map_err(|error| replicas.append_failed(partition, &error))?;
     partition.waiters.appended();
     if let Some(rolled_at) = info.rolled_at {
@@ -34,7 +38,8 @@ pub(crate) fn append_for_all(
     Ok(place)
 }
 
-/// The checks that Kafka makes before it looks at the records.
+/// Checks that the partition accepts writes with these `acks`. Kafka does this before it validates the
+/// records.
 pub(crate) fn writable<L: ReplicaLog>(
     partition: &Partition<L>,
     state: &PartitionState<L>,

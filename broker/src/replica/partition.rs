@@ -1,13 +1,14 @@
 //! One replica of a partition on this node: its log, its role, and the requests that wait for it.
 //!
-//! A short lock protects the log, the role and the epochs, because they change together. The lock is
-//! never held across an await. The high watermark and the log end can also be read without the lock.
+//! One lock protects the log, the role and the epochs, because they change together. It is held briefly, and
+//! never across an await. The high watermark and the log end offset can also be read without it.
 //!
 //! Invariants:
 //! - log start <= last stable offset <= high watermark <= log end.
 //! - Only a leader appends for clients.
-//! - The high watermark of a leader moves only while the ISR has `min.insync.replicas` members (KIP-966).
-//! - It does not pass records that wait for a sync ([`syncing`]).
+//! - A leader advances its high watermark only while the ISR has at least `min.insync.replicas` members
+//!   (KIP-966).
+//! - A leader's high watermark never passes records that are waiting for an fsync ([`syncing`]).
 
 mod activity;
 mod following;
@@ -62,12 +63,13 @@ pub(crate) enum Role {
     /// The role is not known yet, or the partition has no leader.
     None,
     Leader(Leadership),
-    /// The replica was elected. It does not lead until it knows that no other replica has more records.
+    /// The replica was elected, but does not serve clients until it knows that no other replica has more
+    /// records.
     Recovering(Recovery),
     Follower,
 }
 
-/// The ids of some brokers. The usual few take no memory of their own.
+/// A list of broker ids. Up to four are stored without an allocation.
 type Brokers = SmallVec<[i32; 4]>;
 
 /// The mutable part of a partition.
@@ -78,15 +80,16 @@ pub(crate) struct PartitionState<L = Log> {
     pub(crate) leader_epoch: i32,
     pub(crate) partition_epoch: i32,
     pub(crate) isr: Brokers,
-    /// Whether the controller may elect this replica: it is in the ISR or among the eligible replicas.
+    /// Whether the controller may elect this replica: it is in the ISR or is an eligible leader replica.
     may_be_elected: bool,
     /// Whether a reassignment is adding this replica.
     is_being_added: bool,
     pub(crate) replicas: Brokers,
     pub(crate) settings: Arc<TopicSettings>,
-    /// The number of truncations. If it has changed, the log may no longer have data that was read before.
+    /// The number of truncations so far. A reader compares it to detect that the data it located may be gone.
     pub(crate) truncations: u64,
-    /// The last leader epoch in which this replica followed, and in which its log matched the leader's log.
+    /// The last leader epoch in which this replica, as a follower, confirmed that its log matches the
+    /// leader's.
     pub(crate) agreed_in: i32,
     /// The time of the last sync, for `flush.ms`.
     pub(crate) flushed_at_ms: i64,
@@ -95,16 +98,16 @@ pub(crate) struct PartitionState<L = Log> {
     expiring_end: i64,
     /// The records that the log may have lost. Cleared when the replica leads, or has caught up as a follower.
     loss: Loss,
-    /// The leader has taken the replica into the ISR, and its loss is not settled yet.
+    /// Whether the replica has rejoined the ISR, but `loss` has not been cleared yet.
     has_rejoined: bool,
     /// How often a truncation has removed a hole ([`repair`]).
     pub(crate) repairs: u32,
-    /// A new high watermark of which [`Partition::on_commit`] has not been told. That happens when the lock is free.
+    /// A new high watermark to pass to the [`Partition::on_commit`] callback once the lock is released.
     untold_commit: Option<i64>,
     activity: Activity,
 }
 
-/// A log that was found on the disk. No metadata has claimed it yet.
+/// A log that was found on disk and has not been matched to a partition in the metadata yet.
 pub(crate) struct FoundLog<L = Log> {
     pub(crate) topic_id: Option<Uuid>,
     pub(crate) log_dir: usize,
@@ -121,9 +124,9 @@ pub(crate) struct Home {
     pub(crate) metadata: Arc<MetadataCache>,
     /// Shows whether the log directories respond.
     pub(crate) stall_detector: Arc<StallDetector>,
-    /// A clock that never jumps, for everything that waits.
+    /// A monotonic clock, for timeouts.
     pub(crate) clock: Clock,
-    /// The size of the copies that repairs have kept since the start.
+    /// The total size of the records that repairs have quarantined since startup.
     pub(crate) quarantined_bytes: Arc<AtomicU64>,
 }
 
@@ -149,7 +152,8 @@ pub(crate) struct Partition<L = Log> {
     log_end_offset: AtomicI64,
     /// How far the log end of a follower is behind the leader's high watermark. Only the metrics read it.
     lag: AtomicI64,
-    /// The log start in the checkpoint of the directory. -1 if the checkpoint has none, or is not written yet.
+    /// The log start offset in the directory's checkpoint file. -1 if the file has none, or is not written
+    /// yet.
     log_start_in_checkpoint: AtomicI64,
     unwritten_truncations: AtomicUsize,
     offline: AtomicBool,
@@ -158,7 +162,7 @@ pub(crate) struct Partition<L = Log> {
     logged_damage: AtomicI64,
     pub(crate) waiters: Arc<Waiters>,
     acks: Arc<AckQueue>,
-    /// What waits only for a sync: requests with acks=1, or the fetcher of a follower.
+    /// Waiters that need only an fsync: Produce requests with acks=1, or a follower's fetcher.
     sync_acks: Arc<AckQueue>,
     /// The traffic of the replica.
     pub(crate) traffic: Traffic,
@@ -170,7 +174,7 @@ pub(crate) struct Partition<L = Log> {
 
 type OnCommit = Box<dyn Fn(i64) + Send + Sync>;
 
-/// The offsets of a partition at one time.
+/// A consistent snapshot of a partition's offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Offsets {
     pub(crate) log_start: i64,
@@ -197,8 +201,11 @@ impl<L: ReplicaLog> Partition<L> {
         settings: Arc<TopicSettings>,
     ) -> Self {
         let FoundLog { log_dir, log, high_watermark, loss, .. } = found;
+
+        // The checkpoint is written only periodically, so its high watermark may be outside the log.
         let high_watermark = high_watermark.clamp(log.log_start_offset(), log.log_end_offset());
         let flushed_at_ms = home.clock.now_ms();
+
         Self {
             name,
             topic_id,
@@ -252,17 +259,18 @@ impl<L: ReplicaLog> Partition<L> {
         self.log_dir.load(Ordering::Acquire)
     }
 
-    /// The log has moved to another directory.
+    /// Records that the log has moved to another directory.
     pub(crate) fn moved_to(&self, log_dir: usize) {
         self.log_dir.store(log_dir, Ordering::Release);
     }
 
-    /// Replaces the log by a copy. The copy gets the state of the log's producers.
+    /// Replaces the log with a copy, which takes over its producer state and high watermark.
     pub(crate) fn replace_log(&self, state: &mut PartitionState<L>, mut copy: L) -> Result<(), StorageError> {
         if planted::is(planted::Bug::ProducersForgotten) {
             state.log = copy;
             return Ok(());
         }
+
         copy.take_producers(&mut state.log)?;
         copy.set_high_watermark(self.high_watermark());
         state.log = copy;
@@ -281,7 +289,7 @@ impl<L: ReplicaLog> Partition<L> {
 
     /// Sets a function that is called with every new high watermark. It must not block.
     pub(crate) fn on_commit(&self, on_commit: impl Fn(i64) + Send + Sync + 'static) {
-        // Only the applier calls this, always for the same coordinator. So a second function would do the same.
+        // The applier always registers the same coordinator for a partition, so a second call can be ignored.
         let _ = self.on_commit.set(Box::new(on_commit));
     }
 
@@ -292,9 +300,11 @@ impl<L: ReplicaLog> Partition<L> {
         self.waiters.wake_all();
     }
 
-    /// Marks the replica as deleted from this node. If its directory does not respond, it keeps its role: the caller calls
-    /// [`Partition::lose_role`] before it removes the files. Requests that wait for the replica get their response later,
-    /// when the metadata has the deletion too ([`Partition::end_waits`]).
+    /// Marks the replica as deleted from this node.
+    ///
+    /// If its directory is stalled, the replica keeps its role, so the caller must call
+    /// [`Partition::lose_role`] before it removes the files. Delayed requests are completed later, once the
+    /// deletion is visible in the metadata cache ([`Partition::end_waits`]).
     pub(crate) fn mark_deleted(&self) {
         self.is_marked_deleted.store(true, Ordering::Release);
         if let Some(mut state) = self.try_enter() {
@@ -302,30 +312,32 @@ impl<L: ReplicaLog> Partition<L> {
         }
     }
 
-    /// Ends the waits of all requests for a replica that was deleted.
+    /// Completes all delayed requests of a deleted replica.
     pub(crate) fn end_waits(&self) {
         self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         self.waiters.wake_all();
     }
 
-    /// Whether the replica was deleted from this node. Operations on its files may then fail although the disk works.
+    /// Whether the replica was deleted from this node. If so, an IO error on its files is not a disk failure.
     pub(crate) fn is_deleted(&self) -> bool {
         self.is_marked_deleted.load(Ordering::Acquire)
     }
 
-    /// Whether the damage in this segment was not logged yet. Readers try again and again, but one log line is enough.
+    /// Whether corruption in this segment has yet to be logged. Readers keep retrying, but one log line is
+    /// enough.
     pub(crate) fn is_new_damage(&self, segment: i64) -> bool {
         self.logged_damage.swap(segment, Ordering::Relaxed) != segment
     }
 
-    /// Stops appends. Requests that wait for the replica check it again.
+    /// Gives up the role, fails pending acknowledgements, and wakes all delayed requests.
     pub(crate) fn resign(&self) {
         self.lose_role();
         self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         self.waiters.wake_all();
     }
 
-    /// Stops appends. If this method cannot get the lock, no other thread can get it either.
+    /// Gives up the role, which stops appends. If the lock is stuck on a failed disk, nobody can append
+    /// anyway.
     pub(crate) fn lose_role(&self) {
         if let Ok(mut state) = self.enter() {
             state.role = Role::None;
@@ -337,10 +349,10 @@ impl<L: ReplicaLog> Partition<L> {
         self.offline.load(Ordering::Acquire)
     }
 
-    /// Updates the replica to match the registration. Returns whether this node has begun or stopped to lead.
+    /// Applies the partition's state from the metadata, and returns how the replica's role has changed.
     pub(crate) fn apply(&self, registration: &PartitionRegistration) -> Result<Applied, StorageError> {
         let Ok(mut state) = self.enter() else {
-            // The log hangs. So the replica is out of service, whichever broker leads.
+            // The lock is stuck on a failed disk, so the replica is out of service whichever broker leads.
             return Ok(if registration.leader == self.home.node_id {
                 Applied::Unchanged
             } else {
@@ -348,55 +360,58 @@ impl<L: ReplicaLog> Partition<L> {
             });
         };
         let state = &mut *state;
+
+        // An AlterPartition response can arrive before the metadata, so this registration may be stale.
         if registration.partition_epoch < state.partition_epoch {
             return Ok(Applied::Unchanged);
         }
+
         let is_new_partition_epoch = registration.partition_epoch > state.partition_epoch;
         state.partition_epoch = registration.partition_epoch;
         state.replicas = Brokers::from_slice(&registration.replicas);
+
+        // The metrics and `joins_isr` compare against the previous ISR, so they come before it is replaced.
         if state.is_leader() && registration.leader == self.home.node_id {
-            let lost = state.isr.iter().any(|id| !registration.isr.contains(id));
-            let won = registration.isr.iter().any(|id| !state.isr.contains(id));
-            self.traffic.add(Flow::IsrShrinks, lost.into());
-            self.traffic.add(Flow::IsrExpands, won.into());
+            let has_shrunk = state.isr.iter().any(|id| !registration.isr.contains(id));
+            let has_expanded = registration.isr.iter().any(|id| !state.isr.contains(id));
+            self.traffic.add(Flow::IsrShrinks, has_shrunk.into());
+            self.traffic.add(Flow::IsrExpands, has_expanded.into());
         }
         let has_caught_up = state.joins_isr(registration, self.home.node_id);
         state.isr = Brokers::from_slice(&registration.isr);
         state.may_be_elected = registration.may_elect(self.home.node_id);
         state.is_being_added = registration.adding_replicas.contains(&self.home.node_id);
+
         if planted::is(planted::Bug::LeaderForEver) && state.is_leader() {
             return Ok(Applied::Unchanged);
         }
-        let new_epoch = match registration.leader_epoch == state.leader_epoch {
-            false => NewEpoch::Leader,
-            true if is_new_partition_epoch => NewEpoch::Partition,
-            true => NewEpoch::None,
+
+        let new_epoch = if registration.leader_epoch != state.leader_epoch {
+            NewEpoch::Leader
+        } else if is_new_partition_epoch {
+            NewEpoch::Partition
+        } else {
+            NewEpoch::None
         };
         state.leader_epoch = registration.leader_epoch;
         state.leader = registration.leader;
-        state.has_rejoined = has_caught_up || state.has_rejoined && state.may_be_elected;
+
+        // A follower that is back in the ISR has refetched any records that it lost at the end of its log.
+        state.has_rejoined = has_caught_up || (state.has_rejoined && state.may_be_elected);
         state.settle_loss()?;
+
         let applied = if registration.leader == self.home.node_id {
             self.lead(state, registration, new_epoch)?
         } else {
-            let led = state.is_leader();
-            if led {
-                // The next leader may not have the records that wait for
-                // their commit. Then this replica will truncate them too.
-                self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-            }
-            state.role = if registration.leader < 0 { Role::None } else { Role::Follower };
-            match state.role.is_follower() {
-                _ if led => Applied::Resigned,
-                true if new_epoch == NewEpoch::Leader => Applied::Follows,
-                _ => Applied::Unchanged,
-            }
+            self.follow(state, registration.leader, new_epoch)
         };
         if planted::is(planted::Bug::TruncateToHighWatermark)
             && matches!(applied, Applied::Follows | Applied::Resigned)
         {
             self.truncate(state, Truncation::To(self.high_watermark()))?.remove().ok();
         }
+
+        // A smaller ISR may allow the high watermark to advance.
         self.commit_what_can_be(state);
         if new_epoch != NewEpoch::None || applied != Applied::Unchanged {
             self.waiters.wake_all();
@@ -404,6 +419,26 @@ impl<L: ReplicaLog> Partition<L> {
         Ok(applied)
     }
 
+    /// Applies a registration that names another broker as the leader, or none.
+    fn follow(&self, state: &mut PartitionState<L>, leader: i32, new_epoch: NewEpoch) -> Applied {
+        let was_leader = state.is_leader();
+        if was_leader {
+            // Uncommitted records will be truncated if the next leader does not have them.
+            self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
+
+        state.role = if leader < 0 { Role::None } else { Role::Follower };
+
+        if was_leader {
+            Applied::Resigned
+        } else if state.role.is_follower() && new_epoch == NewEpoch::Leader {
+            Applied::Follows
+        } else {
+            Applied::Unchanged
+        }
+    }
+
+    /// Applies a registration that names this broker as the leader.
     fn lead(
         &self,
         state: &mut PartitionState<L>,
@@ -412,8 +447,9 @@ impl<L: ReplicaLog> Partition<L> {
     ) -> Result<Applied, StorageError> {
         let now_ms = self.home.clock.now_ms();
         state.has_rejoined = false;
+
         match &mut state.role {
-            // This replica has added the next leader to the ISR.
+            // A handover is under way: this replica has added its successor to the ISR.
             Role::Recovering(_) if state.isr.len() > 1 => Ok(Applied::Unchanged),
             Role::Recovering(recovery) if new_epoch != NewEpoch::Leader && recovery.goes_on(registration) => {
                 Ok(Applied::Unchanged)
@@ -424,6 +460,7 @@ impl<L: ReplicaLog> Partition<L> {
                 }
                 Ok(Applied::Unchanged)
             }
+            // The replica was just elected, or the controller has confirmed the end of its recovery.
             _ => match Recovery::needed(registration, state.loss, self.home.metadata.is_told(), now_ms) {
                 Some(recovery) => {
                     self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -435,18 +472,22 @@ impl<L: ReplicaLog> Partition<L> {
         }
     }
 
+    /// Starts the current leader epoch at the log end, and takes the leader role.
     fn begin_to_lead(&self, state: &mut PartitionState<L>, now_ms: i64) -> Result<(), StorageError> {
         let start = state.log.log_end_offset();
         if state.replicas.len() == 1 {
-            // After a crash, an epoch without records only helps to choose among several logs.
+            // Defer the write until the next append. An epoch without records matters only when several
+            // replicas compare their logs after a crash.
             state.log.note_leader_epoch(state.leader_epoch, start);
         } else {
             match state.log.assign_leader_epoch(state.leader_epoch, start) {
-                // If the epoch was not stored, the next append tries again.
+                // After a shortage of file descriptors or memory, the next append retries the write.
                 Err(error) if !is_shortage(&error) => return Err(error),
                 _ => {}
             }
         }
+
+        // This log is now the authoritative one, so any records that it lacks are given up.
         state.log.forget_missing()?;
         let leadership = Leadership::new(self.home.node_id, start, &state.replicas, &state.isr, now_ms);
         state.role = Role::Leader(leadership);
@@ -465,10 +506,9 @@ impl<L: ReplicaLog> Partition<L> {
         self.commit();
     }
 
-    /// Appends validated batches as the leader, and wakes the requests that wait for them. The exception
-    /// is fetches: the caller wakes them after it has released the lock ([`Waiters::appended`]).
+    /// Appends validated batches as the leader, and advances the high watermark if possible.
     ///
-    /// Errors are Kafka's codes for a Produce response.
+    /// To wake delayed fetches, the caller must call [`Waiters::appended`] after it has released the lock.
     pub(crate) fn append_as_leader(
         &self,
         state: &mut PartitionState<L>,
@@ -478,39 +518,48 @@ impl<L: ReplicaLog> Partition<L> {
     ) -> Result<AppendInfo, AppendError> {
         let ProducerArgs { origin, guard } = by.into();
         let args = AppendArgs { leader_epoch: state.leader_epoch, now_ms, origin, guard };
+
         self.before_write()?;
         let write = || state.log.append_as_leader(records, args);
         let info = self.home.stall_detector.write_inside(self.log_dir(), write)?;
-        let is_longer = state.log.log_end_offset() > self.log_end_offset();
-        if is_longer {
+
+        // A duplicate batch from an idempotent producer succeeds without being appended.
+        let has_grown = state.log.log_end_offset() > self.log_end_offset();
+        if has_grown {
             if let Role::Leader(leadership) = &mut state.role {
                 leadership.appended();
             }
             self.sync_appended(state);
         }
+
+        // The write may have blocked for so long that the directory went offline. Another replica may
+        // lead by now without this batch, so it must not be acknowledged.
         if self.is_offline() {
-            // The disk did not respond for so long that another replica may lead now, without this batch.
             let reason = io::Error::other("the log directory was taken offline during the write");
             return Err(StorageError::of("append to", self.name.to_string())(reason).into());
         }
-        if is_longer {
-            self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
-            if self.advance_high_watermark(state) {
-                let is_alone = state.replicas.len() <= 1;
-                // The end of a transaction makes earlier records readable too.
-                let is_counted = is_alone && origin == AppendOrigin::Client;
-                self.waiters.readable_soon(if is_counted { info.bytes as i64 } else { i64::MAX });
-            }
-            // This counter may change only under the lock.
-            self.traffic.add_locked(Flow::BytesIn, info.bytes as u64);
-            let messages = info.last_offset - info.first_offset + 1;
-            self.traffic.add_locked(Flow::MessagesIn, messages.cast_unsigned());
+        if !has_grown {
+            return Ok(info);
         }
+
+        self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
+        if self.advance_high_watermark(state) {
+            // The number of newly readable bytes is known only for a client's batch on a sole replica.
+            // A transaction marker, for example, makes earlier records readable too.
+            let is_size_known = state.replicas.len() <= 1 && origin == AppendOrigin::Client;
+            self.waiters.readable_soon(if is_size_known { info.bytes as i64 } else { i64::MAX });
+        }
+
+        // These counters may be updated only under the partition's lock.
+        self.traffic.add_locked(Flow::BytesIn, info.bytes as u64);
+        let messages = info.last_offset - info.first_offset + 1;
+        self.traffic.add_locked(Flow::MessagesIn, messages.cast_unsigned());
         Ok(info)
     }
 
-    /// Makes `ack` wait for a batch that was just appended. The batch is committed
-    /// when the high watermark reaches `offset`. `None` if it is committed already.
+    /// Makes `ack` wait until the high watermark reaches `offset`, the end of a batch that was just appended.
+    /// Returns `None` if it already has. The unused state argument proves that the caller still holds the
+    /// lock.
     pub(crate) fn await_commit(
         &self,
         _appended: &PartitionState<L>,
@@ -522,64 +571,76 @@ impl<L: ReplicaLog> Partition<L> {
 
     fn enqueue(&self, queue: &Arc<AckQueue>, offset: i64, ack: &mut Option<Arc<PendingAck>>) -> AckPlace {
         let place = queue.add(offset, ack.get_or_insert_default());
+
+        // `set_offline` does not take the lock, so it may have drained the queue just before this entry was added.
         if self.is_offline() {
-            // The disk may have failed before the batch was in the queue. A disk failure does not need the lock.
             self.fail_acks(ErrorCode::KAFKA_STORAGE_ERROR);
         }
         place
     }
 
-    /// Moves the high watermark to the smallest log end of the relevant replicas. Returns true if it has moved.
+    /// Advances a leader's high watermark as far as the followers allow. Returns whether it has moved.
     fn advance_high_watermark(&self, state: &mut PartitionState<L>) -> bool {
         let min_isr = state.min_isr();
         let Role::Leader(leadership) = &state.role else { return false };
-        let is_below = state.isr.len() < min_isr;
-        let is_below = is_below && !planted::is(planted::Bug::CommitBelowMinIsr);
-        if is_below {
+
+        // KIP-966: nothing is committed below `min.insync.replicas`, not even records with acks=1.
+        if state.isr.len() < min_isr && !planted::is(planted::Bug::CommitBelowMinIsr) {
             return false;
         }
-        let (leader_end, lag_max_ms) = (state.log.log_end_offset(), state.settings.replica_lag_max_ms);
-        let may_join = |id, epoch| self.may_join_isr(id, epoch);
-        let committed = match state.replicas.len() {
-            // Only followers make the time matter, and the clock is not free.
-            1 => leader_end,
-            _ => leadership.committed(&state.isr, leader_end, self.home.clock.now_ms(), lag_max_ms, may_join),
+
+        let leader_end = state.log.log_end_offset();
+        let replicated = if state.replicas.len() == 1 {
+            // Without followers, there is no need to pay for reading the clock.
+            leader_end
+        } else {
+            let now_ms = self.home.clock.now_ms();
+            let lag_max_ms = state.settings.replica_lag_max_ms;
+            let may_join = |id, epoch| self.may_join_isr(id, epoch);
+            leadership.compute_high_watermark(&state.isr, leader_end, now_ms, lag_max_ms, may_join)
         };
-        let committed = committed.min(state.sync_limit());
-        if committed > self.high_watermark() {
-            self.high_watermark.store(committed, Ordering::Release);
-            state.log.set_high_watermark(committed);
-            self.acks.committed(committed);
-            state.untold_commit = Some(committed);
-            return true;
+
+        // Stop at records that are waiting for an fsync, and never move backwards.
+        let committed = replicated.min(state.sync_limit());
+        if committed <= self.high_watermark() {
+            return false;
         }
-        false
+
+        self.high_watermark.store(committed, Ordering::Release);
+        state.log.set_high_watermark(committed);
+        self.acks.committed(committed);
+        state.untold_commit = Some(committed);
+        true
     }
 
-    /// Applies new settings. Also commits records if this is possible now, because other brokers are live or
-    /// `min.insync.replicas` is lower. If the directory does not respond now, this must be called again when it does.
+    /// Applies new topic settings and tries to advance the high watermark, which a change in the live brokers
+    /// or in `min.insync.replicas` may allow. Does nothing if the directory is stalled, and must be called
+    /// again when it recovers.
     pub(crate) fn commit(&self) {
         let Some(mut state) = self.try_enter() else { return };
+
         let settings = self.settings();
         if !Arc::ptr_eq(&settings, &state.settings) {
             state.log.set_config(settings.log.clone());
             state.settings = settings;
         }
-        // An idle leader has nothing to commit.
+
+        // An idle leader has nothing to commit, so the replica need not be marked as active.
         self.commit_what_can_be(state.unnoticed());
     }
 
-    /// Advances the high watermark for records that were appended
-    /// earlier. Waiting readers then check how much they can read.
+    /// Tries to advance the high watermark over records that were appended earlier, and wakes delayed fetches
+    /// if it moves.
     fn commit_what_can_be(&self, state: &mut PartitionState<L>) {
-        // The role or `flush.messages` may be new.
+        // A change of role or of `flush.messages` may have made a sync necessary.
         self.request_sync(state);
+
         if self.advance_high_watermark(state) {
             self.waiters.readable(i64::MAX);
         }
     }
 
-    /// The offsets of the partition, all from the same time.
+    /// Returns a consistent snapshot of the partition's offsets.
     pub(crate) fn offsets(&self, state: &PartitionState<L>) -> Offsets {
         let high_watermark = self.high_watermark();
         Offsets {
@@ -592,27 +653,28 @@ impl<L: ReplicaLog> Partition<L> {
 }
 
 impl<L: ReplicaLog> Partition<L> {
-    /// The checkpoint with the log starts of the directory is written. It has this offset for the replica, or none.
+    /// Records the log start offset that the directory's checkpoint file now has for this replica, if any.
     pub(crate) fn log_start_written(&self, offset: Option<i64>) {
         self.log_start_in_checkpoint.store(offset.unwrap_or(-1), Ordering::Release);
     }
 
-    /// The number of truncations below the checkpoints that these do not show yet.
+    /// How many truncations have gone below the checkpointed offsets since the checkpoints were last written.
     pub(crate) fn unwritten_truncations(&self) -> usize {
         self.unwritten_truncations.load(Ordering::Acquire)
     }
 
-    /// The checkpoints show this many of them now.
+    /// Records that the checkpoints were written. `count` is what [`Partition::unwritten_truncations`]
+    /// returned beforehand.
     pub(crate) fn truncations_written(&self, count: usize) {
-        // After one more truncation, they must be written again.
+        // If another truncation happened meanwhile, the count stays and the checkpoints are written again.
         let _ = self.unwritten_truncations.compare_exchange(count, 0, Ordering::AcqRel, Ordering::Acquire);
     }
 
-    /// The log start that the next start of the node finds. Records between this offset and the
-    /// current log start are deleted, but a crash could bring them back. So nobody may learn of it yet.
+    /// The log start offset that a restart would find on disk. A crash could bring back the records between
+    /// this offset and the current log start offset, so their deletion must not be reported yet.
     pub(crate) fn log_start_on_disk(&self, state: &PartitionState<L>) -> i64 {
         let in_checkpoint = self.log_start_in_checkpoint.load(Ordering::Acquire);
-        // The name of the first segment shows its first offset.
+        // The first segment's file name also persists a lower bound.
         let on_disk = in_checkpoint.max(state.log.first_segment_base_offset());
         on_disk.min(state.log.log_start_offset())
     }
@@ -644,7 +706,7 @@ impl Role {
 }
 
 impl<L: ReplicaLog> PartitionState<L> {
-    /// The offset for the checkpoint.
+    /// The recovery point to write to the checkpoint file.
     pub(crate) fn recovery_point(&self) -> i64 {
         recovery_point(&self.log, self.loss, self.may_be_elected)
     }
@@ -676,8 +738,10 @@ impl<L: ReplicaLog> PartitionState<L> {
     }
 }
 
-/// The recovery point of a log for the checkpoint. If the log has lost its tail and may be elected, this is an offset that the
-/// log does not reach. The next start then reports an unclean shutdown, so the replica is not elected before it has caught up.
+/// The recovery point to write to the checkpoint file for a log.
+///
+/// If the log has lost its tail but the replica is still electable, the result is just past the log end. The
+/// next startup then reports an unclean shutdown, so the replica is not elected before it has caught up.
 pub(crate) fn recovery_point(log: &impl ReplicaLog, loss: Loss, may_be_elected: bool) -> i64 {
     let on_disk = log.recovery_point();
     let must_report = loss == Loss::Tail && may_be_elected && on_disk == log.log_end_offset();
@@ -698,7 +762,7 @@ impl Offsets {
     }
 }
 
-/// The epoch that a registration changes. If both epochs are new, this is the leader epoch.
+/// Which epoch a registration changes. `Leader` takes precedence if both are new.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum NewEpoch {
     None,
@@ -714,15 +778,15 @@ pub(crate) enum Applied {
     Leads,
     /// This node was elected, but it does not lead yet.
     Recovers,
-    /// This node was the leader and is not any more.
+    /// This node has stopped leading the partition.
     Resigned,
     /// The leader that this node follows has changed, or has a new epoch.
     Follows,
 }
 
 impl Applied {
-    /// The leader that the replica follows from now on, with its epoch.
-    /// `Some(None)` means no leader, and `None` means no change.
+    /// The leader that the replica must now follow, with its epoch. `Some(None)` means that it must stop
+    /// fetching, and `None` means no change.
     pub(crate) fn whom_to_follow(self, registration: &PartitionRegistration) -> Option<Option<(i32, i32)>> {
         match self {
             Self::Leads | Self::Recovers => Some(None),

@@ -1,28 +1,31 @@
-//! The first task of a leader whose log may lack records: to find out whether other replicas have them.
+//! Leader recovery: before a leader whose log may be incomplete serves clients, it checks whether another
+//! replica has more records.
 //!
-//! A leader may be elected from outside the ISR. This happens when all replicas died together, or when
-//! unclean elections are allowed. The controller does not know which records its log has. But its followers
-//! fetch from it, and each fetch shows where the follower's log ends. The leader serves no client until all
-//! followers have sent a fetch. Then it leads, or it gives the leadership to the replica that has more records.
+//! A leader is elected from outside the ISR when all replicas crashed together, or when unclean elections are
+//! enabled. The controller does not know which records that leader has, but each follower's first fetch tells
+//! the leader where the follower's log ends. Once all followers have fetched, the leader either starts
+//! serving or hands the leadership over to a replica that has more records.
 //!
-//! Invariant: the leadership never passes to a replica that lacks the leader's newest records. They may be committed, because
-//! a checkpointed high watermark is only a lower bound. A follower that could fill a hole in the leader's log fetches them first.
+//! Invariant: the leadership never passes to a replica that lacks the leader's newest records. Those may be
+//! committed, because a checkpointed high watermark is only a lower bound. A follower that could fill a hole
+//! in the leader's log must fetch them first.
 //!
-//! The handover uses only Kafka's protocol, so the controller and the followers can be Apache Kafka's. The cost is time: usually
-//! a fraction of a second, and at most the timeouts below. After them, records that only an absent replica has are lost. In
-//! KRaft mode below metadata version 3.7, a replica cannot be reported as lost, so the leader serves at once.
+//! The handover uses only Kafka's protocol, so the controller and the followers can be Apache Kafka's. It
+//! usually takes a fraction of a second, and is bounded by the timeouts below. After a timeout, records that
+//! only an absent replica has are lost. In KRaft mode below metadata version 3.7, a replica cannot be
+//! reported as lost, so the leader serves at once.
 //!
 //! The code is pure: the positions of the followers and the waiting time are arguments.
 //!
-//! Source: the state "recovering" is from KIP-704, which does not define what such a leader does.
+//! Source: KIP-704 defines the "recovering" state, but not what a leader does in it.
 
 use crate::replica::log::ReplicaLog;
 
-/// How long a leader waits for a live broker. If records are
-/// missing in its own log, it waits this long for every broker.
+/// How long a leader waits for a live broker, or for any broker if its own log is known to be missing
+/// records.
 const LIVE_REPLICA_TIMEOUT_MS: i64 = 30_000;
-/// How long it waits for a broker that is not live. That broker may
-/// be starting: it registers only after it has opened its logs.
+/// How long a leader otherwise waits for a broker that is not live. That broker may be starting up, and
+/// registers only after it has opened its logs.
 const STARTING_MS: i64 = 2_000;
 
 /// The end of a follower's log.
@@ -39,7 +42,8 @@ pub(crate) struct Own<'a, L> {
     pub(crate) log: &'a L,
     /// The offset of the first record that is known to be missing.
     pub(crate) lost_from: Option<i64>,
-    /// Whether the replica was the last member of the ISR. Then its log had everything that was committed.
+    /// Whether the replica was the last member of the ISR, in which case its log contained all committed
+    /// records.
     pub(crate) was_last_in_sync: bool,
 }
 
@@ -52,47 +56,60 @@ impl<L: ReplicaLog> Own<'_, L> {
         }
     }
 
-    /// Whether another log has more records than this one, if it ends at `offset` with records of a later `epoch`.
-    ///
-    /// Those records may never have been committed: later leaders did not have them, and wrote nothing since. Then this
-    /// log still has everything.
+    /// Whether this log is missing records that may be committed, given that a follower's log ends at
+    /// `offset` in an `epoch` later than this log's last one.
     fn lacks_epoch(&self, epoch: i32, offset: i64) -> bool {
+        // If this replica knew of that epoch before it restarted, it may have had those records and lost
+        // them.
         let before = self.log.epochs_before_open().entries();
         if before.iter().any(|entry| entry.epoch == epoch) {
             return true;
         }
-        let was_passed = before.iter().any(|entry| entry.epoch > epoch);
+
+        // If it knew of a later epoch but not of this one, a later leader was elected without those
+        // records, so they were never committed.
+        if before.iter().any(|entry| entry.epoch > epoch) {
+            return false;
+        }
+
+        // The last ISR member had every committed record, unless it has since lost its tail.
         let own_end = self.log.log_end_offset();
-        let has_lost_end = self.lost_from.is_some_and(|from| from >= own_end) && offset > own_end;
-        !was_passed && (has_lost_end || !self.was_last_in_sync)
+        let has_lost_tail = self.lost_from.is_some_and(|from| from >= own_end) && offset > own_end;
+        has_lost_tail || !self.was_last_in_sync
     }
 }
 
-/// What a follower's log offers to a recovering leader.
+/// How a follower's log compares to that of a recovering leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Comparison {
     HasNoMore,
     /// It has all records that are missing inside the leader's log, but not yet the leader's newest ones.
     CanFillHole,
-    /// It has records that the leader lacks, and it has or supersedes the leader's newest ones.
+    /// It has records that the leader lacks, and either has the leader's newest records or is in a later
+    /// epoch.
     HasMore,
 }
 
 impl LogEnd {
-    /// Compares a log with this end to the leader's own.
+    /// Compares the log of a follower that ends here with the leader's log.
     pub(crate) fn compare<L: ReplicaLog>(self, own: &Own<'_, L>) -> Comparison {
         let own_end = own.log.log_end_offset();
         let latest = own.log.latest_epoch();
+
+        // Offsets alone say nothing if the follower has records from a later epoch.
         if latest.is_some_and(|latest| self.epoch > latest) {
             let has_more = own.lacks_epoch(self.epoch, self.offset);
             return if has_more { Comparison::HasMore } else { Comparison::HasNoMore };
         }
+
+        // The leader has lost its whole log, so any follower that knows an epoch is better. Its offset is
+        // ignored, because a follower with a hole at the start of its log reports offset 0.
         if latest.is_none() && own_end == 0 && self.epoch >= 0 && own.lost_from.is_some() {
-            // The other log may have a hole at its start, and then reports offset 0.
             return Comparison::HasMore;
         }
 
-        // A log of an older epoch counts only up to the end of that epoch here: later leaders did not have the rest.
+        // If the follower's log ends in an older epoch, ignore its records beyond the end of that epoch in
+        // the leader's log. Later leaders did not have them.
         let mut valid_end = self.offset;
         if Some(self.epoch) < latest {
             let epoch_end = own.log.end_offset_for_epoch(self.epoch).map_or(0, |(_, end)| end);
@@ -106,7 +123,8 @@ impl LogEnd {
         } else if own.log.lacks_only_below(valid_end) {
             Comparison::CanFillHole
         } else {
-            // By fetching from this leader, it would copy the rest of the hole.
+            // The follower's log ends inside the hole, so fetching from this leader would copy the rest of
+            // the gap.
             Comparison::HasNoMore
         }
     }
@@ -122,7 +140,7 @@ pub(crate) struct Peer {
     pub(crate) reported: Option<(LogEnd, Comparison)>,
 }
 
-/// What the leader's own log lacks, as far as it knows.
+/// Which records the leader knows to be missing from its own log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MissingRecords {
     Nothing,
@@ -140,6 +158,7 @@ pub(crate) enum RecoveryAction {
 
 /// Decides the next step of the leader.
 pub(crate) fn next_action(peers: &[Peer], missing: MissingRecords, waited_ms: i64) -> RecoveryAction {
+    // The best successor is the live replica with the latest epoch and then the longest log.
     let comparison = |peer: &Peer| peer.reported.map(|(_, comparison)| comparison);
     let candidates =
         peers.iter().filter(|peer| peer.is_alive && comparison(peer) == Some(Comparison::HasMore));
@@ -163,11 +182,13 @@ pub(crate) fn next_action(peers: &[Peer], missing: MissingRecords, waited_ms: i6
         }
     }
 
-    // A leader without any record would make the others remove theirs.
+    // A leader that has lost everything would make the others truncate their logs, so it waits without a
+    // timeout until at least one of them has fetched.
     let is_alone = !peers.is_empty() && peers.iter().all(|peer| peer.reported.is_none());
     if missing == MissingRecords::Everything && is_alone {
         return RecoveryAction::Wait;
     }
+
     best.map_or(RecoveryAction::Lead, |peer| RecoveryAction::HandOver(peer.id))
 }
 
@@ -218,14 +239,14 @@ mod tests {
     #[test]
     fn the_wait_for_an_absent_replica_times_out() {
         let silent = |is_alive| Peer { id: 3, is_alive, reported: None };
-        for (peer, lack, timeout) in [
+        for (peer, missing, timeout) in [
             (silent(true), MissingRecords::Nothing, LIVE_REPLICA_TIMEOUT_MS),
             (silent(false), MissingRecords::Nothing, STARTING_MS),
             (silent(false), MissingRecords::Some, LIVE_REPLICA_TIMEOUT_MS),
             (peer(3, false, 31, true), MissingRecords::Nothing, STARTING_MS),
         ] {
-            assert_eq!(next_action(&[peer], lack, timeout - 1), RecoveryAction::Wait, "{peer:?}");
-            assert_eq!(next_action(&[peer], lack, timeout), RecoveryAction::Lead, "{peer:?}");
+            assert_eq!(next_action(&[peer], missing, timeout - 1), RecoveryAction::Wait, "{peer:?}");
+            assert_eq!(next_action(&[peer], missing, timeout), RecoveryAction::Lead, "{peer:?}");
         }
     }
 

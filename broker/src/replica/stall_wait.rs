@@ -14,8 +14,10 @@ pub(crate) async fn wait_briefly(replicas: &ReplicaManager, topic: &str, index: 
 
 /// Waits until a stalled directory recovers, goes offline, or has been stalled for [`HUNG_AFTER`].
 pub(crate) async fn wait_briefly_for_dir(replicas: &ReplicaManager, log_dir: usize) {
-    let (stall_detector, dir) = (replicas.stall_detector(), &replicas.dirs()[log_dir]);
+    let stall_detector = replicas.stall_detector();
+    let dir = &replicas.dirs()[log_dir];
     let is_over = || dir.is_offline() || !stall_detector.is_stalled(log_dir);
+
     if !is_over()
         && let Some(left) = HUNG_AFTER.checked_sub(stall_detector.stalled_for(log_dir))
     {

@@ -20,8 +20,8 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Partition, PartitionState, ReplicaSet, Role};
 
-/// A log stays active for one more check for each so many bytes of its active segment. The next append reads the indexes
-/// again, which is not worth it for a large segment that gets a record now and then.
+/// A log stays active for one extra check per this many bytes in its active segment. Reactivating a log
+/// reloads its indexes, which is too costly for a large segment that receives an occasional record.
 const BYTES_PER_IDLE_CHECK: u64 = 32 << 20;
 
 /// Whether a replica is in use.
@@ -29,12 +29,12 @@ const BYTES_PER_IDLE_CHECK: u64 = 32 << 20;
 pub(super) enum Activity {
     /// It was used since the last check.
     Used,
-    /// It is still active, but this many checks have come since its last use.
+    /// It is still active, but has been unused for this many checks.
     Unused(u8),
     Idle,
 }
 
-/// The way of a replica into the set of active replicas, and to the task that syncs logs.
+/// The handles with which a replica adds itself to the active set and to the queue of the sync task.
 pub(super) struct Membership {
     active: Arc<ReplicaSet<Partition>>,
     syncs: UnboundedSender<Arc<Partition>>,
@@ -50,14 +50,15 @@ impl Membership {
     #[cold]
     pub(super) fn start_syncs(&self) {
         if let Some(replica) = self.replica.upgrade() {
-            // The receiver is gone only while the node stops, which syncs every log.
+            // The receiver is dropped only at shutdown, which syncs every log anyway.
             let _ = self.syncs.send(replica);
         }
     }
 }
 
 impl Partition {
-    /// Puts a new replica into `active`, now and whenever it is used after an idle time.
+    /// Adds a new replica to `active`, and arranges for it to be added again whenever it is used after being
+    /// idle.
     pub(crate) fn begin_in(
         self: &Arc<Self>,
         active: &Arc<ReplicaSet<Self>>,
@@ -72,7 +73,7 @@ impl Partition {
             .join();
     }
 
-    /// Makes the periodic check of an active replica. Returns whether it may become idle.
+    /// Runs the periodic check of an active replica, and returns whether it may become idle.
     pub(crate) fn is_at_rest(&self, state: &mut PartitionState) -> bool {
         let checks = match state.activity {
             Activity::Used => 0,
@@ -80,6 +81,7 @@ impl Partition {
             Activity::Idle => return false,
         };
         state.activity = Activity::Unused(checks.saturating_add(1));
+
         u64::from(checks) > state.log.active_segment_size() / BYTES_PER_IDLE_CHECK && !self.has_work(state)
     }
 
@@ -87,21 +89,25 @@ impl Partition {
         let end = state.log.log_end_offset();
         let waits_for_followers = match &state.role {
             Role::Leader(leadership) => {
-                self.high_watermark() < end || leadership.committed(&state.isr, end, 0, 0, |_, _| false) < end
+                // Check whether any record is uncommitted, or any member of the maximal ISR is behind.
+                self.high_watermark() < end
+                    || leadership.compute_high_watermark(&state.isr, end, 0, 0, |_, _| false) < end
             }
             Role::Recovering(_) => true,
             Role::Follower | Role::None => false,
         };
         let waits_for_flush = state.settings.log.flush_ms < i64::MAX && state.log.recovery_point() < end;
+
         waits_for_followers || waits_for_flush || state.needs_sync() || self.unwritten_truncations() > 0
     }
 
-    /// Makes the replica idle. It [is at rest](Partition::is_at_rest), and the checkpoints know its offsets.
+    /// Makes the replica idle. The caller has checked [`Partition::is_at_rest`] and checkpointed its offsets.
     ///
     /// # Errors
     /// The last entries of its indexes could not be written. The replica stays active.
     pub(crate) fn become_idle(&self, state: &mut PartitionState) -> Result<(), StorageError> {
         state.log.release()?;
+
         state.activity = Activity::Idle;
         if let Some(Membership { active, replica, .. }) = self.membership.get() {
             active.set(replica, false);
@@ -111,7 +117,7 @@ impl Partition {
 }
 
 impl PartitionState {
-    /// Whether periodic tasks leave the replica out.
+    /// Whether periodic tasks skip the replica.
     pub(crate) fn is_idle(&self) -> bool {
         self.activity == Activity::Idle
     }

@@ -1,11 +1,10 @@
-//! The replica as a follower. It appends the records from its
-//! leader, and removes records that its leader does not have.
+//! The follower role: appending the leader's records, and truncating records that the leader does not have.
 //!
 //! Invariants:
-//! - The high watermark is not above the leader's, and not above the log end.
-//! - The log start follows the leader's, but not above the high watermark.
-//! - A new leader's log may start above this replica's high watermark. The records between the
-//!   two cannot be compared any more. So neither consumers nor producers get anything from them.
+//! - The high watermark is never above the leader's, or above the log end offset.
+//! - The log start offset follows the leader's, but never passes the high watermark.
+//! - If a new leader's log starts above this replica's high watermark, the records in between cannot be
+//!   compared with the leader's. They are not served to consumers, and their producer state is discarded.
 
 use std::sync::atomic::Ordering;
 
@@ -30,8 +29,10 @@ pub(crate) enum Truncation {
     FullyAndStartAt(i64),
 }
 
-/// Appends records from another replica. The leader may have deleted the first records of a batch, so that an
-/// empty log should begin in the middle of that batch. As in Kafka, the log then begins with the whole batch.
+/// Appends records that were copied from another replica.
+///
+/// DeleteRecords can move the log start offset into the middle of a batch. As in Kafka, an empty log that
+/// receives such a batch is moved back to the batch's base offset.
 pub(crate) fn append_copied<L: ReplicaLog>(
     log: &mut L,
     records: &[u8],
@@ -61,55 +62,68 @@ impl<L: ReplicaLog> Partition<L> {
         now_ms: i64,
     ) -> Result<Option<AppendInfo>, AppendError> {
         let is_new_leader = state.agreed_in != state.leader_epoch;
-        let has_unknown = is_new_leader && leader.log_start > self.high_watermark();
+        let has_unverified_records = is_new_leader && leader.log_start > self.high_watermark();
         state.agreed_in = state.leader_epoch;
-        let mut appended = None;
+
+        // The lost tail is about to be refetched, so its quarantined copy can be deleted.
         let log_end = state.log.log_end_offset();
         let leader_has_more = !records.is_empty() || leader.high_watermark > log_end;
         if is_new_leader && state.loss == Loss::Tail && leader_has_more {
             self.home.stall_detector.write_inside(self.log_dir(), || state.log.remove_quarantined_tail())?;
         }
+
+        // The leader has deleted every record in this log, and its first batch starts below our log end.
+        // Empty the log so that the whole batch can be appended.
         let first = || protocol::batch::batches(records).next()?.ok()?.exact_header().ok();
         if leader.log_start >= log_end && first().is_some_and(|first| first.base_offset < log_end) {
-            // The leader has deleted all that this log has, up to the middle of a batch. Nothing is left to keep beside that batch.
             let doomed = self.truncate(state, Truncation::FullyAndStartAt(log_end))?;
             doomed.remove().map_err(StorageError::of("remove files of", state.log.dir()))?;
         }
+
+        let mut appended = None;
         if !records.is_empty() {
             self.before_write()?;
             let write = || append_copied(&mut state.log, records, now_ms);
             appended = Some(self.home.stall_detector.write_inside(self.log_dir(), write)?);
+
             state.note_expiring(records, now_ms);
             self.request_sync(state);
             self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
-            // This counter may change only under the lock.
+
+            // This counter may be updated only under the partition's lock.
             self.traffic.add_locked(Flow::ReplicationBytesIn, records.len() as u64);
         }
+
         let lag = leader.high_watermark.saturating_sub(state.log.log_end_offset());
         self.lag.store(lag.max(0), Ordering::Relaxed);
-        let committed = leader.high_watermark.min(state.log.log_end_offset());
-        let committed = match planted::is(planted::Bug::HighWatermarkBeyondLog) {
-            true => leader.high_watermark,
-            false => committed,
+
+        // Follow the leader's high watermark, as far as this log reaches.
+        let committed = if planted::is(planted::Bug::HighWatermarkBeyondLog) {
+            leader.high_watermark
+        } else {
+            leader.high_watermark.min(state.log.log_end_offset())
         };
         if committed > self.high_watermark() {
             self.high_watermark.store(committed, Ordering::Release);
             self.waiters.readable(i64::MAX);
         }
-        // Also if it has not risen: a log that has begun anew with a whole batch has lowered its own.
+        // Always update the log's copy, which `append_copied` lowers when it moves an empty log back.
         state.log.set_high_watermark(self.high_watermark());
-        // The log start is never above the high watermark. It rises further together with the high watermark.
+
+        // Follow the leader's log start offset up to the high watermark. Later fetches advance it further.
         if state.log.advance_log_start(leader.log_start.min(self.high_watermark())) {
             self.waiters.wake_all();
         }
-        if has_unknown {
+
+        // The deleted records may differ from the leader's, so retries of them must not be acknowledged as duplicates.
+        if has_unverified_records {
             let forget = || state.log.forget_producers_below_start();
             self.home.stall_detector.write_inside(self.log_dir(), forget)?;
         }
         Ok(appended)
     }
 
-    /// How many committed records the replica lacked at its last fetch. 0 if it does not follow.
+    /// How many committed records the replica was missing at its last fetch. 0 if it is not a follower.
     pub(crate) fn lag(&self, state: &PartitionState<L>) -> i64 {
         if state.role.is_follower() { self.lag.load(Ordering::Relaxed) } else { 0 }
     }
@@ -122,20 +136,25 @@ impl<L: ReplicaLog> Partition<L> {
     ) -> Result<DoomedFiles, StorageError> {
         state.truncations += 1;
         let checkpointed = state.log.log_start_offset().max(state.log.recovery_point());
+
         let doomed = match truncation {
             Truncation::To(offset) => {
                 let written_in = state.log.latest_epoch().map(Restore::of_epoch);
                 if written_in.is_some_and(|restore| restore < Restore::of_epoch(state.leader_epoch)) {
-                    // The leader was elected without this replica, which may have the only copy.
+                    // The cluster was restored without this replica, which may have the only copy of these
+                    // records.
                     state.log.quarantine_from(offset)?;
                 }
                 state.log.truncate_to(offset)?
             }
             Truncation::FullyAndStartAt(offset) => state.log.truncate_fully_and_start_at(offset)?,
         };
+
         if state.log.log_end_offset() < checkpointed {
             self.unwritten_truncations.fetch_add(1, Ordering::AcqRel);
         }
+
+        // If the truncation has removed the hole, only the tail of the log is missing now.
         if let Loss::Hole(hole) = state.loss
             && (hole >= state.log.log_end_offset() || matches!(truncation, Truncation::FullyAndStartAt(_)))
         {

@@ -8,7 +8,8 @@ use super::Partition;
 use crate::replica::log::ReplicaLog;
 
 impl<L: ReplicaLog> Partition<L> {
-    /// The caller holds the lock. So a slow disk stalls the directory, as a real one does.
+    /// Called under the partition's lock, so that an injected delay stalls the directory like a real slow
+    /// disk.
     pub(super) fn before_write(&self) -> Result<(), StorageError> {
         let Some(faults) = self.home.stall_detector.faults.get() else { return Ok(()) };
         faults.before_write().map_err(|error| self.disk_error("append to", error))
@@ -23,20 +24,24 @@ impl<L: ReplicaLog> Partition<L> {
         StorageError::of(operation, self.name.to_string())(error)
     }
 
-    /// Whether the replica on broker `id` may join the ISR. If not, no commit waits for it either.
+    /// Whether the replica on broker `id` may join the ISR. If not, the high watermark does not wait for it
+    /// to catch up.
     pub(super) fn may_join_isr(&self, id: i32, epoch: i64) -> bool {
         self.home.metadata.may_join_isr(id, epoch) && !self.is_kept_out(id)
     }
 
-    /// Whether this follower must take no records. It takes them while it is in the ISR, because commits wait for it.
+    /// Whether fault injection has paused this follower. It keeps replicating while it is in the ISR, because
+    /// commits wait for it.
     pub(crate) fn is_paused(&self) -> bool {
         let me = self.home.node_id;
-        self.is_kept_out(me) && {
-            // In ZooKeeper mode, the ISR of the replica itself may be older.
-            let image = self.home.metadata.image();
-            let state = image.topics.partition(self.topic_id, self.name.partition);
-            state.is_none_or(|state| !state.isr.contains(&me))
+        if !self.is_kept_out(me) {
+            return false;
         }
+
+        // Use the metadata cache, because in ZooKeeper mode a follower's own copy of the ISR may be stale.
+        let image = self.home.metadata.image();
+        let state = image.topics.partition(self.topic_id, self.name.partition);
+        state.is_none_or(|state| !state.isr.contains(&me))
     }
 
     pub(super) fn is_kept_out(&self, id: i32) -> bool {

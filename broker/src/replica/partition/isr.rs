@@ -1,7 +1,7 @@
-//! The in-sync replicas of a partition that this node leads: new members, removed members, and the committed records.
+//! How a leader expands and shrinks its ISR.
 //!
-//! Invariant: only the controller changes the set. A proposed set
-//! counts if it makes the high watermark lower ("maximal ISR").
+//! Invariant: only the controller changes the ISR. Until it responds, a proposed ISR can hold the high
+//! watermark back, but never lets it advance further (Kafka's "maximal ISR").
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::{Partition, PartitionState, Role};
 use crate::replica::leader::FollowerFetch;
 use crate::replica::log::ReplicaLog;
 
-/// A new ISR for the controller.
+/// An ISR change to send to the controller.
 pub(crate) struct IsrProposal<L = Log> {
     pub(crate) partition: Arc<Partition<L>>,
     pub(crate) leader_epoch: i32,
@@ -38,16 +38,19 @@ pub(crate) struct CommittedIsr {
 }
 
 impl<L: ReplicaLog> Partition<L> {
-    /// Notes the fetch of a follower. This may commit records, and the follower may join the ISR.
+    /// Records a follower's fetch, which may advance the high watermark. Returns a proposal if the follower
+    /// can join the ISR.
     ///
     /// # Errors
-    /// Kafka's error code, if the replica is not assigned or if the fetch comes from an earlier process of its broker.
+    /// NOT_LEADER_OR_FOLLOWER if this replica does not lead, the follower is not assigned, or its broker
+    /// epoch is stale.
     pub(crate) fn follower_fetched(
         self: &Arc<Self>,
         state: &mut PartitionState<L>,
         fetch: FollowerFetch,
     ) -> Result<Option<IsrProposal<L>>, ErrorCode> {
-        let (log_start, leader_end) = (state.log.log_start_offset(), state.log.log_end_offset());
+        let log_start = state.log.log_start_offset();
+        let leader_end = state.log.log_end_offset();
         let PartitionState { role, isr, .. } = state;
         let leadership = match role {
             Role::Leader(leadership) => leadership,
@@ -55,19 +58,25 @@ impl<L: ReplicaLog> Partition<L> {
             Role::Recovering(_) => return Ok(None),
             Role::None | Role::Follower => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         };
+
         let now_ms = self.home.clock.now_ms();
         let log_start_moved = leadership.log_start_offset(fetch.id) != fetch.log_start_offset;
         if !leadership.fetched(fetch, leader_end, now_ms) {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
+
+        // DeleteRecords requests wait for the followers' log start offsets.
         if log_start_moved {
             self.waiters.log_start_moved();
         }
+
+        // Expand first, so that the high watermark already waits for the proposed member.
         let may_join = |id, epoch| self.may_join_isr(id, epoch);
         let proposed = leadership.expand(isr, fetch.id, &(log_start..self.high_watermark()), may_join);
         if self.advance_high_watermark(state) {
             self.waiters.readable(i64::MAX);
         }
+
         Ok(proposed.map(|isr| self.proposal(state, isr)))
     }
 
@@ -75,7 +84,9 @@ impl<L: ReplicaLog> Partition<L> {
     pub(crate) fn shrink_isr(self: &Arc<Self>) -> Option<IsrProposal<L>> {
         let mut state = self.try_enter()?;
         let state = state.unnoticed();
-        let (leader_end, lag_max_ms) = (state.log.log_end_offset(), state.settings.replica_lag_max_ms);
+        let leader_end = state.log.log_end_offset();
+        let lag_max_ms = state.settings.replica_lag_max_ms;
+
         let Role::Leader(leadership) = &mut state.role else { return None };
         let isr = leadership.shrink(&state.isr, leader_end, self.home.clock.now_ms(), lag_max_ms)?;
         Some(self.proposal(state, isr))
@@ -86,6 +97,7 @@ impl<L: ReplicaLog> Partition<L> {
             Role::Leader(leadership) => leadership.broker_epoch(id),
             _ => -1,
         };
+
         IsrProposal {
             partition: self.clone(),
             leader_epoch: state.leader_epoch,
@@ -94,11 +106,8 @@ impl<L: ReplicaLog> Partition<L> {
         }
     }
 
-    /// The controller has responded to a proposal from these epochs. `committed`
-    /// is the new ISR, or `None` if the controller refused the proposal.
-    ///
-    /// The metadata may have changed the partition before this response. The proposal
-    /// is then invalid. There may already be another proposal, which must still count.
+    /// Handles the controller's response to a proposal that was made in these epochs. `committed` is the new
+    /// ISR, or `None` if the controller rejected the proposal.
     pub(crate) fn isr_answered(
         &self,
         leader_epoch: i32,
@@ -108,21 +117,26 @@ impl<L: ReplicaLog> Partition<L> {
         let Ok(mut state) = self.enter() else { return };
         let state = &mut *state;
         let Role::Leader(leadership) = &mut state.role else { return };
-        let has_moved_on = state.partition_epoch != partition_epoch;
-        let has_moved_on = has_moved_on && !planted::is(planted::Bug::StaleIsrAnswer);
-        if state.leader_epoch != leader_epoch || has_moved_on {
+
+        // If newer metadata arrived first, it has cancelled this proposal. Another one may be pending by
+        // now, and must not be cleared.
+        let is_stale = state.partition_epoch != partition_epoch && !planted::is(planted::Bug::StaleIsrAnswer);
+        if state.leader_epoch != leader_epoch || is_stale {
             return;
         }
+
         match committed {
             Some(committed) if committed.partition_epoch < state.partition_epoch => {}
             Some(committed) => {
-                leadership.settle();
+                leadership.clear_pending_isr();
                 state.isr = super::Brokers::from_slice(&committed.isr);
                 state.partition_epoch = committed.partition_epoch;
+
+                // A smaller ISR may allow the high watermark to advance.
                 self.commit_what_can_be(state);
                 self.waiters.wake_all();
             }
-            None => leadership.settle(),
+            None => leadership.clear_pending_isr(),
         }
     }
 }

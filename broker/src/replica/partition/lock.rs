@@ -20,7 +20,7 @@ use crate::replica::stall_detector::DirGuard;
 
 /// The locked state of a partition. Hold the lock only for a short time, because the requests of every client need it.
 pub(crate) struct Locked<'a, L = Log> {
-    // Dropped first: the lock must be free before the thread leaves the directory.
+    // Dropped first: the lock must be released before the stall detector sees the thread leave the directory.
     state: MutexGuard<'a, PartitionState<L>>,
     inside: DirGuard<'a>,
     membership: &'a OnceLock<Membership>,
@@ -77,7 +77,7 @@ impl<L> Locked<'_, L> {
         &mut self.state
     }
 
-    /// Makes the replica active, if work through [`Locked::unnoticed`] has changed it after all.
+    /// Marks the replica as active, after a change was made through [`Locked::unnoticed`].
     pub(crate) fn notice(&mut self) {
         self.deref_mut();
     }
@@ -101,7 +101,7 @@ impl DerefMut for LockedLog<'_> {
 }
 
 impl<L: ReplicaLog> Partition<L> {
-    /// Locks the partition, without a limit for the wait.
+    /// Locks the partition, waiting without a timeout.
     pub(crate) fn lock(&self) -> Locked<'_, L> {
         self.lock_soon().unwrap_or_else(|| {
             let stall_detector = &self.home.stall_detector;
@@ -121,8 +121,8 @@ impl<L: ReplicaLog> Partition<L> {
         if self.is_stalled() { None } else { self.lock_while(|| !self.is_stalled()) }
     }
 
-    /// Like [`Partition::try_enter`], for a request that cannot wait asynchronously. It blocks while the directory may just
-    /// be slow, so that a slow disk causes no error.
+    /// Like [`Partition::try_enter`], for a request that cannot wait asynchronously. It blocks for a limited
+    /// time, so that a disk that is merely slow causes no error.
     pub(crate) fn enter_soon(&self) -> Option<Locked<'_, L>> {
         loop {
             if let Some(state) = self.try_enter() {
@@ -134,7 +134,7 @@ impl<L: ReplicaLog> Partition<L> {
         }
     }
 
-    /// Whether the directory responds. This blocks while it may just be slow.
+    /// Whether the directory responds. Blocks for a limited time, in case it is merely slow.
     pub(crate) fn responds_soon(&self) -> bool {
         self.home.stall_detector.responds_soon(self.written_dir())
     }
@@ -149,8 +149,9 @@ impl<L: ReplicaLog> Partition<L> {
         self.written_dir.load(Ordering::Acquire)
     }
 
-    /// Runs `write`, which writes to a directory other than the replica's. Meanwhile the caller and all threads that wait
-    /// for the lock are counted in that directory. So if it hangs, the replica's own directory does not look stalled.
+    /// Runs `write`, which writes to a directory other than the replica's. Meanwhile, the stall detector
+    /// attributes the caller and all threads that wait for the lock to that directory, so a hang is not
+    /// blamed on the replica's own.
     pub(crate) fn write_elsewhere<'a, T>(
         &'a self,
         state: &mut Locked<'a, L>,
@@ -160,6 +161,7 @@ impl<L: ReplicaLog> Partition<L> {
         self.written_dir.store(dir, Ordering::Release);
         state.inside = self.home.stall_detector.enter(dir);
         let written = write(state);
+
         let back = self.log_dir();
         self.written_dir.store(back, Ordering::Release);
         state.inside = self.home.stall_detector.enter(back);
@@ -173,22 +175,28 @@ impl<L: ReplicaLog> Partition<L> {
 
     /// Takes the lock if it is free within a short, bounded wait.
     ///
-    /// The thread enters the directory only afterwards. If it counted while it waits, the writers of a busy partition would
-    /// see all workers in the directory, and start another thread for each append, which would then wait here too.
+    /// The thread registers with the stall detector only after it has the lock. Otherwise, the writers of a
+    /// busy partition would see every worker as busy in the directory, and would start another thread for
+    /// each append.
     fn lock_soon(&self) -> Option<Locked<'_, L>> {
         let state = lock::soon(&self.state)?;
         Some(self.locked(state, self.home.stall_detector.enter(self.written_dir())))
     }
 
+    /// Waits for the lock as long as `may_wait` returns true.
     fn lock_while(&self, may_wait: impl Fn() -> bool) -> Option<Locked<'_, L>> {
         let stall_detector = &self.home.stall_detector;
         loop {
             if let Some(locked) = self.lock_soon() {
                 return Some(locked);
             }
+
+            // The wait may be long, so register with the stall detector and hand this thread's other work
+            // over.
             let dir = self.written_dir();
             let inside = stall_detector.enter(dir);
-            // If the holder begins to write to another directory, this thread must count there too.
+            // If the holder switches to another directory, start over so that this thread is attributed to
+            // that one too.
             let is_here = || may_wait() && self.written_dir() == dir;
             match stall_detector.hand_over(dir, || lock::late(&self.state, is_here)) {
                 Some(state) => return Some(self.locked(state, inside)),

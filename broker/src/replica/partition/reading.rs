@@ -26,16 +26,19 @@ impl<L: ReplicaLog> PartitionState<L> {
     /// Whether this replica may serve the reader.
     pub(crate) fn check_reader(&self, reader: &Reader) -> Result<(), ErrorCode> {
         self.check_epoch(reader.current_leader_epoch)?;
+
         if reader.follower.is_some_and(|follower| !self.replicas.contains(&follower)) {
             return Err(match reader.current_leader_epoch {
                 0.. => ErrorCode::UNKNOWN_LEADER_EPOCH,
                 _ => ErrorCode::NOT_LEADER_OR_FOLLOWER,
             });
         }
-        let serves = self.is_leader()
-            || reader.is_served_by_followers && self.role.is_follower() && self.hole().is_none()
+
+        // A follower with a hole in its log must not serve consumers, who would skip the missing records.
+        let may_serve = self.is_leader()
+            || (reader.is_served_by_followers && self.role.is_follower() && self.hole().is_none())
             || self.is_catching_up_to_lead(reader);
-        if serves { Ok(()) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
+        if may_serve { Ok(()) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
     }
 
     /// The epoch and the end offset where the reader's log diverges from this log. `None` if it does not diverge.
@@ -46,10 +49,15 @@ impl<L: ReplicaLog> PartitionState<L> {
         if reader.fetch_offset < self.log.log_start_offset() {
             return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
         }
+
+        // The logs diverge if this one does not have the reader's last epoch, or if that epoch ends earlier
+        // here.
         let (epoch, end) =
             self.log.end_offset_for_epoch(reader.last_fetched_epoch).ok_or(ErrorCode::OFFSET_OUT_OF_RANGE)?;
-        let parts = epoch < reader.last_fetched_epoch || end < reader.fetch_offset;
-        let parts = parts && !planted::is(planted::Bug::NoDivergingEpoch);
-        Ok(parts.then_some((epoch, end)))
+        let diverges = epoch < reader.last_fetched_epoch || end < reader.fetch_offset;
+        if !diverges || planted::is(planted::Bug::NoDivergingEpoch) {
+            return Ok(None);
+        }
+        Ok(Some((epoch, end)))
     }
 }

@@ -1,9 +1,9 @@
 //! A replica that was elected, but must first find out which replica has the most records.
 //!
-//! It serves no client until then. It begins to lead when the metadata shows that its
-//! recovery has ended. If another replica has more records, this replica first adds it to the
-//! ISR. Then it leaves the set itself: it reports its own log as lost for a moment. ZooKeeper mode has no such
-//! report, so there the broker registers again, and the controller removes it from all ISRs.
+//! It serves no clients meanwhile, and starts leading when the metadata shows that its recovery has ended. If
+//! another replica has more records, this one hands over in two steps. It adds that replica to the ISR, and
+//! then leaves the ISR by briefly reporting its own log as lost. ZooKeeper mode has no such report, so there
+//! the broker registers again, which makes the controller remove it from all ISRs.
 //!
 //! Invariant: if a live replica has reported more records than this one has, this replica does not serve clients.
 
@@ -17,7 +17,7 @@ use super::{IsrProposal, Partition, PartitionState, Reader, Role};
 use crate::replica::log::{Loss, ReplicaLog};
 use crate::replica::recovery::{Comparison, LogEnd, Own, Peer, RecoveryAction, next_action};
 
-/// If a proposal was refused, or a lost replica still leads, it is told again after this time.
+/// How long to wait before repeating a proposal or a lost-replica report that has had no effect.
 const PROPOSE_AGAIN_MS: i64 = 3_000;
 
 /// The state of a leader during its recovery.
@@ -30,76 +30,88 @@ pub(crate) struct Recovery {
     proposed: Option<(i32, i64)>,
     /// When the replica was last reported as lost.
     left_ms: Option<i64>,
-    /// Whether the controller waits for the end of the recovery.
+    /// Whether the metadata marks the leader as recovering, so that the controller must be told when the
+    /// recovery ends.
     is_declared: bool,
 }
 
 /// The next task for a leader in recovery.
 pub(crate) enum RecoveryStep<L = Log> {
-    /// The replica leads, or does not have to recover any more.
+    /// The replica is not recovering.
     Over,
     Wait,
-    /// The replica leads from now on.
+    /// The replica has just started leading.
     Lead,
-    /// Send the new ISR to the controller. This ends the recovery.
+    /// Send this ISR to the controller, to end the recovery or to start a handover.
     Propose(IsrProposal<L>),
     /// Report the replica as lost, so that the other replica leads.
     Leave,
 }
 
 impl Recovery {
-    /// Returns the state for a leader that must first learn the log ends of its followers. This is so if the
-    /// controller has marked it as recovering. It is also so if it is alone in the ISR and may lack records:
-    /// without eligible leader replicas (KIP-966), the last member stays in the set, whatever happened to its log.
-    ///
-    /// `is_told`: in ZooKeeper mode, a new controller of Apache Kafka does not notice that this broker has restarted. Then the
-    /// other members of the set have the records that may be missing here.
+    /// Starts a recovery if a newly elected leader needs one, and otherwise returns `None`.
     pub(super) fn needed(
         registration: &PartitionRegistration,
         loss: Loss,
         is_told: bool,
         now_ms: i64,
     ) -> Option<Self> {
+        // A sole replica has no other log to compare with.
+        if registration.replicas.len() <= 1 || planted::is(planted::Bug::LeaderUnheard) {
+            return None;
+        }
+
+        // The controller may elect a replica that has lost records without marking it as recovering. Without
+        // eligible leader replicas (KIP-966), the last member stays in the ISR whatever happened to its log.
+        // In ZooKeeper mode, a new Apache Kafka controller does not notice that a broker has restarted.
         let is_declared = registration.leader_recovery_state == LeaderRecoveryState::Recovering;
-        let is_needed = registration.replicas.len() > 1
-            && (is_declared || loss != Loss::None && (is_told || registration.isr.len() == 1));
-        let is_needed = is_needed && !planted::is(planted::Bug::LeaderUnheard);
-        let recovery =
-            Self { began_ms: now_ms, reported: BTreeMap::new(), proposed: None, left_ms: None, is_declared };
-        is_needed.then_some(recovery)
+        let has_unnoticed_loss = loss != Loss::None && (is_told || registration.isr.len() == 1);
+        if !is_declared && !has_unnoticed_loss {
+            return None;
+        }
+
+        Some(Self { began_ms: now_ms, reported: BTreeMap::new(), proposed: None, left_ms: None, is_declared })
     }
 
     fn own<'a, L: ReplicaLog>(&self, log: &'a L, loss: Loss) -> Own<'a, L> {
         Own { log, lost_from: loss.first_offset(log.log_end_offset()), was_last_in_sync: !self.is_declared }
     }
 
-    /// Whether the recovery is still open, while this replica is alone in the ISR.
+    /// Whether the recovery continues under this registration, in which this replica is the only ISR member.
     pub(super) fn goes_on(&self, registration: &PartitionRegistration) -> bool {
         !self.is_declared || registration.leader_recovery_state == LeaderRecoveryState::Recovering
     }
 }
 
 impl<L: ReplicaLog> PartitionState<L> {
-    /// Whether the replica does not lead, although the controller may treat its log as complete.
+    /// Whether the replica will not serve as the leader right away, although the controller may consider its
+    /// log complete.
     #[cfg(feature = "simulation")]
     pub(crate) fn gives_way(&self) -> bool {
         matches!(self.role, Role::Recovering(_)) || self.loss.is_known()
     }
 
-    /// Whether this replica is a follower that joins the ISR with this registration. It has then caught up.
+    /// Whether this registration adds this follower to the ISR because it has caught up.
     ///
-    /// This also holds if the leader epoch is new. A reassignment ends with the record that adds its last replica, and
-    /// this record raises the epoch. The controller adds a follower only after a proposal of its leader. The only other
-    /// replica that it adds is one that it elects. Such a replica is alone in the set. So is a new replica that replaces
-    /// the leader while the others are down, but that one was not eligible before, and its election is clean.
+    /// The leader epoch may be new too, because the record that adds the last replica of a reassignment also
+    /// completes the reassignment.
     pub(super) fn joins_isr(&self, registration: &PartitionRegistration, me: i32) -> bool {
-        let joins = !self.isr.contains(&me) && registration.isr.contains(&me);
-        let replaces_leader = self.is_being_added
+        let is_added = !self.isr.contains(&me) && registration.isr.contains(&me);
+        if !self.role.is_follower() || !is_added {
+            return false;
+        }
+
+        // The controller adds a follower only at the leader's request. The only other replica that it adds is
+        // one that it elects, which is then the sole member.
+        if registration.leader != me || registration.isr.len() > 1 {
+            return true;
+        }
+
+        // A reassignment's new replica is also the sole member if it replaces the leader while the others are
+        // down. It has caught up, and can be recognized by a clean election although it was not eligible.
+        self.is_being_added
             && !self.may_be_elected
-            && registration.leader_recovery_state == LeaderRecoveryState::Recovered;
-        self.role.is_follower()
-            && joins
-            && (registration.leader != me || registration.isr.len() > 1 || replaces_leader)
+            && registration.leader_recovery_state == LeaderRecoveryState::Recovered
     }
 
     /// Whether this replica is in recovery, and the reader is a follower that needs its newest records to take over.
@@ -110,14 +122,14 @@ impl<L: ReplicaLog> PartitionState<L> {
             && end.compare(&recovery.own(&self.log, self.loss)) == Comparison::CanFillHole
     }
 
-    /// Notes the end of a follower's log, if this replica is in recovery.
+    /// Records where a follower's log ends, if this replica is recovering.
     pub(crate) fn hear(&mut self, reader: &Reader, broker_epoch: i64) {
         if let Role::Recovering(recovery) = &mut self.role
             && let Some(follower) = reader.follower
             && reader.current_leader_epoch == self.leader_epoch
         {
             let end = match reader.last_fetched_epoch {
-                // No leader has had this epoch. So the log is damaged, and counts as empty.
+                // No leader has had this epoch yet, so the follower's log is corrupt. Treat it as empty.
                 epoch if epoch > self.leader_epoch => LogEnd { epoch: -1, offset: 0 },
                 epoch => LogEnd { epoch, offset: reader.fetch_offset },
             };
@@ -135,20 +147,27 @@ impl<L: ReplicaLog> Partition<L> {
         let Some(mut state) = self.try_enter() else {
             return Ok(if self.is_offline() { RecoveryStep::Over } else { RecoveryStep::Wait });
         };
-        let (state, now_ms) = (&mut *state, self.home.clock.now_ms());
+        let state = &mut *state;
+        let now_ms = self.home.clock.now_ms();
         let Role::Recovering(recovery) = &mut state.role else { return Ok(RecoveryStep::Over) };
+
+        // The second step of a handover: the successor is in the ISR, so this replica can leave it.
         if state.isr.len() > 1 {
-            // The next leader is in the ISR now.
             if recovery.left_ms.is_some_and(|at| now_ms - at < PROPOSE_AGAIN_MS) {
                 return Ok(RecoveryStep::Wait);
             }
             recovery.left_ms = Some(now_ms);
             return Ok(RecoveryStep::Leave);
         }
-        let is_open = |(epoch, at)| epoch == state.partition_epoch && now_ms - at < PROPOSE_AGAIN_MS;
-        if recovery.proposed.is_some_and(is_open) {
+
+        // Give the controller time to act on the last proposal.
+        if let Some((partition_epoch, proposed_ms)) = recovery.proposed
+            && partition_epoch == state.partition_epoch
+            && now_ms - proposed_ms < PROPOSE_AGAIN_MS
+        {
             return Ok(RecoveryStep::Wait);
         }
+
         let waited_ms = now_ms - recovery.began_ms;
         let own = recovery.own(&state.log, state.loss);
         let peers = self.peers(recovery, &own, &state.replicas);
@@ -162,12 +181,17 @@ impl<L: ReplicaLog> Partition<L> {
                     );
                 }
                 state.loss = Loss::None;
+
+                // If the metadata does not mark the leader as recovering, the controller need not be
+                // involved.
                 if !recovery.is_declared {
                     self.begin_to_lead(state, now_ms)?;
                     self.commit_what_can_be(state);
                     self.waiters.wake_all();
                     return Ok(RecoveryStep::Lead);
                 }
+
+                // Proposing the unchanged ISR tells the controller that the recovery is over.
                 vec![(self.home.node_id, -1)]
             }
             RecoveryAction::HandOver(id) => {
@@ -175,10 +199,13 @@ impl<L: ReplicaLog> Partition<L> {
                     state.loss = Loss::Tail;
                 }
                 tracing::warn!("{}: broker {id} must lead: it has records that are missing here", self.name);
+
+                // The first step of a handover: add the successor to the ISR.
                 let epoch = recovery.reported.get(&id).map_or(-1, |(_, epoch)| *epoch);
                 vec![(self.home.node_id, -1), (id, epoch)]
             }
         };
+
         recovery.proposed = Some((state.partition_epoch, now_ms));
         Ok(RecoveryStep::Propose(IsrProposal {
             partition: self.clone(),
@@ -188,13 +215,14 @@ impl<L: ReplicaLog> Partition<L> {
         }))
     }
 
-    /// The other replicas, if this replica can give the leadership to them.
+    /// The replicas that could take over. Empty if the cluster does not support a handover.
     fn peers(&self, recovery: &Recovery, own: &Own<'_, L>, replicas: &[i32]) -> Vec<Peer> {
         let metadata = &self.home.metadata;
         if !metadata.can_hand_over() {
             return Vec::new();
         }
-        // A handover goes through the ISR, so a replica that a test keeps out of it is no candidate.
+
+        // A handover goes through the ISR, so skip replicas that fault injection keeps out of it.
         let others = replicas.iter().filter(|id| **id != self.home.node_id && !self.is_kept_out(**id));
         let peer = |id: &i32| {
             let reported = recovery.reported.get(id);
@@ -257,7 +285,7 @@ mod tests {
         assert!(!partition.is_trusted_too_much(&ended));
     }
 
-    /// The set still has the replica from the time before the loss.
+    /// The replica is still in the ISR from before its loss.
     #[test]
     fn a_member_that_has_lost_records_is_not_complete_under_a_new_leader() {
         let dir = tempfile::tempdir().unwrap();

@@ -1,10 +1,10 @@
 //! A follower whose log has a hole truncates the log there, and fetches the rest again.
 //!
 //! Invariants:
-//! - The log does not change before a live leader has responded. Until then the follower reports the start of the hole as its
-//!   log end, so that nobody takes its log for complete.
-//! - The follower keeps every record that the ISR counts on it to have.
-//! - A replica that is elected before its repair leads with the records after its hole.
+//! - The log is not modified until a live leader has responded. Meanwhile the follower reports the start of
+//!   the hole as its log end offset, so that its log is not mistaken for a complete one.
+//! - The follower never truncates records that it has acknowledged in order to rejoin the ISR.
+//! - A replica that is elected before the repair keeps the records after its hole.
 
 use metadata::directory;
 use metadata::partition::PartitionRegistration;
@@ -35,10 +35,12 @@ impl<L: ReplicaLog> PartitionState<L> {
 
     /// Chooses the repair on broker `me`. `records` are the leader's response to a fetch at `hole`.
     pub(crate) fn choose_repair(&self, me: i32, hole: i64, leader: LeaderOffsets, records: &[u8]) -> Repair {
+        // The replica is still in the ISR from before its loss, so it could be elected with a truncated log.
         if self.isr.contains(&me) && !self.has_rejoined {
             return Repair::Wait;
         }
 
+        // Truncating gains nothing if the leader's records start after the hole.
         let is_compacted = self.settings.log.cleanup_compact;
         let first_batch = batches(records).flatten().next().and_then(|batch| batch.exact_header().ok());
         let leader_has_from = match first_batch {
@@ -49,8 +51,10 @@ impl<L: ReplicaLog> PartitionState<L> {
             return Repair::Accept;
         }
 
-        // The hole may have had a tombstone or a marker for any earlier record, and the leader may have removed it since. That
-        // happens only below the high watermark. A follower that has reached it may be joining the ISR, and keeps its prefix.
+        // The hole may have contained a tombstone or a marker for an earlier record, which the leader's
+        // cleaner has removed since. Only refetching the whole log is safe then. The cleaner stays below the
+        // high watermark, and a follower that has reached the high watermark may be joining the ISR, so that
+        // follower keeps its records before the hole.
         let may_be_cleaned = is_compacted && hole < leader.high_watermark && !self.has_rejoined;
         if may_be_cleaned || hole < leader.log_start {
             return Repair::Truncate(Truncation::FullyAndStartAt(leader.log_start));
@@ -58,7 +62,7 @@ impl<L: ReplicaLog> PartitionState<L> {
         Repair::Truncate(Truncation::To(hole))
     }
 
-    /// Nothing is missing once the leader has taken this replica into the ISR, and its log is repaired.
+    /// Clears the loss once the replica has rejoined the ISR and its log has no hole.
     pub(super) fn settle_loss(&mut self) -> Result<(), StorageError> {
         if self.has_rejoined && self.hole().is_none() {
             self.log.forget_missing()?;
@@ -83,13 +87,15 @@ impl<L: ReplicaLog> Partition<L> {
                 self.keep_possible_last_copy(state, truncation)?;
                 let doomed = self.truncate(state, truncation)?;
                 tracing::warn!("{}: refetching the records from offset {}", self.name, self.log_end_offset());
+
                 let remove = || doomed.remove().map_err(StorageError::of("remove files of", state.log.dir()));
                 self.home.stall_detector.write_inside(self.log_dir(), remove)
             }
         }
     }
 
-    /// A leader that is alone in the ISR may have lost later records, which its response does not show.
+    /// Quarantines the records that are about to be truncated, unless a third replica is in the ISR. A leader
+    /// that is alone in the ISR may have lost some of them too, which its response does not show.
     fn keep_possible_last_copy(
         &self,
         state: &mut PartitionState<L>,
@@ -98,20 +104,24 @@ impl<L: ReplicaLog> Partition<L> {
         if state.isr.iter().any(|id| *id != state.leader && *id != self.home.node_id) {
             return Ok(());
         }
+
         let (Truncation::To(offset) | Truncation::FullyAndStartAt(offset)) = truncation;
         let keep = || state.log.quarantine_if_small(offset, &self.home.quarantined_bytes);
         self.home.stall_detector.write_inside(self.log_dir(), keep)
     }
 
-    /// Whether the controller may elect this replica, although the leader has records that this replica
-    /// lacks. This can happen if the leadership changed in a different way than this replica had requested.
+    /// Whether the controller may elect this follower although it has lost records. This can happen if the
+    /// leadership moved by some other means than the handover that this replica requested.
     pub(crate) fn is_trusted_too_much(&self, registration: &PartitionRegistration) -> bool {
         let me = self.home.node_id;
-        registration.may_elect(me)
+        let is_electable = registration.may_elect(me)
             && registration.leader != me
-            && registration.directory(me) != Some(directory::LOST)
-            && self
-                .enter()
-                .is_ok_and(|state| state.role.is_follower() && state.loss.is_known() && !state.has_rejoined)
+            && registration.directory(me) != Some(directory::LOST);
+        if !is_electable {
+            return false;
+        }
+
+        self.enter()
+            .is_ok_and(|state| state.role.is_follower() && state.loss.is_known() && !state.has_rejoined)
     }
 }

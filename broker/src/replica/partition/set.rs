@@ -1,4 +1,4 @@
-//! Some of the replicas of a node: those that a periodic task must visit.
+//! A subset of a node's replicas, such as those that a periodic task must visit.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -6,9 +6,9 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// A set of replicas. It keeps none of them alive.
+/// A set of weak references to replicas.
 pub(crate) struct ReplicaSet<P> {
-    /// By address, because a replica may be deleted and come again under the same name.
+    /// Keyed by address, because a replica may be deleted and recreated under the same name.
     members: Mutex<BTreeMap<usize, Weak<P>>>,
     has_members: watch::Sender<bool>,
 }
@@ -24,21 +24,30 @@ impl<P> ReplicaSet<P> {
     pub(crate) fn set(&self, replica: &Weak<P>, is_member: bool) {
         let mut members = self.members.lock();
         let was_empty = members.is_empty();
+
         if is_member {
             members.insert(replica.as_ptr().addr(), replica.clone());
         } else {
             members.remove(&replica.as_ptr().addr());
         }
+
         if members.is_empty() != was_empty {
             self.has_members.send_replace(was_empty);
         }
     }
 
-    /// The members, in no order. Those that nobody holds any more are forgotten.
+    /// Returns the members in no particular order, and removes those that have been dropped.
     pub(crate) fn members(&self) -> Vec<Arc<P>> {
         let mut members = self.members.lock();
-        let (was_empty, mut alive) = (members.is_empty(), Vec::with_capacity(members.len()));
-        members.retain(|_, member| member.upgrade().map(|member| alive.push(member)).is_some());
+        let was_empty = members.is_empty();
+
+        let mut alive = Vec::with_capacity(members.len());
+        members.retain(|_, member| {
+            let Some(member) = member.upgrade() else { return false };
+            alive.push(member);
+            true
+        });
+
         if members.is_empty() && !was_empty {
             self.has_members.send_replace(false);
         }

@@ -1,8 +1,9 @@
-//! Group commit: the appends that `flush.messages` requires to be on the disk share their syncs.
+//! Group commit: appends that `flush.messages` requires to be on disk share one fsync.
 //!
-//! A log *needs a sync* while it has `flush.messages` or more records above its recovery point. That follows from the log
-//! alone, so it also holds after a restart, a truncation, a change of role or a new setting. An append only requests the
-//! sync. [`crate::tasks::group_commit`] runs it without the lock, for all records that the log has by then.
+//! A log *needs a sync* while it has at least `flush.messages` records above its recovery point. This is
+//! derived from the log itself, so it stays correct after a restart, a truncation, or a change of role or
+//! settings. An append only requests the sync. [`crate::tasks::group_commit`] runs it without the lock, and
+//! covers all records appended by then.
 //!
 //! A replica of a compacted topic also needs a sync for tombstones and transaction markers that expire soon. Another replica
 //! may remove them once this one has acknowledged them, and after a power loss they could not be fetched again.
@@ -25,7 +26,7 @@ use super::{Partition, PartitionState};
 use crate::replica::acks::{AckPlace, PendingAck};
 use crate::replica::log::ReplicaLog;
 
-/// Timers cannot measure a shorter wait for more appends. So on a fast disk, syncs follow each other at once.
+/// The resolution of the timers. On a fast disk the linger would be shorter than this, so it is skipped.
 const MIN_LINGER: Duration = Duration::from_millis(1);
 /// The longest wait for more appends, however slow the disk is.
 const MAX_LINGER: Duration = Duration::from_millis(5);
@@ -36,7 +37,7 @@ const WRITEBACK_MS: i64 = 60_000;
 /// The progress of a partition's group commit.
 #[derive(Default)]
 pub(super) struct SyncState {
-    /// A task syncs the log until it gets [`NextSync::None`].
+    /// Whether a task is syncing this log. It continues until it gets [`NextSync::None`].
     has_task: bool,
     /// The appends that have requested a sync since the last one began.
     appends: usize,
@@ -46,7 +47,7 @@ pub(super) struct SyncState {
 
 /// When the next sync of a log begins.
 pub(crate) enum NextSync {
-    /// Not before it is requested again.
+    /// No sync is needed until one is requested again.
     None,
     Now,
     /// When the receiver completes, or after this time.
@@ -59,11 +60,15 @@ impl SyncState {
         self.linger.take_if(|(expected, _)| self.appends >= *expected);
     }
 
-    /// A sync for `released` appends has ended. Their producers are likely to send again at once, and would just miss a
-    /// sync that began now: each request would then wait for two syncs. So the next one lingers until they are back, for
-    /// at most half the time that this one `took`. A single producer never waits for that.
+    /// Decides when to sync next, after a sync that covered `released` appends and lasted for `took`.
+    ///
+    /// The released producers are likely to send again at once. They would just miss a sync that started now,
+    /// and each request would then wait for two syncs. So the next sync lingers until they are back, for at
+    /// most half of `took`. A single producer never causes a linger.
     fn next(&mut self, released: usize, took: Duration, needs_sync: bool) -> NextSync {
-        let (expected, limit) = (released + self.appends, MAX_LINGER.min(took / 2));
+        let expected = released + self.appends;
+        let limit = MAX_LINGER.min(took / 2);
+
         if released > 0 && expected > 1 && limit >= MIN_LINGER {
             let (sender, receiver) = oneshot::channel();
             self.linger = Some((expected, sender));
@@ -86,17 +91,21 @@ impl<L: ReplicaLog> PartitionState<L> {
             return true;
         }
 
+        // The only other reason is a tombstone or marker that another replica may remove before the kernel
+        // writes it back.
         if !config.cleanup_compact || unsynced <= 0 || self.replicas.len() < 2 {
             return false;
         }
         config.delete_retention_ms < WRITEBACK_MS || self.log.recovery_point() < self.expiring_end
     }
 
-    /// Notes the fetched batches whose delete horizon is near, as after a long absence.
+    /// Records the end of the last fetched batch whose delete horizon is near, which is common after a long
+    /// outage.
     pub(super) fn note_expiring(&mut self, records: &[u8], now_ms: i64) {
         if !self.settings.log.cleanup_compact {
             return;
         }
+
         for header in batches(records).flatten().flat_map(|batch| batch.header()) {
             if header.delete_horizon_ms().is_some_and(|horizon| horizon < now_ms + WRITEBACK_MS) {
                 self.expiring_end = header.next_offset();
@@ -111,13 +120,14 @@ impl<L: ReplicaLog> PartitionState<L> {
 }
 
 impl<L: ReplicaLog> Partition<L> {
-    /// Syncs a log that was recovered after a crash, if it needs that. A sole replica then serves all its records from
-    /// the moment when it leads.
+    /// Syncs a log that was recovered after a crash, if it needs a sync, so that a sole replica can serve all
+    /// its records as soon as it leads.
     pub(crate) fn sync_recovered(&mut self) -> Result<(), StorageError> {
         let state = self.state.get_mut();
         if !state.needs_sync() {
             return Ok(());
         }
+
         let _work = self.home.stall_detector.work(*self.log_dir.get_mut());
         state.log.flush(i64::MAX)
     }
@@ -130,7 +140,7 @@ impl<L: ReplicaLog> Partition<L> {
         }
     }
 
-    /// Has the log synced in the background, if it needs that.
+    /// Starts a background sync if the log needs one and none is running.
     pub(crate) fn request_sync(&self, state: &mut PartitionState<L>) {
         if state.needs_sync()
             && !state.sync.has_task
@@ -151,27 +161,36 @@ impl<L: ReplicaLog> Partition<L> {
         (state.sync_limit() < offset).then(|| self.enqueue(&self.sync_acks, offset, ack))
     }
 
-    /// A sync is about to begin. Returns the number of appends that share it, or `None` if the log needs no sync.
+    /// Called just before a sync. Returns the number of appends that share it, or `None` if the log needs no
+    /// sync.
     pub(crate) fn begin_sync(&self) -> Option<usize> {
         let mut state = self.enter().ok()?;
         state.sync.linger = None;
         let appends = std::mem::take(&mut state.sync.appends);
+
         // The followers fetch these appends together, and sync them while the leader does.
         self.waiters.appended();
         state.needs_sync().then_some(appends)
     }
 
-    /// Releases all that waited for a successful sync. `appends` is the result of [`Partition::begin_sync`].
+    /// Releases the waiters after a successful sync. `appends` is the result of [`Partition::begin_sync`].
     pub(crate) fn end_sync(&self, appends: usize, took: Duration) -> NextSync {
-        // If the directory was given up meanwhile, another replica may lead now, without these records.
-        let Some(mut state) = self.enter().ok().filter(|_| !self.is_offline()) else { return NextSync::None };
+        let Ok(mut state) = self.enter() else { return NextSync::None };
+
+        // If the directory went offline meanwhile, another replica may lead by now without these records.
+        if self.is_offline() {
+            return NextSync::None;
+        }
+
         self.commit_what_can_be(&mut state);
         self.sync_acks.committed(state.sync_limit());
+
         let needs_sync = state.needs_sync();
         if !needs_sync && state.sync.appends > 0 {
-            // No sync will begin for the latest appends, and wake the followers.
+            // `begin_sync` normally wakes the followers, but it will not be called for the latest appends.
             self.waiters.appended();
         }
+
         state.sync.next(appends, took, needs_sync)
     }
 
