@@ -1,7 +1,8 @@
-//! The broker: its parts start in this order, and stop in reverse.
+//! Starts and stops the components of a broker. The first line below is the startup, and the second the
+//! shutdown.
 //!
 //!   bind listeners → open the logs → register → apply the metadata → be unfenced → load groups (short wait) → serve
-//!   leave the cluster → stop serving → flush and close the logs → leave the clean-shutdown marks
+//!   leave the cluster → stop serving → flush and close the logs → write the clean shutdown markers
 //!
 //! A broker with very many logs may open most of them while it serves (`replica/manager/unopened.rs`).
 //!
@@ -72,22 +73,24 @@ use crate::verification::TransactionVerifier;
 /// How long a stopping broker waits for its tasks to end.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 
-/// How long a starting broker waits until its groups are loaded. Most groups are ready by then,
-/// and their members see no error. But other clients must not wait for a long log of offsets.
+/// How long a starting broker waits for its groups to load. Most are ready by then, so their members see no
+/// error. The limit keeps a large `__consumer_offsets` log from delaying all other clients.
 const GROUP_LOAD_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// How long a broker with many logs waits for more metadata, to learn which of them it must open before it registers.
+/// How long a broker with many logs waits for the metadata that says which of them it must open before it
+/// registers.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
-/// It waits this much longer for each of these logs: about the time to open one.
+/// Extends [`METADATA_TIMEOUT`] for each unopened log, by about the time that it would take to open it.
 const TIMEOUT_PER_LOG: Duration = Duration::from_micros(200);
 
-/// The request memory in bytes for each partition that fetch sessions may have. A partition uses about a tenth of it.
+/// Fetch sessions may hold one partition per this many bytes of the request memory budget. A partition
+/// actually uses about a tenth of that.
 const SESSION_PARTITION_SHARE: usize = 4096;
-/// The lowest limit for the partitions in fetch sessions, for small machines.
+/// The lower bound of that limit, for machines with little memory.
 const MIN_SESSION_PARTITIONS: usize = 100_000;
 
-/// When the broker stops, it syncs up to this many logs one by one.
-/// A sync of the whole file system also writes other programs' data.
+/// At shutdown, up to this many logs are synced individually. Syncing the whole file system is faster for
+/// many logs, but also flushes the data of other programs.
 const MAX_SINGLE_LOG_SYNCS: usize = 16;
 
 /// Why a broker did not start.
@@ -105,7 +108,8 @@ pub enum StartError {
     /// A log has an intact batch that this version cannot read.
     #[error("{0}")]
     UnknownFormat(String),
-    /// A partition has logs in two directories, and nobody has assigned one to it. Only in ZooKeeper mode.
+    /// A partition has a log in two directories. Only in ZooKeeper mode, where the metadata does not say
+    /// which one is valid.
     #[error(
         "Duplicate log directories for {name} are found in both {} and {}. One of the directories was probably missing at an \
          earlier start. Delete one of the two: the newer one, unless the other one has fewer records",
@@ -114,7 +118,7 @@ pub enum StartError {
     DuplicateLogs {
         /// The partition.
         name: TopicPartition,
-        /// The folders of its logs.
+        /// The directories of its two logs.
         paths: [PathBuf; 2],
     },
     /// The node is already stopping.
@@ -147,13 +151,13 @@ pub struct Broker {
     serving: Tasks,
     /// The applier, the heartbeats and the maintenance.
     background: Tasks,
-    /// Watches whether the log directories respond. It runs until the end.
+    /// The checks for stalled log directories, which must run until the logs are closed.
     watching: Tasks,
     probe: Arc<Probe>,
 }
 
 impl BoundListeners {
-    /// Binds every listener. If a port is 0, the system chooses one, and `config` gets it.
+    /// Binds every listener. For a port of 0 the system chooses one, which is written back to `config`.
     pub async fn bind(config: &mut BrokerConfig) -> Result<Self, BindError> {
         let mut listeners = Vec::new();
         for listener in &config.listeners {
@@ -162,7 +166,8 @@ impl BoundListeners {
         Ok(Self::of(config, listeners, None))
     }
 
-    /// Takes one bound listener for each of `config`, which gets their ports.
+    /// Wraps listeners that are already bound, in the order of `config.listeners`, and writes their ports
+    /// back to `config`.
     pub fn of(config: &mut BrokerConfig, bound: Vec<net::Listener>, front: Option<Arc<dyn Front>>) -> Self {
         let mut listeners = Vec::new();
         for (listener, bound) in config.listeners.iter_mut().zip(bound) {
@@ -182,8 +187,8 @@ pub struct NodeServices {
     pub channel: Arc<dyn ControllerChannel>,
     /// The committed metadata.
     pub metadata: Box<dyn MetadataSource>,
-    /// In ZooKeeper mode, what the controller tells this broker; `metadata` is its source. The broker then serves the
-    /// control requests. `None` in KRaft mode.
+    /// In ZooKeeper mode, the state that the controller's control requests update, which also feeds
+    /// `metadata`. `None` in KRaft mode.
     pub zk_metadata: Option<ZkMetadata>,
     /// The runtime for heartbeats. A stalled data disk does not block it, so the broker keeps its session.
     pub control: Handle,
@@ -204,10 +209,11 @@ struct OpenedLogs {
     backlog: Backlog,
 }
 
-/// The metadata that was read, but is not applied yet.
+/// Metadata that has been read during startup, but not applied yet.
 #[derive(Default)]
 struct Backlog {
     last: Option<Arc<MetadataDelta>>,
+    /// Whether other deltas came before `last`.
     has_earlier: bool,
 }
 
@@ -220,14 +226,18 @@ impl Backlog {
         self.has_earlier = self.last.replace(delta).is_some();
     }
 
-    /// All of it as one change.
+    /// Combines the backlog into a single delta from the empty image.
     fn into_change(self) -> Option<Arc<MetadataDelta>> {
-        let all = |last: &MetadataDelta| MetadataDelta::between(MetadataImage::empty(), last.after().clone());
-        self.last.map(|last| if self.has_earlier { Arc::new(all(&last)) } else { last })
+        let last = self.last?;
+        if !self.has_earlier {
+            return Some(last);
+        }
+
+        Some(Arc::new(MetadataDelta::between(MetadataImage::empty(), last.after().clone())))
     }
 }
 
-/// The parts of a start that must end if the start fails.
+/// What must be stopped again if the startup fails or is cancelled.
 #[derive(Default)]
 struct StartedTasks {
     lifecycle: OnceLock<Arc<Lifecycle>>,
@@ -237,8 +247,8 @@ struct StartedTasks {
 }
 
 impl Broker {
-    /// Starts a broker. Returns when clients can use it. If the start fails
-    /// or is cancelled, the directories are left as after a clean stop.
+    /// Starts a broker, and returns once it serves clients. If the startup fails or is cancelled, the log
+    /// directories are left as after a clean shutdown.
     pub async fn start(
         config: BrokerConfig,
         bound: BoundListeners,
@@ -246,21 +256,30 @@ impl Broker {
         mut node: NodeServices,
     ) -> Result<Self, StartError> {
         node.probe.enter(Stage::LoadingLogs);
+
+        // Under `dev`, an injected disk failure outlasts a restart.
         let faults = bound.front.as_ref().map(|front| front.faults());
         if faults.as_ref().is_some_and(|faults| faults.before_read().is_err()) {
             return Err(StartError::NoLogDir);
         }
+
         let leniency = bound.front.as_ref().map(|front| front.leniency()).unwrap_or_default();
         let opened = open(&config, dirs, leniency, &mut node).await?;
         if let Some(faults) = faults {
             opened.replicas.stall_detector().faults.get_or_init(|| faults);
         }
-        let (metadata, replicas) = (opened.metadata.clone(), opened.replicas.clone());
-        let (begun, cancel) = (StartedTasks::default(), node.cancel.clone());
+
+        let metadata = opened.metadata.clone();
+        let replicas = opened.replicas.clone();
+        let begun = StartedTasks::default();
+        let cancel = node.cancel.clone();
         let started = tokio::select! {
             started = Box::pin(Self::begin(config, bound, opened, node, &begun)) => started,
             () = cancel.cancelled() => Err(StartError::Cancelled),
         };
+
+        // Undo a partial startup. The logs are unchanged until metadata has been applied, so before that only
+        // the broker epoch in the clean shutdown markers needs an update.
         if started.is_err() {
             begun.serving.stop(STOP_GRACE).await;
             begun.background.stop(STOP_GRACE).await;
@@ -272,9 +291,11 @@ impl Broker {
             });
             begun.watching.stop(STOP_GRACE).await;
         }
+
         started
     }
 
+    /// Registers the broker, catches up with the metadata, and starts serving.
     async fn begin(
         config: BrokerConfig,
         bound: BoundListeners,
@@ -284,51 +305,75 @@ impl Broker {
     ) -> Result<Self, StartError> {
         let OpenedLogs { settings_source, metadata, replicas, task_receivers, previous_epoch, backlog } =
             opened;
+
+        // The previous broker epoch means nothing to a controller whose metadata was restored from a backup.
         let previous_epoch = if replicas.is_metadata_restored { -1 } else { previous_epoch };
         let probe = node.probe.clone();
+
+        // The stall checks run on the control runtime, which a hung data disk cannot block.
         let watching = begun.watching.clone();
         watching.spawn_on(
             stalled_dirs::watch(replicas.clone(), Handle::current(), watching.clone()),
             &node.control,
         );
+
         let settings = settings_source.broker(&MetadataImage::empty());
+
         probe.enter(Stage::Registering);
-        let (to_controller, cache, logs) = (node.channel.clone(), metadata.clone(), replicas.clone());
+        let channel = node.channel.clone();
+        let registering = Lifecycle::register(
+            &config,
+            &settings,
+            channel,
+            metadata.clone(),
+            replicas.clone(),
+            previous_epoch,
+        );
         let lifecycle = tokio::select! {
-            registered = Lifecycle::register(&config, &settings, to_controller, cache, logs, previous_epoch) => registered?,
-            never = crate::cluster::lifecycle::report_waiting(config.node_id) => match never {},
-        };
+        registered = registering => registered?,
+                    never = crate::cluster::lifecycle::report_waiting(config.node_id) => match never {},
+                };
         let lifecycle = begun.lifecycle.get_or_init(|| Arc::new(lifecycle)).clone();
+
         let (ctx, orders) = context(config, settings_source, metadata, replicas, &node, &lifecycle);
         let ctx = Arc::new(ctx);
         probe.attach(&ctx);
         if let Some(clock) = bound.front.as_ref().and_then(|front| front.clock()) {
             clock.attach(&ctx);
         }
-        let (background, serving) = (begun.background.clone(), begun.serving.clone());
+
+        let background = begun.background.clone();
+        let serving = begun.serving.clone();
         background.spawn(marker_sender::run(ctx.clone(), orders, background.cancelled()));
+
         let mut listeners = Some(bound);
         if ctx.zk_metadata.is_some() {
-            // The metadata comes in requests. The logs of deleted topics stay until the controller names them.
+            // The metadata arrives in control requests, so the listeners must open first. The logs of deleted
+            // topics stay until the controller sends StopReplica for them.
             serve(&ctx, listeners.take(), &serving);
             catch_up(&ctx, &mut *node.metadata, backlog, 0).await?;
         } else {
             catch_up(&ctx, &mut *node.metadata, backlog, lifecycle.registered_at()).await?;
             tokio::task::block_in_place(|| ctx.replicas.mark_strays());
         }
+
         start_background(&ctx, &lifecycle, &background, node.metadata, task_receivers, &node.control);
         probe.enter(Stage::Unfencing);
         lifecycle.unfenced().await;
         if ctx.replicas.is_metadata_restored {
             tokio::task::block_in_place(|| ctx.replicas.end_restore());
         }
+
         let skip = ctx.producer_ids.clone().skip_used(ctx.metadata.image().next_producer_id);
         let cancelled = background.cancelled();
         background.spawn(async move { cancelled.run_until_cancelled(skip).await.unwrap_or(()) });
+
+        // Give the coordinators a moment to load, and then let clients in.
         ctx.loader.idle(GROUP_LOAD_TIMEOUT).await;
         ctx.gate.open();
         serve(&ctx, listeners, &serving);
         background.spawn(maintenance::open_logs(ctx.replicas.clone(), background.cancelled()));
+
         probe.enter(Stage::Running);
         Ok(Self { ctx, lifecycle, serving, background, watching, probe })
     }
@@ -348,7 +393,8 @@ impl Broker {
         self.ctx.metadata.wait_for(offset).await;
     }
 
-    /// Returns when a coordinator has freed much memory, which the allocator may still keep.
+    /// Completes when a coordinator has freed a lot of memory, which the allocator may not have returned to
+    /// the system.
     pub async fn memory_freed(&self) {
         tokio::select! {
             () = self.ctx.groups.memory_freed() => {}
@@ -357,44 +403,57 @@ impl Broker {
         }
     }
 
-    /// Completes when all log directories have failed, and the node must end.
+    /// Completes when all log directories have failed, and the node must shut down.
     pub async fn failed(&self) {
         let mut failures = self.ctx.replicas.dir_failures();
         // The sender lives as long as `self`.
         let _ = failures.wait_for(|_| self.ctx.replicas.dirs().iter().all(DirState::is_offline)).await;
+
+        // If fault injection wants the node to survive, it gives up its partitions and keeps running.
         if self.ctx.replicas.stall_detector().faults.get().is_some_and(|faults| faults.spares_node()) {
             self.hand_over().await;
             std::future::pending::<()>().await;
         }
     }
 
-    /// Moves the leaderships to other brokers, while this one still serves clients. False if there are no others: a single broker
-    /// first closes its connections, because for clients this is better than partitions without a leader. Also false
-    /// without `controlled.shutdown.enable`. In ZooKeeper mode, the way to the controller looks at that key.
+    /// Performs a controlled shutdown: moves the leaderships to other brokers while this one still serves
+    /// clients.
+    ///
+    /// Returns false if `controlled.shutdown.enable` is off, or if no other broker is alive. A sole broker
+    /// closes its connections first, which clients handle better than partitions without a leader.
     pub async fn hand_over(&self) -> bool {
         self.probe.enter(Stage::Stopping);
+
+        // In ZooKeeper mode, the controller channel checks `controlled.shutdown.enable` itself.
         let image = self.ctx.metadata.image();
         let is_alone = MetadataCache::alive(&image).all(|broker| broker.id == self.ctx.config.node_id);
-        let is_wanted = self.ctx.zk_metadata.is_some() || self.ctx.settings().controlled_shutdown_enable;
-        let hands_over = is_wanted && !is_alone;
-        if hands_over && !self.lifecycle.is_leaving() {
+        let is_enabled = self.ctx.zk_metadata.is_some() || self.ctx.settings().controlled_shutdown_enable;
+        if !is_enabled || is_alone {
+            return false;
+        }
+
+        if !self.lifecycle.is_leaving() {
             self.lifecycle.shut_down().await;
         }
-        hands_over
+        true
     }
 
     /// Stops the broker cleanly. After this, the directories can be opened without recovery.
     pub async fn stop(self) {
         let has_left = self.hand_over().await || self.lifecycle.is_leaving();
-        // Producers that wait for a sync get their responses, so that they need not send the records again.
+
+        // Let producers that are waiting for an fsync get their responses, so that they need not retry.
         let _ = tokio::time::timeout(STOP_GRACE, group_commit::settled(&self.ctx.replicas)).await;
         let running = self.serving.stop(STOP_GRACE).await;
         if running > 0 {
             tracing::warn!("{running} connections did not close in time");
         }
+
         if !has_left {
             self.lifecycle.shut_down().await;
         }
+
+        // Stop everything that could write to a log before the logs are closed.
         self.ctx.loader.stop(STOP_GRACE).await;
         self.background.stop(STOP_GRACE).await;
         let epoch = self.lifecycle.epoch();
@@ -403,10 +462,12 @@ impl Broker {
     }
 }
 
-/// Reads the metadata until it has the partitions of all unopened logs, or until no more comes.
+/// Reads metadata until it covers the partitions of all unopened logs, or until the timeout.
 async fn look_ahead(loaded: &Loaded, source: &mut dyn MetadataSource) -> Backlog {
     let mut backlog = Backlog::default();
-    // The metadata of a busy cluster never pauses. Its old changes come at once, and so do not count.
+
+    // The timeout bounds the total wait, because a busy cluster's metadata never pauses. Existing records
+    // arrive at once, so they use up very little of it.
     let logs = u32::try_from(loaded.unopened.len()).unwrap_or(u32::MAX);
     let mut remaining = METADATA_TIMEOUT + TIMEOUT_PER_LOG * logs;
     while !backlog.image().is_some_and(|image| loaded.is_known_to(image)) {
@@ -426,12 +487,18 @@ async fn open(
     node: &mut NodeServices,
 ) -> Result<OpenedLogs, StartError> {
     let zk_metadata = node.zk_metadata.as_ref();
-    let state_of =
-        |locked: LockedDir| DirState::new(locked.dir, locked.id).with_reserve(config.log_dirs.reserved_space);
-    let dirs: Vec<_> = tokio::task::block_in_place(|| dirs.into_iter().map(state_of).collect());
+    let dirs: Vec<_> = tokio::task::block_in_place(|| {
+        let reserved_space = config.log_dirs.reserved_space;
+        dirs.into_iter()
+            .map(|locked| DirState::new(locked.dir, locked.id).with_reserve(reserved_space))
+            .collect()
+    });
+
     let settings_source = Arc::new(SettingsSource::new(config));
     let log_config = settings_source.default_topic().log;
     let mut loaded = tokio::task::block_in_place(|| load_logs(&dirs, &log_config, zk_metadata.is_none()));
+
+    // If some logs were left unopened, use the metadata to find those that cannot wait.
     let mut backlog = Backlog::default();
     if !loaded.unopened.is_empty() && loaded.unknown_format.is_none() {
         let looked = node.cancel.run_until_cancelled(look_ahead(&loaded, &mut *node.metadata));
@@ -439,20 +506,24 @@ async fn open(
         let image = backlog.image().cloned().unwrap_or_else(MetadataImage::empty);
         tokio::task::block_in_place(|| loaded.open_urgent(&dirs, &log_config, &image, config.node_id));
     }
+
     if let Some(error) = loaded.unknown_format {
         return Err(StartError::UnknownFormat(error));
     }
     if dirs.iter().all(DirState::is_offline) {
         return Err(StartError::NoLogDir);
     }
-    // The controller says nothing of directories. So nobody could tell which log is the right one.
+    // A ZooKeeper controller does not assign directories, so there is no way to tell which duplicate is
+    // valid.
     if let Some((name, paths)) = zk_metadata.and_then(|_| loaded.duplicate()) {
         return Err(StartError::DuplicateLogs { name, paths });
     }
+
     let mut metadata = MetadataCache::new(config.node_id, &config.cluster_id, &config.inter_broker_listener);
     metadata.leniency = leniency;
     let metadata =
         Arc::new(metadata.naming(zk_metadata.map(ZkMetadata::controller)).with_rules(node.metadata.rules()));
+
     let (task_senders, task_receivers) = channels();
     let previous_epoch = loaded.previous_broker_epoch();
     let mut replicas = ReplicaManager::new(
@@ -476,13 +547,15 @@ fn transaction_coordinator(
     let log = Arc::new(InternalTopic::new(TRANSACTION_STATE_TOPIC, replicas.clone(), &metadata.leniency));
     let (transactions, orders) = TransactionCoordinator::new(config, log);
     if replicas.is_metadata_restored {
-        // A transactional id keeps its producer id even if no partition knows it.
+        // A transactional id keeps its producer id even if no partition has seen it, so that id must not be
+        // reused.
         let replicas = replicas.clone();
         transactions.on_loaded_id(move |id| replicas.note_producer_id(id));
     }
     (transactions, orders)
 }
 
+/// Builds the state that all handlers and tasks share. Also returns the queue of transaction markers to send.
 fn context(
     config: BrokerConfig,
     settings_source: Arc<SettingsSource>,
@@ -494,19 +567,22 @@ fn context(
     let controller = node.channel.clone();
     let settings = settings_source.broker(&MetadataImage::empty());
     let bounds = settings_source.with_layers(&MetadataImage::empty(), |layers| {
-        let (names, exempt) = (config.listener_names(), Some(&*config.inter_broker_listener));
-        connections::bounds(layers, &names, exempt, config.capacity, config.memory.clone())
+        let exempt = Some(&*config.inter_broker_listener);
+        connections::bounds(layers, &config.listener_names(), exempt, config.capacity, config.memory.clone())
     });
+
     let log = Arc::new(InternalTopic::new(OFFSETS_TOPIC, replicas.clone(), &metadata.leniency));
     let quota_window = Window::new(settings.quota_window_num, settings.quota_window_size_seconds);
     let group_config = group_config(&settings, config.memory.limit());
     let groups = GroupCoordinator::new(group_config, log, metadata.clone());
     groups.limit_settings_by(&config.properties);
     let (transactions, orders) = transaction_coordinator(transaction_config(&settings), &metadata, &replicas);
+
     let sessions = FetchSessions::new(
         usize::try_from(settings.max_incremental_fetch_session_cache_slots).unwrap_or(0),
         (config.memory.limit() / SESSION_PARTITION_SHARE).max(MIN_SESSION_PARTITIONS),
     );
+
     let throttles = Throttles::new(&settings);
     let settings = Arc::new(ArcSwap::from_pointee(settings));
     let auto_topics = AutoTopics::new(&config, settings.clone(), controller.clone(), metadata.clone());
@@ -517,6 +593,7 @@ fn context(
     let auto_topics = Arc::new(auto_topics);
     let (share_states, shares) =
         shares(&config, &settings_source, &settings, &metadata, &replicas, &auto_topics);
+
     let ctx = Context {
         verifier: Arc::new(verifier),
         sessions,
@@ -560,10 +637,12 @@ fn shares(
     auto_topics: &Arc<AutoTopics>,
 ) -> (Arc<ShareCoordinator>, Arc<SharePartitions>) {
     let log = Arc::new(InternalTopic::new(SHARE_STATE_TOPIC, replicas.clone(), &metadata.leniency));
-    let now = settings.load();
-    let states = ShareCoordinator::new(share_state_config(&now), log, metadata.clone());
+    let current = settings.load();
+    let states = ShareCoordinator::new(share_state_config(&current), log, metadata.clone());
+
     let peers = || Peers::new(config.asker(), "share-states", settings.clone(), metadata.clone());
-    let around = share::Dependencies {
+
+    let dependencies = share::Dependencies {
         dead_letter_queues: share::DeadLetterQueues::new(
             peers(),
             (settings.clone(), settings_source.clone()),
@@ -575,14 +654,15 @@ fn shares(
         replicas: replicas.clone(),
         metadata: metadata.clone(),
         settings: settings_source.clone(),
-        max_sessions: usize::try_from(now.group_share_max_share_sessions).unwrap_or(0),
+        max_sessions: usize::try_from(current.group_share_max_share_sessions).unwrap_or(0),
     };
-    (states, SharePartitions::new(around))
+    (states, SharePartitions::new(dependencies))
 }
 
-/// Applies the metadata up to the broker's own registration as one change. States in
-/// between may contradict the logs on this broker. For example, a replica may have led
-/// in an epoch before the last epoch of its log. It would then remove the later epochs.
+/// Applies the metadata up to `offset`, the broker's own registration, as a single delta.
+///
+/// Intermediate states may contradict the logs on this broker. For example, replaying an old leader epoch
+/// would make a replica discard the later epochs of its log.
 async fn catch_up(
     ctx: &Arc<Context>,
     source: &mut dyn MetadataSource,
@@ -590,12 +670,14 @@ async fn catch_up(
     offset: i64,
 ) -> Result<(), StartError> {
     applier::follow_settings(ctx);
+
     while backlog.image().map_or(-1, |image| image.provenance.last_offset) < offset {
         backlog.push(source.next().await.ok_or(StartError::NoMetadata)?);
     }
+
     if let Some(change) = backlog.into_change() {
         tokio::task::block_in_place(|| {
-            // Up to this point, the logs are unchanged since the last stop.
+            // Until now, the logs have not changed since the last shutdown.
             remove_marks(&ctx.replicas);
             applier::apply(ctx, &change);
         });
@@ -611,21 +693,24 @@ fn start_background(
     task_receivers: TaskReceivers,
     control: &Handle,
 ) {
+    // The metadata applier. While some logs could not be created, it also retries them periodically.
     let cancelled = background.cancelled();
     let applier_ctx = ctx.clone();
     background.spawn(async move {
-        let mut again = tokio::time::interval(LOG_CREATION_RETRY_INTERVAL);
-        again.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut retry = tokio::time::interval(LOG_CREATION_RETRY_INTERVAL);
+        retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let delta = tokio::select! {
-                () = cancelled.cancelled() => return,
-                delta = source.next() => delta,
-                _ = again.tick(), if applier_ctx.replicas.lacks_logs() => Some(applier::all(&applier_ctx)),
-            };
+                            () = cancelled.cancelled() => return,
+                            delta = source.next() => delta,
+            _ = retry.tick(), if applier_ctx.replicas.lacks_logs() => Some(applier::all(&applier_ctx)),
+                        };
             let Some(delta) = delta else { return };
             applier::apply_aside(&applier_ctx, &delta).await;
         }
     });
+
+    // Log maintenance and log directories.
     let cancelled = background.cancelled();
     background.spawn(maintenance::run(
         ctx.clone(),
@@ -639,6 +724,8 @@ fn start_background(
         background.cancelled(),
     ));
     background.spawn(log_dir_moves::run(ctx.clone(), task_receivers.moves, background.cancelled()));
+
+    // Replication.
     background.spawn(controller_requests::run(
         ctx.clone(),
         task_receivers.isr_proposals,
@@ -647,26 +734,35 @@ fn start_background(
     background.spawn(replica_fetcher::run(ctx.clone(), task_receivers.follow_orders, background.clone()));
     background.spawn(leader_recovery::run(ctx.clone(), task_receivers.recoveries, background.cancelled()));
     background.spawn(isr_proposals::watch_lag(ctx.clone(), background.cancelled()));
+
+    // Compaction, fsyncs and free space.
     background.spawn(cleaner::run(ctx.clone(), background.clone()));
     background.spawn(group_commit::run(ctx.replicas.clone(), task_receivers.syncs, background.clone()));
     for log_dir in 0..ctx.replicas.dirs().len() {
         background.spawn(free_space::run(ctx.replicas.clone(), log_dir, background.cancelled()));
     }
     background.spawn(maintenance::flush_by_time(ctx.clone(), background.cancelled()));
-    let (lifecycle, cancelled) = (lifecycle.clone(), background.cancelled());
+
+    // Heartbeats use the control runtime, so that a stalled data disk cannot cost the broker its session.
+    let lifecycle = lifecycle.clone();
+    let cancelled = background.cancelled();
     background.spawn_on(async move { lifecycle.keep_alive(cancelled).await }, control);
+
+    // The coordinators and share partitions.
     background.spawn(ctx.groups.clone().run(background.cancelled()));
     background.spawn(ctx.transactions.clone().run(background.cancelled()));
     background.spawn(ctx.share_states.clone().run(background.cancelled()));
     background.spawn(ctx.shares.clone().run(background.cancelled()));
 }
 
-/// Serves the bound listeners, if they are not served yet.
+/// Starts serving the bound listeners. Does nothing for `None`, which means that they are served already.
 fn serve(ctx: &Arc<Context>, bound: Option<BoundListeners>, serving: &Tasks) {
     let Some(BoundListeners { listeners, front }) = bound else { return };
     let service = Arc::new(BrokerService { ctx: ctx.clone() });
     for (listener, config) in listeners.into_iter().zip(&ctx.config.listeners) {
-        let (name, service, bounds) = (config.name.as_str().into(), service.clone(), ctx.bounds.clone());
+        let name = config.name.as_str().into();
+        let service = service.clone();
+        let bounds = ctx.bounds.clone();
         match &front {
             Some(front) => front.serve(listener, name, service, bounds, serving),
             None => drop(serving.spawn(listener.serve(name, service, bounds, serving.clone()))),
@@ -674,22 +770,25 @@ fn serve(ctx: &Arc<Context>, bound: Option<BoundListeners>, serving: &Tasks) {
     }
 }
 
-/// How often the broker tries again to create logs that failed because there were too many open files.
+/// How often the broker retries creating logs after it has run out of file descriptors.
 const LOG_CREATION_RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// If a directory does not respond for this long while the node stops, the node gives it up.
+/// A directory that stays stalled for this long during shutdown is taken offline.
 const DIR_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Flushes and closes every log. Then writes the clean-shutdown mark to every directory that works.
+/// Flushes and closes every log, and then writes the clean shutdown marker to every online directory.
 fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
-    for at in (0..replicas.dirs().len()).filter(|at| replicas.stall_detector().hangs(*at, DIR_STALL_TIMEOUT))
-    {
-        // The directory may never respond again. It must not get the mark of a clean shutdown.
-        replicas.dir_failed(at, &"it does not respond");
+    // A stalled directory may never respond again, and must not get a clean shutdown marker.
+    for at in 0..replicas.dirs().len() {
+        if replicas.stall_detector().hangs(at, DIR_STALL_TIMEOUT) {
+            replicas.dir_failed(at, &"it does not respond");
+        }
     }
+
+    // Nothing may open a log or append to one after the flush, not even a request that is still running.
     replicas.stop_opening();
     let partitions = replicas.all();
-    // A request that is still running must not append to a log after its flush.
     partitions.iter().for_each(|partition| partition.resign());
+
     for (at, dir) in replicas.dirs().iter().enumerate() {
         let here: Vec<_> = partitions.iter().filter(|p| p.log_dir() == at && !p.is_offline()).collect();
         let closed = close_dir(&dir.dir, &here).and_then(|()| Ok(replicas.close_unclaimed(at)?));
@@ -702,20 +801,23 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
             replicas.dir_failed(copy.to, &error);
         }
     }
+
+    // The marker comes last, because it vouches for the logs and the checkpoints.
     replicas.write_last_checkpoints();
     in_each_dir(replicas, |dir| dir.write_clean_shutdown(broker_epoch));
 }
 
-/// Removes the clean-shutdown marks, before the logs change.
+/// Removes the clean shutdown markers, before any log is modified.
 fn remove_marks(replicas: &ReplicaManager) {
     in_each_dir(replicas, LogDir::remove_clean_shutdown);
     if replicas.has_lost_records {
-        // New records must not count as synced because a longer log once had their offsets.
+        // Lower the recovery points now. Otherwise new records at the lost offsets would be considered
+        // synced.
         replicas.write_checkpoints();
     }
 }
 
-/// Writes the newest broker epoch to the clean-shutdown marks that still exist.
+/// Updates the broker epoch in the clean shutdown markers that still exist.
 fn renew_marks(replicas: &ReplicaManager, broker_epoch: i64) {
     in_each_dir(replicas, |dir| match dir.clean_shutdown()? {
         Some(_) => dir.write_clean_shutdown(broker_epoch),
@@ -723,7 +825,7 @@ fn renew_marks(replicas: &ReplicaManager, broker_epoch: i64) {
     });
 }
 
-/// Calls `work` for every directory that works. If it fails, the directory goes offline.
+/// Calls `work` for every online directory, and takes the directory offline if it fails.
 fn in_each_dir(replicas: &ReplicaManager, work: impl Fn(&LogDir) -> Result<(), DirError>) {
     for (at, dir) in replicas.dirs().iter().enumerate().filter(|(_, dir)| !dir.is_offline()) {
         let _wait = DiskWait::at(dir.dir.path());
@@ -742,9 +844,14 @@ fn close_dir(dir: &LogDir, partitions: &[&Arc<Partition>]) -> Result<(), DirErro
 
     for partition in partitions {
         let log = &mut partition.lock().log;
-        // A link may lead to another file system.
-        if log.has_unsynced_files() && log.dir().is_symlink() { log.close()? } else { log.seal()? }
+        if log.has_unsynced_files() && log.dir().is_symlink() {
+            // The link may lead to another file system, which the sync below would miss.
+            log.close()?;
+        } else {
+            log.seal()?;
+        }
     }
+
     dir.sync_filesystem()?;
     partitions.iter().for_each(|p| p.lock().log.set_flushed());
     Ok(())

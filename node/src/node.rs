@@ -1,12 +1,13 @@
-//! A running node: it starts its parts in this order, and stops them in the reverse order.
+//! Runs a node. It starts its components in this order, and stops them in reverse.
 //!
 //! ```text
 //!   directories locked ─▶ controller ─▶ broker registers, catches up, is unfenced ─▶ "Kafka Server started"
-//!   signal ─▶ broker leaves in order, flushes, marks its directories clean ─▶ controller ─▶ locks released
+//!   signal ─▶ broker shuts down, flushes, marks its directories clean ─▶ controller ─▶ locks released
 //! ```
 //!
-//! A large tokio runtime serves the connections and their file IO. The heartbeats, Raft and the controller's loop have small
-//! ones of their own. So a slow data disk cannot cost the node its leadership.
+//! A large tokio runtime serves the connections and their file IO. Heartbeats, Raft and the controller's
+//! event loop have small runtimes of their own, so a slow data disk cannot cost the node its session or its
+//! quorum leadership.
 
 pub(crate) mod controller_role;
 pub(crate) mod dashboard_feed;
@@ -45,19 +46,19 @@ use crate::observe::{ObserveError, Observed, Observer};
 use crate::process::limits;
 use crate::process::signals::{Signals, Stop};
 
-/// How long connections to the controller may take to end. Then they are cut.
+/// How long connections to the controller may take to close at shutdown, before they are aborted.
 const STOP_GRACE: Duration = Duration::from_secs(1);
 
 /// Why a node failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NodeError {
-    /// The system provides no thread or signal handler.
+    /// A thread or a signal handler could not be created.
     #[error("the runtime cannot be started: {0}")]
     Runtime(#[from] io::Error),
     /// The metrics listener does not start.
     #[error(transparent)]
     Observe(#[from] ObserveError),
-    /// A listener cannot be protected as configured.
+    /// The TLS or SASL configuration of a listener is invalid.
     #[error("{0}")]
     Security(String),
     /// A port cannot be bound.
@@ -85,11 +86,11 @@ pub(crate) enum Cluster {
     ZooKeeper(Box<(Joining, ZooKeeperConfig)>),
 }
 
-/// What tells a node to stop in order.
+/// The source of a request to shut down cleanly.
 enum StopSignal {
     /// The node has the process to itself.
     Signals(Signals),
-    /// It is one of a cluster that is steered.
+    /// The node is part of a `dev` cluster, whose control API stops it.
     Steering(CancellationToken),
 }
 
@@ -121,7 +122,8 @@ pub(crate) fn random_id() -> Uuid {
     }
 }
 
-/// Runs a node until it is told to stop, and stops it in good order. With a `slot`, that has its ports and steers it.
+/// Runs a node until it is told to stop, and then shuts it down cleanly. Under `dev`, `slot` provides its
+/// ports and connects it to the control API.
 ///
 /// # Errors
 ///
@@ -135,18 +137,20 @@ pub(crate) fn run(
 ) -> Result<Stop, NodeError> {
     let control = runtime("minikafka-control", 1)?;
     let data = runtime("minikafka-data", broker::serving_threads())?;
+
     let probe = Probe::new(!own.metrics.is_empty());
-    let observed = || {
-        Observed::new(probe.clone(), config.is_broker, data.handle().clone(), control.handle().clone())
-            .with_voters(&config)
+    let observer = if own.metrics.is_empty() {
+        None
+    } else {
+        let observed =
+            Observed::new(probe.clone(), config.is_broker, data.handle().clone(), control.handle().clone());
+        Some(Observer::start(&own.metrics, observed.with_voters(&config))?)
     };
-    let observer = match own.metrics.as_slice() {
-        [] => None,
-        listeners => Some(Observer::start(listeners, observed())?),
-    };
+
     let context = NodeContext { control: control.handle(), probe, observer, own, slot };
     let stop =
         net::process::block_on(&data, serve(&config, dirs, cluster, context)).unwrap_or(Ok(Stop::Terminate));
+
     data.shutdown_background();
     control.shutdown_background();
     stop
@@ -156,7 +160,7 @@ fn runtime(name: &str, threads: usize) -> io::Result<Runtime> {
     net::process::runtime(Builder::new_multi_thread().thread_name(name).worker_threads(threads))
 }
 
-/// What a node has besides its configuration and its data.
+/// The process resources that a node uses, besides its configuration and its data.
 struct NodeContext<'a> {
     /// The runtime for Raft, the controller and heartbeats.
     control: &'a Handle,
@@ -166,17 +170,18 @@ struct NodeContext<'a> {
     slot: Option<&'a Arc<Slot>>,
 }
 
-/// The controller of a node, and the broker's way to the cluster.
+/// A node's controller, and the broker's connections to the active controller and the metadata.
 struct ControllerParts {
     handle: ControllerHandle,
     channel: Arc<dyn ControllerChannel>,
     metadata: Box<dyn MetadataSource>,
     /// The listeners of the controller. In ZooKeeper mode there are none.
     tasks: Tasks,
-    /// The registration in ZooKeeper, and what the controller tells the broker. `None` in KRaft mode.
+    /// The broker's registration in ZooKeeper, and the metadata from control requests. `None` in KRaft mode.
     member: Option<(ZkBroker, ZkMetadata)>,
 }
 
+/// Starts the controller and the broker, waits for a reason to stop, and shuts them down.
 async fn serve(
     config: &NodeConfig,
     dirs: OpenDirs,
@@ -188,41 +193,41 @@ async fn serve(
         Some(slot) => StopSignal::Steering(slot.stop_signal()),
         None => StopSignal::Signals(Signals::new()?),
     };
+
     let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
     let security = NodeSecurity::read(config, &java_options).map_err(NodeError::Security)?;
     let capacity = slot.map_or_else(limits::capacity, |slot| limits::shared_capacity(slot.cluster_size()));
     let mut broker_config = broker_config(config, &dirs, &security, capacity, own);
     own.certificate_watcher.iter().for_each(|watcher| watcher.start(&broker_config.stores));
     let bound = bind_broker(&mut broker_config, slot).await?;
-    let controlling = match cluster {
+
+    let controller = match cluster {
         Cluster::KRaft => {
             control_with_raft(config, &dirs, &mut broker_config, &security, control, slot).await?
         }
         Cluster::ZooKeeper(cluster) => {
-            let (joining, zookeeper) = *cluster;
-            let to_brokers = security.to_brokers.clone();
-            let joined =
-                zookeeper_mode::start(joining, config, &zookeeper, &dirs.cluster_id, to_brokers, slot);
-            let Joined { handle, member, channel, zk_metadata } = joined.await?;
-            let (metadata, tasks) = (zk_metadata.source(), Tasks::new());
-            ControllerParts { handle, channel, metadata, tasks, member: Some((member, zk_metadata)) }
+            control_with_zookeeper(config, &dirs, *cluster, &security, slot).await?
         }
     };
-    let ControllerParts { handle, channel, mut metadata, tasks: controller_tasks, member } = controlling;
+    let ControllerParts { handle, channel, mut metadata, tasks: controller_tasks, member } = controller;
     if let Some(slot) = slot {
         metadata = dashboard_feed::tell(slot.clone(), metadata);
     }
     let (member, zk_metadata) = member.unzip();
     observer.iter().for_each(|observer| observer.set_controller(handle.clone()));
+
+    // The broker takes over the directory locks. A node that is only a controller keeps them here.
     let OpenDirs { dirs, separate_metadata_dir, .. } = dirs;
     let mut ended = handle.ended();
-    // A node that is only a controller keeps the locks here.
-    let (mut broker, mut held) = (None, Vec::new());
+    let mut broker = None;
+    let mut held = Vec::new();
     if config.is_broker {
         let locked = dirs.into_iter().map(|(dir, id)| LockedDir { dir, id }).collect();
-        let (control, cancel) = (control.clone(), CancellationToken::new());
+        let control = control.clone();
+        let cancel = CancellationToken::new();
         let context = NodeServices { channel, metadata, zk_metadata, control, probe, cancel: cancel.clone() };
-        // Boxed, because the future of the start is larger than everything after it.
+
+        // Boxed, because the startup future is larger than everything that comes after it.
         let starting = Box::pin(Broker::start(broker_config, bound, locked, context));
         match start_broker(starting, cancel, &mut stops, &mut ended).await? {
             ControlFlow::Continue(started) => broker = Some(started),
@@ -235,24 +240,29 @@ async fn serve(
         held = dirs;
     }
     announce(config, broker.as_ref(), observer.as_ref(), &handle, slot);
+
+    // Run until a signal or a fatal error.
     let stop = tokio::select! {
         stop = stops.next() => Ok(stop),
         failed = ended.wait_for(Option::is_some) => Err(controller_failure(failed.ok().as_deref())),
         () = dirs_failed(broker.as_ref()) => Err(NodeError::NoLogDir),
         never = limits::give_back_memory(broker.as_ref()) => match never {},
     };
+
     if let Some(broker) = broker {
-        // In ZooKeeper mode, other nodes look at connections that end, and take over the roles of a node that is gone. So this
-        // node gives up its roles before its connections.
+        // In ZooKeeper mode, other nodes treat closed connections as a sign that this node has died, and take
+        // over its roles. So it must give up its roles before it closes its connections.
         if member.is_some() && broker.hand_over().await {
-            // The call below returns the same result.
+            // Any error is returned again by the second call below.
             let _ = stop_controller(&handle, member.as_ref()).await;
         }
         broker.stop().await;
     }
-    // Only now, because a leader hands over its leadership while it still answers its followers.
+
+    // The controller stops last, because the broker needs it to move its leaderships.
     let left = stop_controller(&handle, member.as_ref()).await;
     controller_tasks.stop(STOP_GRACE).await;
+
     drop((held, separate_metadata_dir));
     left.and(stop)
 }
@@ -265,6 +275,28 @@ async fn stop_controller(handle: &ControllerHandle, member: Option<&ZkBroker>) -
     handle.stop().await.map_err(|error| NodeError::ControllerFailed(error.to_string()))
 }
 
+/// Starts the controller in ZooKeeper mode.
+async fn control_with_zookeeper(
+    config: &NodeConfig,
+    dirs: &OpenDirs,
+    (joining, zookeeper): (Joining, ZooKeeperConfig),
+    security: &NodeSecurity,
+    slot: Option<&Arc<Slot>>,
+) -> Result<ControllerParts, NodeError> {
+    let to_brokers = security.to_brokers.clone();
+    let Joined { handle, member, channel, zk_metadata } =
+        zookeeper_mode::start(joining, config, &zookeeper, &dirs.cluster_id, to_brokers, slot).await?;
+
+    let metadata = zk_metadata.source();
+    Ok(ControllerParts {
+        handle,
+        channel,
+        metadata,
+        tasks: Tasks::new(),
+        member: Some((member, zk_metadata)),
+    })
+}
+
 /// Starts the Raft node, and the controller if the node has this role.
 async fn control_with_raft(
     config: &NodeConfig,
@@ -274,12 +306,15 @@ async fn control_with_raft(
     control: &Handle,
     slot: Option<&Arc<Slot>>,
 ) -> Result<ControllerParts, NodeError> {
+    // The controller listeners have their own limits, so that nodes can reach the controller even if clients
+    // have used up the broker's connections.
     let names: Vec<String> = config.controller_listeners().map(|listener| listener.name.clone()).collect();
-    // Nodes must reach the controller even if clients have used up the brokers' connections.
     let capacity = broker::Capacity { shared_files: None, ..broker_config.capacity };
     let memory = broker_config.memory.clone();
     let controller_bounds = broker::bounds(&Layers::of(&config.properties), &names, None, capacity, memory);
+
     let (controller_listeners, endpoints) = bind_controller(config, security, control, slot).await?;
+
     let incarnation_id = random_id();
     broker_config.incarnation_id = incarnation_id;
     let leniency = slot.map(|slot| slot.leniency()).unwrap_or_default();
@@ -296,22 +331,25 @@ async fn control_with_raft(
         reset_epochs: slot.map(|slot| slot.reset_epochs()).unwrap_or_default(),
     })?;
     drop(wait);
+
     let tasks = serve_controller(&handle, controller_listeners, &controller_bounds, control);
     for stores in broker_config.stores.iter().filter(|stores| stores.is_of_controllers) {
-        let (fixed, deltas) = (broker_config.properties.clone(), handle.subscribe());
+        let fixed = broker_config.properties.clone();
+        let deltas = handle.subscribe();
         tasks.spawn_on(
             renew_certificates(stores.clone(), config.node_id, fixed, deltas, tasks.clone()),
             control,
         );
     }
+
     let settings = BrokerSettings::of(&Layers::of(&config.properties));
     let channel = Arc::new(controller_link(&handle, &settings, control, leniency));
     let metadata = Box::new(LocalMetadata(handle.subscribe()));
     Ok(ControllerParts { handle, channel, metadata, tasks, member: None })
 }
 
-/// Waits until the broker has started. If the node has to stop before that, the broker first leaves
-/// its directories in order.
+/// Waits until the broker has started. Returns `Break` if the node must stop before that, once the broker has
+/// closed its directories cleanly.
 async fn start_broker(
     mut starting: Pin<Box<impl Future<Output = Result<Broker, broker::StartError>>>>,
     cancel: CancellationToken,
@@ -323,6 +361,8 @@ async fn start_broker(
         stop = stops.next() => Ok(stop),
         failed = ended.wait_for(Option::is_some) => Err(controller_failure(failed.ok().as_deref())),
     };
+
+    // The startup may still succeed before it sees the cancellation.
     cancel.cancel();
     if let Ok(broker) = starting.await {
         broker.stop().await;
@@ -415,7 +455,7 @@ fn broker_config(
     }
 }
 
-/// The host for others to reach a listener. An empty host stands for this machine's name.
+/// The host name to advertise for a listener. An empty host means this machine's name.
 fn reachable_host(host: &str) -> String {
     static MACHINE: LazyLock<String> = LazyLock::new(net::canonical_host_name);
     if host.is_empty() { MACHINE.clone() } else { host.to_owned() }
@@ -443,7 +483,9 @@ async fn bind_controller(
     let mut listeners = Vec::new();
     let mut endpoints = config.advertised_controller_listeners.clone();
     for endpoint in config.controller_listeners() {
-        let (host, port) = (endpoint.host.clone(), endpoint.port);
+        // Bind on the control runtime, which will serve the connections.
+        let host = endpoint.host.clone();
+        let port = endpoint.port;
         let bound = match slot {
             Some(slot) => slot.listener(&endpoint.name, (&host, port), false).await?,
             None => control
@@ -451,11 +493,13 @@ async fn bind_controller(
                 .await
                 .map_err(io::Error::other)??,
         };
+
         for advertised in endpoints.iter_mut().filter(|a| a.name == endpoint.name && a.port == 0) {
             advertised.port = bound.address().port();
         }
         listeners.push((endpoint.name.clone(), bound.protected(security.of_listener(&endpoint.name))));
     }
+
     endpoints.iter_mut().for_each(|e| e.host = reachable_host(&e.host));
     Ok((listeners, endpoints))
 }
@@ -475,8 +519,8 @@ fn serve_controller(
     tasks
 }
 
-/// Logs the lines that programs wait for, such as Testcontainers. The last line is for people: with several nodes in
-/// the process, it appears once for all of them.
+/// Logs the startup lines that tools such as Testcontainers wait for, and then the bootstrap address. Under
+/// `dev`, the address is reported to the slot instead, and logged once for the whole cluster.
 fn announce(
     config: &NodeConfig,
     broker: Option<&Broker>,
@@ -484,7 +528,8 @@ fn announce(
     controller: &ControllerHandle,
     slot: Option<&Arc<Slot>>,
 ) {
-    let (node_id, listeners) = (config.node_id, broker.map(Broker::listeners));
+    let node_id = config.node_id;
+    let listeners = broker.map(Broker::listeners);
     if listeners.is_some() && config.mode == Mode::KRaft {
         tracing::info!(
             target: "kafka.server.BrokerLifecycleManager",
@@ -500,19 +545,21 @@ fn announce(
             "[KafkaRaftServer nodeId={node_id}] Kafka Server started"
         );
     }
+
     if let Some(address) = observer.and_then(Observer::address) {
         tracing::info!(target: "minikafka", "Metrics: http://{address}/metrics, health: http://{address}/health/ready");
     }
-    let address = |(host, port): &(String, u16)| match host.contains(':') {
-        true => format!("[{host}]:{port}"),
-        false => format!("{host}:{port}"),
+
+    let address = |(host, port): &(String, u16)| {
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
     };
     let addresses: Vec<String> =
         listeners.into_iter().flatten().filter_map(|l| l.advertised.as_ref()).map(address).collect();
     match (broker, slot) {
         (Some(broker), Some(slot)) => {
             let rack = config.properties.value("broker.rack").map(|rack| rack.to_string());
-            let (controller, runtime) = (controller.clone(), Handle::current());
+            let controller = controller.clone();
+            let runtime = Handle::current();
             slot.ready(Running { broker: broker.service(), controller, runtime, addresses, rack });
         }
         (Some(_), None) => tell_addresses(&addresses.join(",")),

@@ -1,4 +1,4 @@
-//! An observer's view of a broker: the progress of its start, whether clients may connect, and its counters.
+//! A broker's status for monitoring: its startup progress, its readiness for clients, and its metrics.
 //!
 //! A probe outlives its broker, and does not keep any part of the broker alive. It computes every value on request.
 
@@ -18,7 +18,7 @@ use crate::replica::partition::Partition;
 use crate::replica::stall_detector::HUNG_AFTER;
 use crate::server::request_metrics;
 
-/// The stage in the life of a broker.
+/// A stage in the lifecycle of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Stage {
@@ -34,11 +34,11 @@ pub enum Stage {
     Unfencing,
     /// The broker serves clients.
     Running,
-    /// The broker no longer serves clients.
+    /// The broker is shutting down.
     Stopping,
 }
 
-/// A transaction counts as late when it is open for this time longer than any transaction may be.
+/// A transaction is late once it has been open for this much longer than `transaction.max.timeout.ms`.
 const LATE_TRANSACTION_MS: i64 = 5 * 60 * 1_000;
 
 const STAGES: [Stage; 7] = [
@@ -58,16 +58,16 @@ pub struct Probe {
     metrics: Arc<Metrics>,
 }
 
-/// All counters of a broker at one time.
+/// A snapshot of a broker's metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
     /// The replicas on this node, sorted by topic and partition.
     pub partitions: Vec<PartitionSnapshot>,
     /// The traffic of the replicas on this node, by topic.
     pub topics: BTreeMap<Arc<str>, FlowCounts>,
-    /// The total traffic. It includes replicas that are no longer on this node.
+    /// The total traffic, including that of replicas that have been removed from this node.
     pub traffic: FlowCounts,
-    /// Partitions that this broker leads and whose replicas are being moved.
+    /// The number of partitions that this broker leads and that are being reassigned.
     pub reassigning: usize,
     /// The log directories.
     pub dirs: Vec<DirSnapshot>,
@@ -106,17 +106,17 @@ pub struct PartitionSnapshot {
     pub is_leader: bool,
     /// Whether the replica's log directory has failed.
     pub is_offline: bool,
-    /// The number of replicas in the in-sync set.
+    /// The size of the ISR.
     pub in_sync: usize,
     /// The number of replicas.
     pub replicas: usize,
     /// `min.insync.replicas`, but not more than the number of replicas.
     pub min_in_sync: usize,
-    /// The first offset.
+    /// The log start offset.
     pub log_start: i64,
     /// The high watermark.
     pub high_watermark: i64,
-    /// The next offset.
+    /// The log end offset.
     pub log_end: i64,
     /// How many committed records a follower lacked at its last fetch.
     pub lag: i64,
@@ -126,7 +126,7 @@ pub struct PartitionSnapshot {
     pub segments: usize,
     /// The number of known producers.
     pub producers: usize,
-    /// The last sign of life of the producer with the oldest open transaction, in ms since 1970.
+    /// When the producer with the oldest open transaction last wrote, in ms since 1970.
     pub oldest_transaction_ms: Option<i64>,
 }
 
@@ -167,7 +167,8 @@ impl Stage {
 }
 
 impl Probe {
-    /// Creates a probe for a broker that will start. `is_scraped` is true if the counters may be read.
+    /// Creates a probe for a broker that is about to start. `is_scraped` says whether anything will read its
+    /// metrics.
     pub fn new(is_scraped: bool) -> Arc<Self> {
         Arc::new(Self {
             stage: AtomicU8::new(0),
@@ -185,7 +186,7 @@ impl Probe {
     }
 
     pub(crate) fn attach(&self, ctx: &Arc<Context>) {
-        // A probe belongs to one broker, so this is the first call.
+        // A probe belongs to one broker, so the context is not set yet.
         let _ = self.ctx.set(Arc::downgrade(ctx));
         self.enter(Stage::CatchingUp);
     }
@@ -206,17 +207,18 @@ impl Probe {
         }
     }
 
-    /// The reasons why clients should not connect. Empty if they may. This does
-    /// not check whether the metadata is late: see [`Probe::wait_for_metadata`].
+    /// The reasons why the broker is not ready for clients, or an empty list. Metadata lag is checked
+    /// separately, with [`Probe::wait_for_metadata`].
     ///
-    /// After the broker was unfenced, only the state of this node counts. Otherwise, if the controllers
-    /// were down or unreachable, all brokers of the cluster would go out of service at once.
+    /// Once the broker has been unfenced, only its local state matters. Otherwise, an outage of the
+    /// controllers would take all brokers out of service at once.
     pub fn unready(&self) -> Vec<String> {
         let stage = self.stage();
         let mut reasons = Vec::new();
         if stage != Stage::Running {
             reasons.push(format!("the broker is {}", stage.name()));
         }
+
         let Some(ctx) = self.ctx() else { return reasons };
         let image = ctx.metadata.image();
         match image.cluster.broker(ctx.config.node_id) {
@@ -226,12 +228,15 @@ impl Probe {
             }
             Some(_) => {}
         }
-        let (here, wanted) = (ctx.replicas.count(), image.topics.counts().of(ctx.config.node_id).replicas);
+
+        let loaded = ctx.replicas.count();
+        let assigned = image.topics.counts().of(ctx.config.node_id).replicas;
         match ctx.replicas.unavailable() {
-            0 if here < wanted => reasons.push(format!("{} of {wanted} replicas are loaded", here)),
+            0 if loaded < assigned => reasons.push(format!("{loaded} of {assigned} replicas are loaded")),
             0 => {}
             missing => reasons.push(format!("{missing} replicas could not be opened")),
         }
+
         for (at, dir) in ctx.replicas.dirs().iter().enumerate() {
             let path = dir.absolute_path();
             if dir.is_offline() {
@@ -248,6 +253,7 @@ impl Probe {
     pub fn replicas_out_of_sync(&self) -> usize {
         let Some(ctx) = self.ctx() else { return 0 };
         let (image, id) = (ctx.metadata.image(), ctx.config.node_id);
+
         let partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
         partitions
             .filter(|p| p.replicas.contains(&id) && !p.adding_replicas.contains(&id))
@@ -270,8 +276,8 @@ impl Probe {
         self.metrics.connections()
     }
 
-    /// All other counters. `None` before the logs are loaded and after
-    /// the end of the broker. This locks every replica for a moment.
+    /// All other metrics. `None` before the logs are loaded and after the broker has stopped. Briefly locks
+    /// every replica.
     pub fn snapshot(&self) -> Option<Snapshot> {
         let ctx = self.ctx()?;
         let mut snapshot = Snapshot { traffic: ctx.replicas.elsewhere.counts(), ..Snapshot::default() };
@@ -281,9 +287,11 @@ impl Probe {
             snapshot.topics.entry(partition.name.topic.clone()).or_default().add(&counts);
             snapshot.partitions.extend(PartitionSnapshot::of(&partition));
         }
+
         snapshot.partitions.sort_unstable_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
         snapshot.dirs = ctx.replicas.dirs().iter().map(DirSnapshot::of).collect();
         snapshot.dirs.extend(ctx.replicas.unreadable_dirs.iter().cloned().map(DirSnapshot::unreadable));
+
         snapshot.fetch_sessions = ctx.sessions.size();
         snapshot.fetch_session_evictions = ctx.sessions.evictions();
         snapshot.groups = ctx.groups.counts();
@@ -293,6 +301,7 @@ impl Probe {
         snapshot.waiting_fetches = self.metrics.waiting(ApiKey::FETCH);
         snapshot.request_memory = (ctx.config.memory.used(), ctx.config.memory.limit());
         snapshot.cleaning = self.metrics.cleaning.counts();
+
         let image = ctx.metadata.image();
         snapshot.reassigning = image.topics.counts().of(ctx.config.node_id).reassigning;
         snapshot.applied_offset = image.provenance.last_offset;
