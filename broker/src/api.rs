@@ -1,5 +1,5 @@
-//! All APIs of a broker's listener. One table has every API that
-//! is served, its handler, and the error codes in its response.
+//! The APIs that a broker serves. One table lists each API with its authorization, its handler, and the error
+//! codes in its response.
 //!
 //! A new API needs a file with its handler and a row in the table. CONTRIBUTING.md lists the steps.
 //!
@@ -66,10 +66,12 @@ pub(crate) struct Api {
     refuse: injected_errors::Refuse,
 }
 
-/// How much work a request may cause. Requests with much work run on a few extra threads ([`crate::limits::heavy_requests`]).
+/// How much work a request may cause. Expensive requests run on a few extra threads
+/// ([`crate::limits::heavy_requests`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Work {
-    /// The bytes are records. They are no work unless they must be unpacked ([`crate::limits::decompression`]).
+    /// The request consists of records, which are cheap unless they must be decompressed
+    /// ([`crate::limits::decompression`]).
     Records,
     /// The work depends on the size of the request.
     BySize,
@@ -77,7 +79,7 @@ enum Work {
     Heavy,
 }
 
-/// A request of this size or more causes much work. It may name some thousand partitions.
+/// A request of at least this size is considered expensive, because it may name thousands of partitions.
 const HEAVY_REQUEST_BYTES: usize = 128 * 1024;
 
 impl Work {
@@ -91,29 +93,38 @@ impl Work {
 }
 
 enum Handler {
-    /// Like `ByHand`, but the handler also checks the form of the request, and refuses it for a test.
+    /// Like `ByHand`, but the handler also validates the request's bytes and applies injected errors itself.
     InPlace(fn(Request<'_>, &mut Outbox) -> RequestOutcome),
-    /// Reads the request in the connection's buffer, writes the
-    /// response field by field, and notes the error codes itself.
+    /// Reads the request in the connection's buffer, writes the response field by field, and records its
+    /// error codes.
     ByHand(fn(Request<'_>, &mut Outbox) -> RequestOutcome),
+    /// Takes a decoded request, and returns a response to encode.
     Decoded(fn(Call, &mut Outbox) -> RequestOutcome),
 }
 
-/// The columns of the table:
+/// Builds a table of APIs. Each row has these columns:
 ///
-/// - the key;
-/// - how much [`Work`] a request may cause;
-/// - in brackets, what the client needs: a function of [`authorize`]; `handler` if the handler itself authorizes it,
-///   `controller` if the controller does; `cluster_action` for requests of brokers to the controller; or `nothing`.
-///   A second function takes out single partitions or topics that a test refuses. After `by_name:`, both get the names
-///   of topics that the request has ids of ([`topic_ids`]);
-/// - the handler, called by one of the methods of [`Call`]: `now` and `later` pass the broker, the client and the
-///   request; `group` passes the group coordinator, the client and the request; `controller` forwards the frame
-///   unchanged, and the type in brackets is that of the response. Only in ZooKeeper mode: `control` passes the parts that
-///   apply control requests, and `controller_here` forwards the frame to the controller in this process;
-/// - the error codes in the response, for the metrics. They are the codes that Apache Kafka counts.
+/// 1. The API key.
+/// 2. How much [`Work`] a request may cause.
+/// 3. In brackets, the authorization. This is a function of [`authorize`], or one of these words:
+///    - `handler`: the handler authorizes the request itself.
+///    - `controller`: the controller authorizes it.
+///    - `cluster_action`: a broker's request to the controller, which needs ClusterAction.
+///    - `nothing`: no permission is needed.
 ///
-/// The response that refuses a whole request is the constant of [`injected_errors`] that has the name of the key.
+///    An optional second function removes the partitions or topics that have an injected error. With the prefix
+///    `by_name:`, topic ids are resolved to names before either function runs ([`topic_ids`]).
+/// 4. The handler, wrapped in the method of [`Call`] that invokes it:
+///    - `now` and `later` pass the broker, the client and the request to a synchronous or asynchronous handler.
+///    - `group` passes the group coordinator, the client and the request.
+///    - `controller` forwards the frame unchanged, and takes the type of the response.
+///    - `control` (ZooKeeper mode) passes the components that apply control requests.
+///    - `controller_here` (ZooKeeper mode) forwards the frame to the controller in this process.
+///    - `by_hand` and `in_place` bypass [`Call`]. See [`Handler`].
+/// 5. The error codes of the response for the metrics, which are the ones that Apache Kafka counts.
+///
+/// To fail a whole request with an injected error, a row uses the constant in [`injected_errors`] that is named
+/// after its key.
 macro_rules! apis {
     ($(#[$doc:meta])* $table:ident: $(
         $key:ident, $work:ident, [$($needs:tt)+],
@@ -419,7 +430,7 @@ apis! {
 }
 
 apis! {
-    /// The APIs whose version 0 has another meaning than the later ones.
+    /// The APIs whose version 0 has different semantics from their later versions.
     VERSION_0_APIS:
     LIST_OFFSETS, BySize, [handler], in_place(old_versions::list_offsets::answer);
     OFFSET_COMMIT, BySize, [authorize::groups::offset_commit, injected_errors::offset_commit],
@@ -429,8 +440,8 @@ apis! {
         |a| groups::offset_fetch::error_codes(a);
 }
 
-/// The requests that are served before the broker is ready for clients. With them, the controller and other brokers
-/// make it ready.
+/// The APIs that are served before the broker is ready for clients, because the controller and other brokers
+/// need them to bring it up.
 const SERVED_BEFORE_READY: [i16; 7] = [
     ApiKey::API_VERSIONS,
     ApiKey::LEADER_AND_ISR,
@@ -446,7 +457,8 @@ pub(crate) fn is_early(frame: &[u8]) -> bool {
     frame.first_chunk().is_none_or(|key| SERVED_BEFORE_READY.contains(&i16::from_be_bytes(*key)))
 }
 
-/// The row of an API. `None` if it is not served. Produce and Fetch are the most frequent requests, so they come first.
+/// The table row of an API, or `None` if it is not served. Produce and Fetch come first, as they are the most
+/// frequent.
 pub(crate) fn served(key: i16) -> Option<&'static Api> {
     APIS.iter().find(|api| api.key == key)
 }
@@ -461,32 +473,44 @@ pub(crate) fn dispatch(
     let Ok(header) = HeaderView::parse(frame) else {
         return RequestOutcome::Close("undecodable request header".to_owned());
     };
-    let (key, version) = (header.api_key, header.api_version);
-    let is_taken = versions::is_taken(ctx.listeners, key, version);
-    if key == ApiKey::API_VERSIONS && !is_taken {
+    let key = header.api_key;
+    let version = header.api_version;
+
+    // An unsupported version of ApiVersions still gets a response, so that the client can downgrade.
+    let is_supported = versions::is_taken(ctx.listeners, key, version);
+    if key == ApiKey::API_VERSIONS && !is_supported {
         api_versions::unsupported(ctx.listeners, header.correlation_id, out);
         return RequestOutcome::Answered;
     }
-    let Some(api) = served(key).filter(|_| is_taken) else {
+
+    let Some(api) = served(key).filter(|_| is_supported) else {
         return dispatch_old(Request { ctx, connection, header: &header, frame }, out);
     };
+
+    // Expensive requests take turns, and must not hold up the other connections of this worker.
     if api.work.is_heavy(frame.len()) {
         return ctx.heavy.run(|| api.answer(ctx, connection, &header, frame, out));
     }
     if connection.produced.unpacking.is_heavy() {
         return ctx.unpackers.run(|| api.answer(ctx, connection, &header, frame, out));
     }
+
     api.answer(ctx, connection, &header, frame, out)
 }
 
-/// Handles a request in a version that Kafka 4 has removed.
+/// Handles a request in a version that Kafka 4 has removed, or closes the connection if it is not supported
+/// at all.
 #[cold]
 fn dispatch_old(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
-    let (ctx, key, version) = (request.ctx, request.header.api_key, request.header.api_version);
-    let own = VERSION_0_APIS.iter().find(|api| version == 0 && api.key == key);
-    let Some(api) = own.or_else(|| served(key)).filter(|_| is_old(ctx.listeners, key, version)) else {
+    let ctx = request.ctx;
+    let key = request.header.api_key;
+    let version = request.header.api_version;
+    let version_0_api = VERSION_0_APIS.iter().find(|api| version == 0 && api.key == key);
+    let Some(api) = version_0_api.or_else(|| served(key)).filter(|_| is_old(ctx.listeners, key, version))
+    else {
         return RequestOutcome::Close(format!("unsupported request: API key {key} version {version}"));
     };
+
     let is_heavy = api.work.is_heavy(request.frame.len());
     let serve = |request: Request<'_>, out: &mut Outbox| {
         api.answer(request.ctx, request.connection, request.header, request.frame, out)
@@ -508,7 +532,10 @@ impl Api {
         frame: &mut [u8],
         out: &mut Outbox,
     ) -> RequestOutcome {
-        let (key, version) = (header.api_key, header.api_version);
+        let key = header.api_key;
+        let version = header.api_version;
+
+        // Validate the bytes before decoding them, and estimate how much memory the request needs while it waits.
         let checked = match self.handler {
             Handler::InPlace(_) => Ok(0),
             _ => guard::check(key, version, &frame[header.body_start..])
@@ -518,9 +545,13 @@ impl Api {
             Ok(bytes) => bytes,
             Err(e) => return old_versions::malformed(header, e),
         };
-        // What a member waits with is in the memory for members. Nobody can hurry a rebalance, so it must not end for memory.
-        let is_of_member = matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP);
-        connection.kept = Kept::bytes(if is_of_member { 0 } else { kept_bytes });
+
+        // JoinGroup and SyncGroup are charged to the memory budget for group members instead. A rebalance
+        // cannot be completed early, so they must not be ended when request memory runs short.
+        let is_rebalance = matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP);
+        connection.kept = Kept::bytes(if is_rebalance { 0 } else { kept_bytes });
+
+        // An injected error for the whole request replaces the handler.
         let request = Request { ctx, connection, header, frame };
         if let Some(refusal) = &request.connection.refusal
             && refusal.only.is_none()
@@ -529,6 +560,7 @@ impl Api {
             let code = refusal.code;
             return refuse(request.into_call(), code, out);
         }
+
         match self.handler {
             Handler::ByHand(answer) | Handler::InPlace(answer) => answer(request, out),
             Handler::Decoded(answer) => answer(request.into_call(), out),

@@ -1,17 +1,17 @@
 //! Fetch (key 1), versions 0-18.
 //!
-//! The response is written field by field into the outbox. Small parts of a segment are copied
-//! between the fields. Larger parts are sent by `sendfile`. If a fetch finds too little data, it
-//! registers with its partitions. An append or a new high watermark wakes it, and it reads again.
-//! It does not visit the partitions that are idle in its session ([`idle`]).
+//! The response is written field by field into the outbox. Small ranges of a segment are copied between the
+//! fields, and larger ones are sent with `sendfile`. A fetch that finds too little data registers with its
+//! partitions, and reads again when an append or a new high watermark wakes it. It skips the partitions that
+//! are idle in its session ([`idle`]).
 //!
 //! - The first partition with records returns at least one whole batch, even if the
 //!   batch is larger than the limits. The other partitions stay within the limits.
 //! - Versions before 4 get their records in the old formats ([`old_versions`]).
 //! - v7 incremental sessions; v9 leader epochs; v11 rack; v12 diverging epochs; v13 topic ids;
 //!   v15 replica state; v16 node endpoints; v17 directory id; v18 the replica's high watermark.
-//! - A broker that is not a replica of the partition is refused.
-//!   The fetch offset of a follower shows which records it has.
+//! - A follower's fetch offset acknowledges the records before it. A broker that is not a replica of the
+//!   partition is rejected.
 
 mod authorize;
 pub(crate) mod idle;
@@ -54,13 +54,15 @@ use crate::replica::stall_wait;
 use crate::replica::waiters::{Wait, WaitsFor};
 use crate::wire::{PartitionKey, TopicKey};
 
-/// The largest size of the records in one response, whatever the request allows. The size field of a frame has 31 bits.
+/// The limit for the records in one response, whatever the request allows. The size field of a frame has only
+/// 31 bits.
 pub(super) const MAX_ANSWER_BYTES: usize = 1 << 30;
 
-/// About the size of a partition's fields in a response, for the quota of its consumer.
+/// The approximate size of a partition's fields in a response, which is charged to the consumer's quota.
 const PARTITION_BYTES: usize = 60;
 
-/// The first version with a limit for the whole response. Its clients change the order of their partitions.
+/// The first version with a size limit for the whole response (KIP-74). From this version on, clients rotate
+/// their partitions.
 const TAKES_TURNS: i16 = 3;
 
 /// Requests with up to this many partitions are not checked for duplicates.
@@ -78,13 +80,13 @@ struct Fetch {
     session: FetchContext,
     /// The partitions that the client may not read.
     forbidden: Vec<PartitionRequest>,
-    /// The partitions that a test refuses.
+    /// The partitions with an injected error.
     refused: Option<Box<Refused>>,
     limits: Limits,
     min_bytes: usize,
-    /// The consumer, if there are client quotas.
+    /// The consumer's principal and client id, if client quotas are enabled.
     limited: Option<(Arc<Principal>, String)>,
-    /// Whether the reader is a follower from which consumers may read. A new high watermark then ends the wait.
+    /// Whether a new high watermark ends the wait. This is so for a follower that serves consumers (KIP-392).
     awaits_commits: bool,
     /// Set for a version before 4.
     conversion: Option<Box<Conversion>>,
@@ -115,34 +117,27 @@ pub(crate) fn answer_old(request: Request<'_>, out: &mut Outbox) -> RequestOutco
     }
 }
 
+/// Reads the partitions once, and responds or parks the fetch.
 fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> RequestOutcome {
     let Request { ctx, connection, header, frame } = received;
     let version = header.api_version;
     let follower = follower(request, version);
-    let bytes = |n: i32| usize::try_from(n).unwrap_or(0);
-    let max_bytes = bytes(request.max_bytes).min(bytes(ctx.settings().fetch_max_bytes)).min(MAX_ANSWER_BYTES);
+
+    // An authorized follower's connection is exempt from client quotas.
     let is_new_follower = follower.is_some() && !connection.muting.is_follower();
     if is_new_follower && authorize::may_follow(&ctx.access(connection, header.api_key)) {
         connection.muting.follower();
     }
+
     let limited = (ctx.client_quotas.is_on() && follower.is_none())
         .then(|| (connection.principal.clone(), header.client_id(frame).unwrap_or_default().into_owned()));
-    let max_bytes = match &limited {
-        Some(client) => {
-            max_bytes.min(ctx.client_quotas.most_fetched(&ctx.metadata.image(), consumer(client)))
-        }
-        None => max_bytes,
-    };
-    let bound = match request.isolation_level {
-        _ if follower.is_some() => ReadBound::LogEnd,
-        1 => ReadBound::LastStableOffset,
-        _ => ReadBound::HighWatermark,
-    };
-    let limits = Limits { max_bytes, bound, version, follower, rack: rack(ctx, request) };
-    let min_bytes = bytes(request.min_bytes).min(max_bytes);
-    // The errors of a refusal do not wait.
+    let limits = read_limits(ctx, request, version, follower, limited.as_ref());
+    let min_bytes = to_size(request.min_bytes).min(limits.max_bytes);
+    // Injected errors are returned without a delay.
     let max_wait_ms = if connection.refusal.is_some() { 0 } else { request.max_wait_ms };
     let max_wait = Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0));
+
+    // Merge the request into its fetch session, and remove the partitions that must not be read.
     let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
     let asked = session_request(request, &limits, access.as_ref());
     let resolved = resolve(ctx, access.as_ref(), connection.refusal.as_deref(), &limits, asked);
@@ -155,7 +150,8 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
             return RequestOutcome::Answered;
         }
     };
-    // Without a session, nobody knows which high watermark the follower has.
+
+    // Without a session, the leader does not know which high watermark the follower has seen.
     let awaits_commits = follower.is_some() && session.session.is_some() && has_selector(ctx);
     let fetch = Fetch {
         ctx: ctx.clone(),
@@ -171,26 +167,59 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
         awaits_commits,
         conversion: (version < BATCHES).then(|| Box::new(Conversion::new(ctx, connection))),
     };
+
     let results = read_all(&fetch.ctx, &fetch.session.partitions, &fetch.limits, ReadPass::First);
     let is_cold = results.iter().any(|result| result.cold.is_some());
     let may_wait = !max_wait.is_zero() && (fetch.session.has_idle || !fetch.session.partitions.is_empty());
     let is_due = !may_wait || is_enough(&results, min_bytes);
-    // A response without any partition would say that there are no records, although the disk may only be slow.
-    let is_unknown = is_due && !fetch.session.has_idle && results.iter().all(|result| result.is_left_out);
-    let stalled = results.first().filter(|_| is_unknown).map(|result| result.key.clone());
+
+    // If every partition is in a stalled directory, an empty response would claim that there are no
+    // records, although the disk may only be slow.
+    let all_stalled = is_due && !fetch.session.has_idle && results.iter().all(|result| result.is_left_out);
+    let stalled = results.first().filter(|_| all_stalled).map(|result| result.key.clone());
+
+    // Respond from this thread, unless records must be loaded from disk or converted first.
     if is_due && !is_cold && stalled.is_none() && version >= BATCHES {
         fetch.answer(results, out);
         return RequestOutcome::Answered;
     }
+
     let wait = Wait::for_bytes(0);
     connection.kept.wait = Some(wait.clone());
     let max_wait = if may_wait { max_wait } else { Duration::ZERO };
     fetch.park(wait, Instant::now() + max_wait, access, stalled)
 }
 
+/// Converts a size from a request or a setting. A negative size means 0.
+fn to_size(bytes: i32) -> usize {
+    usize::try_from(bytes).unwrap_or(0)
+}
+
+/// How much a request may read, and up to which offset. `limited` is the consumer, if client quotas apply to it.
+fn read_limits(
+    ctx: &Context,
+    request: &FetchRequest,
+    version: i16,
+    follower: Option<FollowerId>,
+    limited: Option<&(Arc<Principal>, String)>,
+) -> Limits {
+    let mut max_bytes =
+        to_size(request.max_bytes).min(to_size(ctx.settings().fetch_max_bytes)).min(MAX_ANSWER_BYTES);
+    if let Some(client) = limited {
+        max_bytes = max_bytes.min(ctx.client_quotas.most_fetched(&ctx.metadata.image(), consumer(client)));
+    }
+
+    let bound = match request.isolation_level {
+        _ if follower.is_some() => ReadBound::LogEnd,
+        1 => ReadBound::LastStableOffset,
+        _ => ReadBound::HighWatermark,
+    };
+    Limits { max_bytes, bound, version, follower, rack: rack(ctx, request) }
+}
+
 type Resolved = (FetchContext, Vec<PartitionRequest>, Option<Box<Refused>>);
 
-/// Finds the partitions to read, those that the client may not read, and those that a test refuses.
+/// Returns the partitions to read, those that the client may not read, and those with an injected error.
 fn resolve(
     ctx: &Context,
     access: Option<&Access>,
@@ -200,10 +229,16 @@ fn resolve(
 ) -> Result<Resolved, ErrorCode> {
     let (mut session, forbidden) = authorize::session(ctx, access, limits.follower.is_some(), asked)?;
     session.name_topics(|id| ctx.metadata.image().topics.by_id(id).map(|topic| topic.name.clone()));
-    let refused = refusal.map(|refusal| Refused::take(refusal, &mut session, limits.version)).transpose();
-    // A client does not hear of its session in a response with an error.
-    let refused = refused.inspect_err(|_| ctx.sessions.close(session.session_id))?;
-    Ok((session, forbidden, refused))
+    let Some(refusal) = refusal else { return Ok((session, forbidden, None)) };
+
+    match Refused::take(refusal, &mut session, limits.version) {
+        Ok(refused) => Ok((session, forbidden, Some(refused))),
+        Err(error) => {
+            // A response with a top-level error has no session id, so the client would never use the session.
+            ctx.sessions.close(session.session_id);
+            Err(error)
+        }
+    }
 }
 
 /// Whether the response can be sent now: there are enough bytes, or the client must know something at once.
@@ -213,7 +248,8 @@ fn is_enough(results: &[ReadResult], min_bytes: usize) -> bool {
 }
 
 impl Fetch {
-    /// With `stalled`, the fetch first waits a little for the directory of that partition.
+    /// Delays the fetch until there is enough data or `deadline` has passed. If `stalled` names a partition,
+    /// the fetch first waits briefly for its directory.
     fn park(
         mut self,
         wait: Arc<Wait>,
@@ -221,13 +257,16 @@ impl Fetch {
         access: Option<Access>,
         stalled: Option<PartitionKey>,
     ) -> RequestOutcome {
+        // A session reuses one timer for all its requests.
         let timer = self.session.session.as_ref().and_then(|session| session.lock().park(&wait));
         let mut timer = timer.unwrap_or_else(|| Box::pin(sleep_until(deadline)));
         timer.as_mut().reset(deadline);
+
         RequestOutcome::Pending(Box::pin(async move {
             if let Some(partition) = stalled.and_then(|key| self.ctx.replicas.find(&key.0, key.1).ok()) {
                 Box::pin(stall_wait::wait_briefly_for_dir(&self.ctx.replicas, partition.log_dir())).await;
             }
+
             let mut results = match self.conversion.take() {
                 None => self.wait(&wait, timer.as_mut()).await,
                 Some(conversion) => Box::pin(self.wait_for_messages(conversion, &wait, timer.as_mut())).await,
@@ -235,17 +274,20 @@ impl Fetch {
             if let Some(session) = &self.session.session {
                 session.lock().timer = Some(timer);
             }
+
+            // The ACLs may have changed during the wait.
             if let Some(access) = access.and_then(|access| self.ctx.changed_access(&access)) {
                 self.check_again(&access, &mut results);
             }
+
             let mut out = Outbox::new();
             self.answer(results, &mut out);
             Some(out)
         }))
     }
 
-    /// Reads again whenever the partitions change. Ends when there
-    /// is enough data, at the deadline, or when the wait is ended.
+    /// Reads again whenever the partitions change, until there is enough data, the timer fires, or the wait
+    /// is ended.
     async fn wait(&mut self, wait: &Arc<Wait>, mut timer: Pin<&mut Sleep>) -> Vec<ReadResult> {
         let events: &[WaitsFor] = match self.limits.follower {
             Some(_) if self.awaits_commits => &[WaitsFor::Appends, WaitsFor::Commits],
@@ -253,24 +295,33 @@ impl Fetch {
             None => &[WaitsFor::Commits],
         };
         let _turn = self.limits.follower.map(|_| wait.turn());
-        let (mut places, mut registered) = (Vec::new(), 0);
+
+        let mut registrations = Vec::new();
+        let mut registered = 0;
         loop {
-            // From here on, every new byte wakes this fetch. So nothing is missed between the read and the sleep.
+            // From here on, any new byte wakes this fetch, so nothing is missed between the read and the sleep.
             wait.expect(0);
+
+            // Register with the partitions that are new to this fetch: all of them at first, and later the
+            // idle partitions of the session that have changed.
             self.session.add_changed(wait);
             let new = self.session.partitions[registered..].iter();
             for partition in new.filter_map(|p| self.ctx.replicas.find(&p.key.0, p.key.1).ok()) {
-                places.extend(events.iter().map(|event| partition.waiters.add(wait, *event)));
+                registrations.extend(events.iter().map(|event| partition.waiters.add(wait, *event)));
             }
             registered = self.session.partitions.len();
+
             let mut results = read_loaded(&self.ctx, &self.session.partitions, &self.limits).await;
             if wait.is_abandoned() {
-                // Records would count for the client's quota, and in the metrics.
+                // The client has disconnected. Drop the records, so that they are not charged to its quota or
+                // the metrics.
                 results.iter_mut().for_each(|result| result.slice = None);
             }
             if is_enough(&results, self.min_bytes) || wait.is_ended() {
                 return results;
             }
+
+            // If only the high watermark has moved, the follower must learn of it soon, so shorten the wait.
             match self.commit_linger(&results) {
                 Some(Duration::ZERO) => return results,
                 Some(linger) => {
@@ -279,6 +330,9 @@ impl Fetch {
                 }
                 None => {}
             }
+
+            // Sleep until the missing bytes have arrived. With read_committed, the end of a transaction can
+            // make any number of bytes readable, so every change must wake the fetch.
             if self.limits.bound != ReadBound::LastStableOffset {
                 let have: usize = results.iter().map(ReadResult::len).sum();
                 wait.expect((self.min_bytes - have) as i64);
@@ -291,7 +345,8 @@ impl Fetch {
         }
     }
 
-    /// Waits like [`Fetch::wait`], and converts the records. Batches without a message for the client do not end the wait.
+    /// Like [`Fetch::wait`], but also converts the records. Batches that convert to no messages, such as
+    /// transaction markers, do not end the wait.
     async fn wait_for_messages(
         &mut self,
         mut conversion: Box<Conversion>,
@@ -300,12 +355,15 @@ impl Fetch {
     ) -> Vec<ReadResult> {
         let offsets =
             |requests: &[PartitionRequest]| requests.iter().map(|p| p.fetch_offset).collect::<Vec<_>>();
-        // Only the first partition with records is sure to get some, and older clients do not take turns with theirs.
+
+        // Only the first partition with records is guaranteed to return some. Older clients always send their
+        // partitions in the same order, so start at a random one to avoid starving the others.
         let first = match self.version {
             TAKES_TURNS.. => 0,
             _ => RandomState::new().hash_one(()) as usize % self.session.partitions.len().max(1),
         };
         self.session.partitions.rotate_left(first);
+
         let mut results = loop {
             let mut results = self.wait(wait, timer.as_mut()).await;
             let before = offsets(&self.session.partitions);
@@ -316,6 +374,7 @@ impl Fetch {
                 break results;
             }
         };
+
         self.session.partitions.rotate_right(first);
         results.rotate_right(first);
         if let Some(client) = &self.limited {
@@ -325,28 +384,34 @@ impl Fetch {
         results
     }
 
-    /// How long the response may still wait. `None` unless a follower needs a new high watermark for its consumers.
+    /// How much longer the response may wait for records, if the follower needs a new high watermark for its
+    /// consumers. Otherwise `None`.
     fn commit_linger(&self, results: &[ReadResult]) -> Option<Duration> {
-        let session = self.session.session.as_ref().filter(|_| self.awaits_commits)?.lock();
-        // Records alone do not count: `replica.fetch.min.bytes` says how long they wait.
-        let offsets = |result| FoundInPartition { is_noteworthy: false, ..found(result) };
-        let mut known = results.iter().filter(|result| !result.is_left_out);
-        known
-            .any(|result| session.is_news(&result.key, offsets(result)))
-            .then(|| session.high_watermark_delay.linger())
+        if !self.awaits_commits {
+            return None;
+        }
+        let session = self.session.session.as_ref()?.lock();
+
+        // Look only at the offsets. `replica.fetch.min.bytes` decides how long records wait.
+        let has_new_offsets = results.iter().filter(|result| !result.is_left_out).any(|result| {
+            session.is_news(&result.key, FoundInPartition { is_noteworthy: false, ..found(result) })
+        });
+        has_new_offsets.then(|| session.high_watermark_delay.linger())
     }
 
-    /// Drops the results of partitions whose permission was taken away during the wait.
+    /// Drops the results of partitions that the client has lost the permission to read during the wait.
     fn check_again(&mut self, access: &Access, results: &mut Vec<ReadResult>) {
-        let (image, is_follower) = (self.ctx.metadata.image(), self.limits.follower.is_some());
+        let image = self.ctx.metadata.image();
+        let is_follower = self.limits.follower.is_some();
         let lost = authorize::forbidden(&image, access, is_follower, &mut self.session.partitions);
         let keys: HashSet<_> = lost.iter().map(|partition| &partition.key).collect();
         results.retain(|result| !keys.contains(&result.key));
         self.forbidden.extend(lost);
     }
 
-    /// As in Kafka, a topic that was deleted during the session gets the error for its name, and INCONSISTENT_TOPIC_ID
-    /// if this broker hosts its successor. Clients treat these differently from an id that the broker does not know.
+    /// Refines UNKNOWN_TOPIC_ID for a topic that was deleted during the session. As in Kafka, it gets the
+    /// error of a lookup by name, or INCONSISTENT_TOPIC_ID if this broker hosts a new topic with that name.
+    /// Clients handle these errors differently.
     fn explain_deleted_topics(&self, results: &mut [ReadResult]) {
         for result in results.iter_mut().filter(|result| result.error == ErrorCode::UNKNOWN_TOPIC_ID) {
             if let Some(name) = self.session.topic_name(&result.key) {
@@ -356,6 +421,7 @@ impl Fetch {
         }
     }
 
+    /// Adds the errors to the results, applies the quota and the session, and writes the response.
     fn answer(&self, mut results: Vec<ReadResult>, out: &mut Outbox) {
         self.explain_deleted_topics(&mut results);
         if let Some(refused) = &self.refused {
@@ -366,22 +432,26 @@ impl Fetch {
         }
         let forbidden = self.forbidden.iter().map(|partition| partition.key.clone());
         results.extend(forbidden.map(|key| ReadResult::failed(key, ErrorCode::TOPIC_AUTHORIZATION_FAILED)));
+
+        // A consumer that is over its quota gets an empty response with the throttle time.
         if let Some(throttle_ms) = self.throttle_ms(&results) {
             if let Some(conversion) = &self.conversion {
                 conversion.mute(&self.ctx, throttle_ms.unsigned_abs().into());
             }
             let mut session_id = self.session.session_id;
             if !self.session.incremental {
-                // A client does not take a new session from an empty response. It would stay until it is evicted.
+                // A client ignores a new session in an empty response, so the session would stay unused until
+                // it is evicted.
                 self.ctx.sessions.close(session_id);
                 session_id = NO_SESSION;
             }
             let answer = FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms, results: Vec::new() };
             return self.encode(&answer, out);
         }
+
         self.keep_news(&mut results);
-        let (error, session_id) = (ErrorCode::NONE, self.session.session_id);
-        let answer = FetchAnswer { error, session_id, throttle_ms: 0, results };
+        let session_id = self.session.session_id;
+        let answer = FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms: 0, results };
         answer.results.iter().for_each(|result| count(&self.ctx, result));
         self.encode(&answer, out);
     }
@@ -401,29 +471,35 @@ impl Fetch {
 }
 
 impl Fetch {
-    /// Notes in the session what the response tells. An incremental response leaves out the rest.
+    /// Records in the session what the response tells the client, and removes unchanged partitions from an
+    /// incremental response.
     fn keep_news(&self, results: &mut Vec<ReadResult>) {
         let Some(mut session) = self.session.session.as_ref().map(|session| session.lock()) else { return };
+
         let mut quiet = Vec::new();
         results.retain(|result| {
             let is_news = !result.is_left_out && session.keep(&result.key, found(result), &mut quiet);
             is_news || !self.session.incremental
         });
+
         if self.awaits_commits && !results.is_empty() {
             session
                 .high_watermark_delay
                 .answered(results.iter().any(|result| result.len() > 0), Instant::now());
         }
+
+        // Marking partitions as idle locks them, which is not allowed while the session is locked.
         drop(session);
         if !quiet.is_empty() {
             idle::set_aside(&self.ctx, &self.session, &self.limits, &quiet);
         }
     }
 
-    /// The time that the consumer must wait, if it has fetched too much. It then gets no records now.
+    /// Charges the response to the consumer's quota. Returns the throttle time if the quota is exceeded.
     fn throttle_ms(&self, results: &[ReadResult]) -> Option<i32> {
         let client = self.limited.as_ref()?;
-        // Only what is sent counts. An incremental response leaves out the partitions without news.
+
+        // Charge only what is sent: an incremental response omits unchanged partitions.
         let session =
             self.session.session.as_ref().filter(|_| self.session.incremental).map(|known| known.lock());
         let is_sent = |result: &&ReadResult| {
@@ -433,6 +509,7 @@ impl Fetch {
         };
         let bytes: usize = results.iter().filter(is_sent).map(|result| result.len() + PARTITION_BYTES).sum();
         drop(session);
+
         let image = self.ctx.metadata.image();
         let quotas = &self.ctx.client_quotas;
         match quotas.record(&image, Limited::FetchedBytes, consumer(client), bytes as f64) {
@@ -442,7 +519,7 @@ impl Fetch {
     }
 }
 
-/// What a session must know of a result.
+/// The parts of a result that the fetch session tracks.
 fn found(result: &ReadResult) -> FoundInPartition {
     FoundInPartition {
         high_watermark: result.high_watermark,
@@ -457,7 +534,7 @@ fn consumer((principal, client_id): &(Arc<Principal>, String)) -> Consumer<'_> {
     Consumer { user: &principal.name, client_id }
 }
 
-/// Counts the data that is sent for one partition.
+/// Records a partition's result in the replication throttle, the request log and the metrics.
 pub(super) fn count(ctx: &Context, result: &ReadResult) {
     if result.is_throttled && result.len() > 0 {
         ctx.throttles.leader.record(result.len(), net::steady_ms());
@@ -468,6 +545,7 @@ pub(super) fn count(ctx: &Context, result: &ReadResult) {
     if !ctx.metrics.is_watched() {
         return;
     }
+
     error_codes::note(result.error);
     if result.len() > 0
         && let Ok(partition) = ctx.replicas.find(&result.key.0, result.key.1)
@@ -482,7 +560,7 @@ fn rack(ctx: &Context, request: &FetchRequest) -> Option<StrBytes> {
     (!request.rack_id.is_empty() && has_selector(ctx)).then(|| request.rack_id.clone())
 }
 
-/// Whether consumers are sent to followers.
+/// Whether `replica.selector.class` redirects consumers to followers.
 fn has_selector(ctx: &Context) -> bool {
     ctx.settings().replica_selector_class.as_deref() == Some(RACK_AWARE_SELECTOR)
 }
@@ -496,8 +574,7 @@ pub(crate) fn follower(request: &FetchRequest, version: i16) -> Option<FollowerI
     (id >= 0).then_some(FollowerId { id, broker_epoch })
 }
 
-/// If a request names a partition twice, the last entry counts, as in Kafka. A small
-/// request is not checked: a few duplicates are harmless, and each gets a result.
+/// Removes duplicate partitions. As in Kafka, the last entry wins.
 fn keep_last_of_each(partitions: &mut Vec<PartitionRequest>) {
     let mut places = HashMap::with_capacity(partitions.len());
     let mut kept: Vec<PartitionRequest> = Vec::with_capacity(partitions.len());
@@ -520,6 +597,7 @@ pub(crate) fn session_request(
 ) -> SessionRequest {
     let uses_ids = limits.version >= 13;
     let key = |name: &str, id| if uses_ids { TopicKey::Id(id) } else { TopicKey::Name(Arc::from(name)) };
+
     let mut partitions = Vec::new();
     for topic in &request.topics {
         let topic_key = key(&topic.topic.0, topic.topic_id);
@@ -532,9 +610,12 @@ pub(crate) fn session_request(
             max_bytes: p.partition_max_bytes,
         }));
     }
+
+    // Small requests are not checked: a few duplicates are harmless, and each gets its own result.
     if partitions.len() > FEW_PARTITIONS || limits.version < BATCHES {
         keep_last_of_each(&mut partitions);
     }
+
     let forgotten = request
         .forgotten_topics_data
         .iter()
@@ -543,15 +624,23 @@ pub(crate) fn session_request(
             t.partitions.iter().map(move |p| (topic_key.clone(), *p))
         })
         .collect();
+
     let reader = SessionReader {
         follower: limits.follower.map(|follower| (follower.id, follower.broker_epoch)),
         version: limits.version,
         isolation_level: request.isolation_level,
-        // The session must not keep the bytes of the whole request.
+        // Copy the rack, because a slice would keep the whole request in memory for the life of the session.
         rack: limits.rack.as_ref().map(|rack| StrBytes::from_string(rack.to_string())),
         access: access.and_then(Access::id),
     };
-    // Versions before 7 have no sessions. Their fields then have the defaults 0 and -1.
-    let (id, epoch) = (request.session_id, request.session_epoch);
-    SessionRequest { id, epoch, uses_ids, reader, partitions, forgotten }
+
+    // Versions before 7 have no sessions. Their id and epoch have the defaults 0 and -1.
+    SessionRequest {
+        id: request.session_id,
+        epoch: request.session_epoch,
+        uses_ids,
+        reader,
+        partitions,
+        forgotten,
+    }
 }

@@ -6,9 +6,11 @@
 //! waits until the high watermark passes the batch. With a single in-sync replica, this happens at once.
 //! If `flush.messages` requires a sync, the response waits for that too, also with acks=1.
 //!
-//! - A partition has exactly one batch of magic 2. Before version 3 it may have a message set, which becomes one batch.
+//! - Each partition has exactly one batch of magic 2. Before version 3 it may have a message set, which is
+//!   converted to one batch.
 //! - A request with a transactional id may have to wait for the coordinator ([`transaction`]).
-//! - A request with acks=0 gets no response. After an error the connection is closed, so that the client notices it.
+//! - A request with acks=0 gets no response. After an error the connection is closed, so that the client
+//!   notices.
 //! - v5 log_start_offset; v7 zstd; v8 record errors and message; v10 leader hints; v13 topic ids (KIP-516).
 
 mod authorize;
@@ -43,14 +45,14 @@ use crate::replica::partition::Partition;
 use crate::verification::permits::{Permit, Permits};
 use crate::wire::{Leaders, begin_response, put_node_endpoints};
 
-/// The first version that has only batches, and a transactional id.
+/// The first version that requires record batches, and the first with a transactional id.
 const BATCHES: i16 = 3;
 /// The first version with compact fields and tagged fields.
 const FLEXIBLE: i16 = 9;
 /// The client id of Kafka's own tools. They may write to internal topics.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
-/// Larger batches are appended with `block_in_place`, because the write may take long.
+/// Batches larger than this are appended with `block_in_place`, because the write may take a while.
 const INLINE_BYTES: usize = 256 * 1024;
 
 /// A Produce request in the connection's buffer.
@@ -61,27 +63,30 @@ struct Received<'a> {
     listener: &'a Arc<str>,
 }
 
-/// The shared data for all batches of one request.
+/// The state that is shared by the appends of one request.
 struct Appending<'a> {
     ctx: &'a Context,
     header: &'a HeaderView,
     produced: &'a mut Produced,
     acks: i16,
     has_transactional_id: bool,
-    /// `None` if the request has no transactional id, and all its topics are allowed.
+    /// One permit per partition. `None` if the request has no transactional id and no partition is denied.
     permits: Option<std::vec::IntoIter<Permit>>,
-    /// The guard for the current batch.
+    /// The transaction verification guard for the current batch.
     guard: Option<VerificationGuard>,
     /// `None` until a batch has to wait for its commit or its sync.
     ack: Option<Arc<PendingAck>>,
 }
 
-/// Handles a Produce request. If the log directory does not respond, the request waits without a thread.
+/// Handles a Produce request.
 pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let Request { ctx, connection, header, frame } = request;
     let Some(request) = ProduceRequest::read(header, frame) else { return undecodable(header) };
+
+    // Decide which partitions may be written. A transactional request may have to wait for the coordinator.
     let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
-    let (produced, refusal) = (&mut connection.produced, connection.refusal.as_deref());
+    let produced = &mut connection.produced;
+    let refusal = connection.refusal.as_deref();
     let received = Received { header, frame, request, listener: &connection.listener };
     let decide = || authorize::decide(ctx, access.as_ref(), refusal, &received);
     if received.request.has_transactional_id() {
@@ -91,21 +96,23 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     } else if access.is_some() || refusal.is_some() {
         produced.permits = authorize::permits(decide());
     }
-    match stall_wait::wait(ctx, &received, produced) {
-        Some(wait) => {
-            connection.kept = Kept { bytes: received.frame.len(), wait: None, has_records: true };
-            wait
-        }
-        None if header.api_version < BATCHES => {
-            old_versions::in_turn(ctx, received, produced, |received, produced| {
-                handle(ctx, received, produced, out)
-            })
-        }
-        None => handle(ctx, received, produced, out),
+
+    // If a log directory is stalled, park the request instead of blocking this thread on it.
+    if let Some(wait) = stall_wait::wait(ctx, &received, produced) {
+        connection.kept = Kept { bytes: received.frame.len(), wait: None, has_records: true };
+        return wait;
     }
+
+    if header.api_version < BATCHES {
+        return old_versions::in_turn(ctx, received, produced, |received, produced| {
+            handle(ctx, received, produced, out)
+        });
+    }
+    handle(ctx, received, produced, out)
 }
 
-/// Appends the batches of a request. Notes in `produced` what the connection must do afterwards.
+/// Appends the batches of a request and responds. Records in `produced` which partitions have waiters to wake
+/// afterwards.
 fn handle(
     ctx: &Arc<Context>,
     received: Received<'_>,
@@ -113,15 +120,21 @@ fn handle(
     out: &mut Outbox,
 ) -> RequestOutcome {
     let Received { header, frame, mut request, listener } = received;
-    let (version, correlation_id) = (header.api_version, header.correlation_id);
+    let version = header.api_version;
+    let correlation_id = header.correlation_id;
+    let acks = request.acks;
+
+    // Append each partition's batch. The partitions succeed or fail independently.
     let permits = produced.permits.take().map(Permits::take);
-    let (acks, has_transactional_id) = (request.acks, request.has_transactional_id());
+    let has_transactional_id = request.has_transactional_id();
     let mut appending =
         Appending { ctx, header, produced, acks, has_transactional_id, permits, guard: None, ack: None };
     for TopicResult { topic, partitions } in &mut request.topics {
         partitions.iter_mut().for_each(|result| appending.produce(topic, result, frame));
     }
     let ack = appending.ack;
+
+    // With acks=0 there is no response, so closing the connection is the only way to report an error.
     if acks == 0 {
         note_results(&request.topics);
         let failed = request.topics.iter().flat_map(|t| &t.partitions).find(|p| p.error != ErrorCode::NONE);
@@ -134,21 +147,26 @@ fn handle(
             )),
         };
     }
+
+    // Respond at once if no batch is waiting for replication or an fsync.
     let Some(ack) = ack else {
         encode(&ctx.metadata.leaders(listener), version, correlation_id, &request.topics, out);
         return RequestOutcome::Answered;
     };
-    let (ctx, listener) = (ctx.clone(), listener.clone());
-    // The timeout starts now, even if earlier responses on this connection take long.
+
+    // Otherwise respond later. The timeout starts now, even if earlier responses on this connection are slow.
+    let ctx = ctx.clone();
+    let listener = listener.clone();
     let deadline = tokio::time::Instant::now() + request.timeout;
     RequestOutcome::Pending(Box::pin(async move {
         if acks == 1 {
             // As in Kafka, the timeout is for replication only. The stall detector limits the wait for a sync.
             ack.settled().await;
         } else {
-            // Batches that are not settled at the deadline get a timeout error.
+            // Batches that are still waiting at the deadline get REQUEST_TIMED_OUT.
             let _ = tokio::time::timeout_at(deadline, ack.settled()).await;
         }
+
         let mut topics = request.topics;
         topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(PartitionResult::settle);
         let mut out = Outbox::new();
@@ -157,10 +175,12 @@ fn handle(
     }))
 }
 
+/// Reports each partition's result to the request log and the fault injection rules of `dev`.
 fn note_results(topics: &[TopicResult]) {
     if !results::is_observed() {
         return;
     }
+
     for TopicResult { topic, partitions } in topics {
         let (topic, topic_id) = match topic {
             ProducedTopic::Name(name) => (Some(name.as_str()), None),
@@ -185,15 +205,20 @@ fn undecodable(header: &HeaderView) -> RequestOutcome {
 impl Appending<'_> {
     /// Appends the batch of one partition.
     fn produce(&mut self, topic: &ProducedTopic, result: &mut PartitionResult, frame: &mut [u8]) {
-        let (ctx, header) = (self.ctx, self.header);
+        let ctx = self.ctx;
+        let header = self.header;
         let permit = self.permits.as_mut().and_then(Iterator::next);
+
         if !(-1..=1).contains(&self.acks) {
             result.error = ErrorCode::INVALID_REQUIRED_ACKS;
             return;
         }
+
+        // Authorization comes before the lookup, so that the error does not reveal whether the topic exists.
         if let Some(Permit::Forbidden(error)) = permit {
             result.error = error;
-            // A test discards these records. They are acknowledged at the offset that they would have had.
+            // Fault injection is discarding these records. Acknowledge them at the offset that they would
+            // have had.
             if !error.is_error()
                 && let Ok(partition) = find(ctx, topic, result.index)
             {
@@ -201,6 +226,7 @@ impl Appending<'_> {
             }
             return;
         }
+
         let partition = match find(ctx, topic, result.index) {
             Ok(partition) => partition,
             Err(error) => {
@@ -210,24 +236,33 @@ impl Appending<'_> {
             }
         };
         partition.traffic.add(Flow::ProduceRequests, 1);
+
+        // Only Kafka's own tools may write to internal topics.
         if crate::metadata_cache::is_internal(&partition.name.topic)
             && header.client_id(frame).as_deref() != Some(ADMIN_CLIENT_ID)
         {
             result.error = ErrorCode::INVALID_TOPIC_EXCEPTION;
             return;
         }
+
         let Some(records) = result.records.take().and_then(|range| frame.get_mut(range)) else {
             result.error = ErrorCode::INVALID_RECORD;
             return;
         };
+
+        // Apply the result of the transaction verification.
         self.guard = match permit {
             Some(Permit::Refused(error, message)) => {
-                (result.error, result.message) = (error, message);
+                result.error = error;
+                result.message = message;
                 return;
             }
             Some(Permit::Append(guard)) => guard,
             Some(Permit::Forbidden(_)) | None => None,
         };
+
+        // Conversions and large writes are slow, so another thread takes over this worker's connections
+        // meanwhile.
         let bytes = records.len();
         if header.api_version < BATCHES {
             aside(|| self.append_messages(&partition, records, result));
@@ -248,19 +283,22 @@ impl Appending<'_> {
             // These versions allow it. There is nothing to append, and no offset.
             return;
         }
-        // What is too large for the topic must not be unpacked first.
-        let most = partition.settings().log.max_message_bytes as usize;
-        if batches(set).map_while(Result::ok).any(|message| message.bytes.len() > most) {
+
+        // Reject oversized messages before spending time on decompressing them.
+        let max_bytes = partition.settings().log.max_message_bytes as usize;
+        if batches(set).map_while(Result::ok).any(|message| message.bytes.len() > max_bytes) {
             result.error = ErrorCode::MESSAGE_TOO_LARGE;
             return;
         }
-        match message_set::to_batch(set, max_decompressed(set.len().min(most), CLIENT_RATIO)) {
+
+        match message_set::to_batch(set, max_decompressed(set.len().min(max_bytes), CLIENT_RATIO)) {
             Ok(Some(mut batch)) => self.append(partition, &mut batch, result),
             Ok(None) => self.append(partition, set, result),
             Err(refused) => result.error = refused.code(),
         }
     }
 
+    /// Validates a batch without holding the partition's lock, and then appends it.
     fn append(&mut self, partition: &Arc<Partition>, records: &mut [u8], result: &mut PartitionResult) {
         let now_ms = clock::now_ms();
         let settings = partition.settings();
@@ -269,23 +307,24 @@ impl Appending<'_> {
             result.error = refused.code();
             return;
         }
-        let mut rewritten;
-        let records = match self.produced.unpacking.validate(records, &args) {
-            Ok(validated) if !self.has_transactional_id && validated.first.is_transactional() => {
-                result.error = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-                return;
-            }
-            Ok(validated) => match validated.rewritten {
-                Some(batch) => {
-                    rewritten = batch;
-                    &mut rewritten[..]
-                }
-                None => &mut records[..validated.len],
-            },
+
+        let validated = match self.produced.unpacking.validate(records, &args) {
+            Ok(validated) => validated,
             Err(refused) => {
                 result.refuse(&refused, partition);
                 return;
             }
+        };
+        if !self.has_transactional_id && validated.first.is_transactional() {
+            result.error = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+            return;
+        }
+
+        // Append from the connection's buffer, unless validation had to rewrite the batch.
+        let mut rewritten = validated.rewritten;
+        let records = match &mut rewritten {
+            Some(batch) => &mut batch[..],
+            None => &mut records[..validated.len],
         };
         self.append_validated(partition, records, now_ms, result);
     }
@@ -305,6 +344,7 @@ impl Appending<'_> {
                 return;
             }
         };
+
         let reserve = ctx.replicas.reserve_of(partition);
         if reserve.blocks(&partition.name.topic) && state.is_leader() {
             return result.refuse_for_space(ctx.config.node_id);
@@ -315,41 +355,47 @@ impl Appending<'_> {
         }
 
         let by = ProducerArgs { origin: AppendOrigin::Client, guard: self.guard };
-        match partition.append_as_leader(&mut state, records, by, now_ms) {
-            Ok(info) => {
-                reserve.record_write(info.bytes);
-                // A sync wakes the followers itself, once for all appends that share it.
-                let wakes_followers = state.replicas.len() > 1 && !state.needs_sync();
-                let end = info.last_offset + 1;
-                result.ack = match self.acks {
-                    -1 => partition.await_commit(&state, end, &mut self.ack),
-                    1 => partition.await_sync(&state, end, &mut self.ack),
-                    _ => None,
-                };
-                drop(state);
-                let is_awaited = wakes_followers || partition.waiters.has_untold();
-                if is_awaited && !self.produced.grown.last().is_some_and(|last| Arc::ptr_eq(last, partition))
-                {
-                    self.produced.grown.push(partition.clone());
-                }
-                result.base_offset = info.first_offset;
-                result.log_append_time = info.log_append_time;
-                result.log_start_offset = info.log_start_offset;
-                if let Some(rolled_at) = info.rolled_at {
-                    ctx.replicas.flush_later(partition, rolled_at);
-                }
-            }
+        let info = match partition.append_as_leader(&mut state, records, by, now_ms) {
+            Ok(info) => info,
             Err(error) => {
                 drop(state);
                 result.error = ctx.replicas.append_failed(partition, &error);
                 result.log_start_offset = log_start_beside(result.error, partition);
+                return;
             }
+        };
+        reserve.record_write(info.bytes);
+
+        // If a sync is due, it wakes the followers itself, once for all appends that share it.
+        let wakes_followers = state.replicas.len() > 1 && !state.needs_sync();
+
+        // Register for the acknowledgement under the lock, so that no commit or leader change is missed.
+        let end = info.last_offset + 1;
+        result.ack = match self.acks {
+            -1 => partition.await_commit(&state, end, &mut self.ack),
+            1 => partition.await_sync(&state, end, &mut self.ack),
+            _ => None,
+        };
+        drop(state);
+
+        // Delayed fetches are woken later by the connection, once for a run of appends to this partition.
+        let has_waiters = wakes_followers || partition.waiters.has_untold();
+        if has_waiters && !self.produced.grown.last().is_some_and(|last| Arc::ptr_eq(last, partition)) {
+            self.produced.grown.push(partition.clone());
+        }
+
+        result.base_offset = info.first_offset;
+        result.log_append_time = info.log_append_time;
+        result.log_start_offset = info.log_start_offset;
+
+        if let Some(rolled_at) = info.rolled_at {
+            ctx.replicas.flush_later(partition, rolled_at);
         }
     }
 }
 
-/// Counts a failure for the metrics. As in Kafka, two kinds of errors do not count:
-/// those that send the client to another broker, and those for invalid data.
+/// Counts a failure in the metrics. As in Kafka, errors that redirect the client to another broker and errors
+/// for corrupt data are not counted.
 fn count_failure(partition: &Partition, error: ErrorCode, bytes: usize) {
     match error {
         ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => {
@@ -403,7 +449,7 @@ impl PartitionResult {
         ));
     }
 
-    /// Only records that are refused one by one have a message. Other errors have only a code, as in Kafka.
+    /// Records a validation error. As in Kafka, it has a message only if individual records were rejected.
     fn refuse(&mut self, refused: &ValidateError, partition: &Partition) {
         self.error = refused.code();
         self.log_start_offset = log_start_beside(self.error, partition);
@@ -422,13 +468,15 @@ pub(crate) fn encode(
     out: &mut Outbox,
 ) {
     note_results(topics);
+
     let flexible = version >= FLEXIBLE;
     let mark = begin_response(out, correlation_id, flexible);
     let mut w = FieldWriter::new(out.buffer(), flexible);
-    let answered = || topics.iter().filter(|topic| !topic.partitions.is_empty());
-    w.array(answered().count());
-    let mut leads_elsewhere = Vec::new();
-    for topic in answered() {
+
+    let nonempty_topics = || topics.iter().filter(|topic| !topic.partitions.is_empty());
+    w.array(nonempty_topics().count());
+    let mut hinted_leaders = Vec::new();
+    for topic in nonempty_topics() {
         let (name, id) = match &topic.topic {
             ProducedTopic::Name(name) => (Some(name.as_str()), None),
             ProducedTopic::Id(id) => (None, Some(*id)),
@@ -437,14 +485,16 @@ pub(crate) fn encode(
             Some(id) => w.uuid(id),
             None => w.string(name.unwrap_or_default()),
         }
+
         w.array(topic.partitions.len());
         for result in &topic.partitions {
             error_codes::note(result.error);
             encode_partition(&mut w, version, result);
-            match (version >= 10 && result.error == ErrorCode::NOT_LEADER_OR_FOLLOWER)
-                .then(|| leaders.leader_of(name, id, result.index))
-                .flatten()
-            {
+
+            // KIP-951: name the current leader, to save the client a Metadata request.
+            let needs_hint = version >= 10 && result.error == ErrorCode::NOT_LEADER_OR_FOLLOWER;
+            let leader = if needs_hint { leaders.leader_of(name, id, result.index) } else { None };
+            match leader {
                 Some(leader) => {
                     w.tags(1);
                     w.tag(0, |w| {
@@ -452,24 +502,25 @@ pub(crate) fn encode(
                         w.i32(leader.epoch);
                         w.no_tags();
                     });
-                    leads_elsewhere.push(leader.id);
+                    hinted_leaders.push(leader.id);
                 }
                 None => w.no_tags(),
             }
         }
         w.no_tags();
     }
+
     if version >= 1 {
-        w.i32(0);
+        w.i32(0); // The throttle time.
     }
-    let endpoints = if version >= 10 { leaders.node_endpoints(&leads_elsewhere) } else { Vec::new() };
+    let endpoints = if version >= 10 { leaders.node_endpoints(&hinted_leaders) } else { Vec::new() };
     put_node_endpoints(&mut w, &endpoints);
     out.end_frame(mark);
 }
 
 fn encode_partition(w: &mut FieldWriter<'_>, version: i16, result: &PartitionResult) {
     w.i32(result.index);
-    // Clients before version 4 do not know this error, and would not try again.
+    // Clients before version 4 do not know KAFKA_STORAGE_ERROR, and would not retry.
     let is_unknown = version < 4 && result.error == ErrorCode::KAFKA_STORAGE_ERROR;
     w.i16(if is_unknown { ErrorCode::NOT_LEADER_OR_FOLLOWER } else { result.error }.code());
     w.i64(result.base_offset);

@@ -1,6 +1,6 @@
 //! Which partitions a client may read. A consumer needs Read on each topic, and a follower needs ClusterAction.
 //!
-//! Invariant: a partition comes into a fetch session only after its right was checked.
+//! Invariant: a partition is added to a fetch session only after it has been authorized.
 
 use std::collections::HashSet;
 
@@ -13,15 +13,16 @@ use crate::context::Context;
 use crate::fetch_session::{FetchContext, NO_SESSION, PartitionRequest, SessionRequest};
 use crate::wire::TopicKey;
 
-/// Whether a client that says that it is a follower may be one. Everybody can say so.
+/// Whether the client is authorized to act as a follower. Any client can put a replica id in its request.
 pub(super) fn may_follow(access: &Access) -> bool {
     access.may_also(Operation::ClusterAction, Resource::CLUSTER)
 }
 
 /// Finds or opens the session of a request. Also returns the partitions that the client may not read.
 ///
-/// A client takes all that it has named as part of its session, and does not name it again. So a request with a forbidden
-/// partition gets no session, or ends the one that it has. The next request names everything, and is checked anew.
+/// A client assumes that every partition it has sent is in its session, and does not send it again. So a
+/// request with a forbidden partition gets no session, or ends the one that it has. The next request is then
+/// a full fetch, and is authorized again.
 pub(super) fn session(
     ctx: &Context,
     access: Option<&Access>,
@@ -31,16 +32,19 @@ pub(super) fn session(
     let Some(access) = access else {
         return Ok((ctx.sessions.resolve(asked, net::steady_ms())?, Vec::new()));
     };
+
     let image = ctx.metadata.image();
     let mut refused = forbidden(&image, access, is_follower, &mut asked.partitions);
-    // Nobody needs a right for an id that no topic has.
-    let has_shown_right = asked.partitions.iter().any(|partition| match &partition.key.0 {
+
+    // Unknown topic ids pass without any permission, so they alone must not be enough to open a session.
+    let is_authorized = asked.partitions.iter().any(|partition| match &partition.key.0 {
         TopicKey::Id(id) => is_follower || image.topics.by_id(*id).is_some(),
         TopicKey::Name(_) => true,
     });
-    if !has_shown_right || !refused.is_empty() {
+    if !is_authorized || !refused.is_empty() {
         asked.open_none();
     }
+
     let mut fetch = ctx.sessions.resolve(asked, net::steady_ms())?;
     if fetch.incremental {
         if !refused.is_empty() {
@@ -48,7 +52,8 @@ pub(super) fn session(
             let named: HashSet<_> = refused.iter().map(|partition| &partition.key).collect();
             fetch.partitions.retain(|partition| !named.contains(&partition.key));
         }
-        // The session has partitions that this request does not name. Idle ones were checked with the same ACLs.
+
+        // Also check the session's partitions that this request omits. Idle ones were checked against the same ACLs.
         refused.extend(forbidden(&image, access, is_follower, &mut fetch.partitions));
     }
     Ok((fetch, refused))
@@ -64,25 +69,28 @@ pub(super) fn forbidden(
     if !access.is_limited() || partitions.is_empty() {
         return Vec::new();
     }
+
     if is_follower {
-        return match access.may(Operation::ClusterAction, Resource::CLUSTER) {
-            true => Vec::new(),
-            false => std::mem::take(partitions),
-        };
+        let may_follow = access.may(Operation::ClusterAction, Resource::CLUSTER);
+        return if may_follow { Vec::new() } else { std::mem::take(partitions) };
     }
+
+    // Authorize each run of partitions of the same topic once.
     let topic = |partition: &PartitionRequest| partition.key.0.clone();
     let counts: Vec<(TopicKey, usize)> =
         partitions.chunk_by(|a, b| a.key.0 == b.key.0).map(|of| (topic(&of[0]), of.len())).collect();
+
     let mut decided = Vec::with_capacity(partitions.len());
     for (key, count) in counts {
         let name = match &key {
             TopicKey::Name(name) => Some(&**name),
             TopicKey::Id(id) => image.topics.by_id(*id).map(|topic| &*topic.name),
         };
-        // Without a name there is no such topic. The read says so.
+        // An unknown topic id is reported later, by the read.
         let may = name.is_none_or(|name| access.may_each(Operation::Read, Resource::topic(name), count));
         decided.extend((0..count).map(|_| may));
     }
+
     let mut decided = decided.into_iter();
     split_off(partitions, |_| decided.next().unwrap_or(false))
 }

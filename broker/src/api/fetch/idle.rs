@@ -13,7 +13,7 @@ use crate::replica::log::ReplicaLog;
 use crate::replica::partition::{Partition, PartitionState, Role};
 use crate::replica::waiters::{IdleRegistration, WaitsFor};
 
-/// Later requests of the session leave out those of these partitions that are idle.
+/// Marks those of the unchanged partitions that are idle, so that later requests of the session skip them.
 pub(super) fn set_aside(ctx: &Context, fetch: &FetchContext, limits: &Limits, quiet: &[Quiet]) {
     let places = quiet.iter().filter_map(|quiet| {
         let request = &quiet.request;
@@ -21,11 +21,13 @@ pub(super) fn set_aside(ctx: &Context, fetch: &FetchContext, limits: &Limits, qu
         let is_redirected = |state: &PartitionState| preferred(ctx, state, request, limits).is_some();
         Some((&request.key, place(&partition, fetch, limits, quiet, is_redirected)?))
     });
-    // No partition is locked while the session is.
+
+    // Collect first, because no partition may be locked while the session is locked.
     fetch.set_idle(places.collect());
 }
 
-/// `None` if the partition is not idle. It may have changed since it was read.
+/// Registers a partition as idle in the session. Returns `None` if it is not idle, for example because it has
+/// changed since it was read.
 pub(crate) fn place<L: ReplicaLog>(
     partition: &Partition<L>,
     fetch: &FetchContext,
@@ -33,33 +35,45 @@ pub(crate) fn place<L: ReplicaLog>(
     quiet: &Quiet,
     is_redirected: impl FnOnce(&PartitionState<L>) -> bool,
 ) -> Option<IdleRegistration> {
-    let (request, session) = (&quiet.request, fetch.session.as_ref()?);
+    let request = &quiet.request;
+    let session = fetch.session.as_ref()?;
     let mut state = partition.try_enter()?;
-    let (reader, offsets) = (reader(request, limits), partition.offsets(&state));
-    let is_idle = (offsets.high_watermark, offsets.log_start) == quiet.sent_offsets
+
+    // Reading again must yield nothing new: the same offsets, and no records, error or redirect.
+    let reader = reader(request, limits);
+    let offsets = partition.offsets(&state);
+    let is_unchanged = (offsets.high_watermark, offsets.log_start) == quiet.sent_offsets
         && (offsets.bound(limits.bound)..=offsets.log_end).contains(&request.fetch_offset)
         && state.check_reader(&reader).is_ok()
         && state.diverging(&reader) == Ok(None)
         && !is_redirected(&state);
     let state = &mut *state;
-    let is_idle = is_idle
-        && match (&mut state.role, limits.follower) {
-            // Until then, the next response may have another high watermark, or the follower may join the ISR.
-            (Role::Leader(leadership), Some(follower)) => {
-                offsets.high_watermark == offsets.log_end
-                    && state.isr.contains(&follower.id)
-                    && leadership.set_idle(
-                        follower.id,
-                        request.log_start_offset..offsets.log_end,
-                        &session.last_fetch_ms,
-                    )
-            }
-            // The first fetch of a follower may make it the preferred replica.
-            (Role::Leader(leadership), None) => limits.rack.is_none() || leadership.has_heard(&state.isr),
-            _ => true,
-        };
+    if !is_unchanged {
+        return None;
+    }
+
+    let is_idle = match (&mut state.role, limits.follower) {
+        // A follower's fetches still matter while the high watermark can move or the follower can join the ISR.
+        (Role::Leader(leadership), Some(follower)) => {
+            let follower_log = request.log_start_offset..offsets.log_end;
+            offsets.high_watermark == offsets.log_end
+                && state.isr.contains(&follower.id)
+                && leadership.set_idle(follower.id, follower_log, &session.last_fetch_ms)
+        }
+        // A follower's first fetch may make it the preferred read replica of this consumer.
+        (Role::Leader(leadership), None) => limits.rack.is_none() || leadership.has_heard(&state.isr),
+        _ => true,
+    };
+    if !is_idle {
+        return None;
+    }
+
     let waits_for = if limits.follower.is_some() { WaitsFor::Appends } else { WaitsFor::Commits };
-    let place = is_idle.then(|| partition.waiters.add_idle(&session.idle, request.key.clone(), waits_for))?;
-    // These two change without the lock.
-    (!partition.is_offline() && !partition.is_deleted()).then_some(place)
+    let registration = partition.waiters.add_idle(&session.idle, request.key.clone(), waits_for);
+
+    // These flags change without the lock, so they must be checked after registering.
+    if partition.is_offline() || partition.is_deleted() {
+        return None;
+    }
+    Some(registration)
 }

@@ -1,7 +1,7 @@
 //! Errors that fault injection adds to the partitions of a fetch.
 //!
-//! The session goes on, and each partition has the error. Clients take an error of the whole response as one of the
-//! session, and would not show it.
+//! The error is returned for each partition, and the session continues. Clients treat a top-level error as a
+//! problem with the session, and would not report it to the application.
 
 use std::collections::HashSet;
 
@@ -12,7 +12,7 @@ use crate::connection_state::Refusal;
 use crate::fetch_session::FetchContext;
 use crate::wire::PartitionKey;
 
-/// The first version with sessions, and with an error of the whole response.
+/// The first version with fetch sessions and a top-level error code.
 const SESSIONS: i16 = 7;
 
 /// Partitions and their error.
@@ -22,7 +22,8 @@ pub(super) struct Refused {
 }
 
 impl Refused {
-    /// Takes the refused partitions out of a fetch, so that they are not read. An error is that of the whole response.
+    /// Removes the affected partitions from a fetch, so that they are not read. Returns `Err` for a top-level
+    /// error.
     #[cold]
     pub(super) fn take(
         refusal: &Refusal,
@@ -36,6 +37,8 @@ impl Refused {
             // Idle partitions fail too.
             keys.extend(session.lock().keys().filter(is_hit).cloned());
         }
+
+        // Use the top-level error code for session errors, or if there is no partition to put the error on.
         let is_of_session = matches!(
             code,
             ErrorCode::FETCH_SESSION_ID_NOT_FOUND
@@ -45,13 +48,15 @@ impl Refused {
         if version >= SESSIONS && (is_of_session || (keys.is_empty() && refusal.only.is_none())) {
             return Err(code);
         }
+
         fetch.partitions.retain(|partition| !keys.contains(&partition.key));
         Ok(Box::new(Self { code, keys }))
     }
 
     /// Puts the errors into the results of the fetch.
     pub(super) fn add_to(&self, results: &mut Vec<ReadResult>) {
-        // An idle partition may have changed while the others were loaded.
+        // An idle partition with an injected error may have changed during the fetch, and been read after
+        // all.
         results.retain(|result| !self.keys.contains(&result.key));
         let mut keys: Vec<_> = self.keys.iter().cloned().collect();
         keys.sort_unstable();

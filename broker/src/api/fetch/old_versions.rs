@@ -1,9 +1,10 @@
-//! What a fetch of an old version gets: the message formats 0 (versions 0 and 1) and 1 (versions 2 and 3), and errors that
-//! its client knows.
+//! Down-conversion for old Fetch versions, to message format 0 (versions 0 and 1) or 1 (versions 2 and 3),
+//! and to error codes that old clients know.
 //!
-//! Records are converted in memory, one partition at a time, and not on the threads that serve other requests. A response
-//! has little more than [`MAX_BYTES`], which come from its client's share of the memory for requests. As in Apache Kafka 3.9,
-//! such a consumer gets no headers and no transaction markers, and it gets the records of aborted transactions.
+//! Records are converted in memory, one partition at a time, on threads that do not serve other requests. A
+//! response holds little more than [`MAX_BYTES`], which are charged to the client's share of the request
+//! memory. As in Apache Kafka 3.9, such a consumer gets no headers and no transaction markers, and does get
+//! the records of aborted transactions.
 
 use std::collections::HashMap;
 use std::io;
@@ -30,22 +31,22 @@ use crate::limits::conversion::{LIGHT_BYTES, light_part};
 use crate::limits::heavy_requests::aside;
 use crate::wire::{PartitionKey, TopicKey, begin_response};
 
-/// The first version that gets batches as they are.
+/// The first version that gets record batches without conversion.
 pub(super) const BATCHES: i16 = 4;
 /// The first version whose clients know KAFKA_STORAGE_ERROR.
 pub(super) const STORAGE_ERROR: i16 = 6;
 
 /// When a response has this many bytes of messages, the other partitions get none.
 const MAX_BYTES: usize = 8 * 1024 * 1024;
-/// The same while memory is short.
+/// Replaces [`MAX_BYTES`] while memory is short.
 const FEW_BYTES: usize = 1024 * 1024;
-/// The same for the records that were decompressed for it.
+/// The corresponding limit for the bytes that are decompressed for one response.
 const MAX_OPENED_BYTES: usize = 8 * MAX_BYTES;
-/// How often a response asks for memory, and the pause after each refusal. After that it has no records.
+/// How many times a response asks for memory, and the pause between attempts. If all fail, it has no records.
 const MEMORY_TRIES: usize = 20;
 const MEMORY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Replaces KAFKA_STORAGE_ERROR by an error after which an old client tries again.
+/// Replaces KAFKA_STORAGE_ERROR with an error that old clients retry.
 pub(super) fn hide_storage_errors(results: &mut [ReadResult]) {
     let failed = results.iter_mut().filter(|result| result.error == ErrorCode::KAFKA_STORAGE_ERROR);
     failed.for_each(|result| result.error = ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -55,7 +56,7 @@ pub(super) fn hide_storage_errors(results: &mut [ReadResult]) {
 pub(super) struct Conversion {
     sets: HashMap<PartitionKey, BytesMut>,
     memory: Reservation,
-    /// The time of the work, without waits.
+    /// The time spent converting, excluding waits.
     took: Duration,
     muting: Arc<Muting>,
 }
@@ -67,11 +68,11 @@ impl Conversion {
         Self { sets: HashMap::new(), memory, took: Duration::ZERO, muting: muting.clone() }
     }
 
-    /// Converts the records of `results`, which has one entry for each of `requests`. Afterwards the length of each slice is
-    /// that of its messages, for quotas and metrics.
+    /// Converts the records in `results`, which has one entry for each of `requests`. Afterwards each slice
+    /// has the length of its converted messages, for quotas and metrics.
     ///
-    /// A consumer that gets no message asks for the same offset again. So where batches have none for it, such as markers, its
-    /// request moves on behind them.
+    /// A consumer that gets no message fetches the same offset again. So the request's offset is moved past
+    /// batches that convert to nothing, such as transaction markers.
     pub(super) async fn convert(
         &mut self,
         ctx: &Context,
@@ -83,8 +84,12 @@ impl Conversion {
         if granted.is_none() {
             results.iter_mut().for_each(|result| result.slice = None);
         }
-        let (mut left, mut opened_bytes) = (limits.max_bytes.min(granted.unwrap_or(0)), 0);
+
+        // Divide the response evenly among the partitions that have records.
+        let mut left = limits.max_bytes.min(granted.unwrap_or(0));
+        let mut opened_bytes = 0;
         let share = left / results.iter().filter(|result| result.len() > 0).count().max(1);
+
         for (request, result) in requests.iter_mut().zip(results) {
             if result.error == ErrorCode::NONE
                 && limits.follower.is_none()
@@ -92,6 +97,9 @@ impl Conversion {
             {
                 *result = ReadResult::failed(request.key.clone(), ErrorCode::UNSUPPORTED_VERSION);
             }
+
+            // The first partition with messages is converted whatever the limits, so that the consumer makes
+            // progress.
             let room = usize::try_from(request.max_bytes).unwrap_or(0).min(share);
             while result.len() > 0 && (self.sets.is_empty() || (left > 0 && opened_bytes < MAX_OPENED_BYTES))
             {
@@ -104,6 +112,7 @@ impl Conversion {
                         break;
                     }
                     Ok(set) if set.next_offset > request.fetch_offset => {
+                        // These batches had no messages, so read on after them.
                         request.fetch_offset = set.next_offset;
                         tokio::task::yield_now().await;
                         let again = read_loaded(ctx, std::slice::from_ref(request), limits).await.pop();
@@ -113,20 +122,24 @@ impl Conversion {
                     Ok(_) => break,
                 }
             }
+
             if let Some(slice) = &mut result.slice {
                 slice.len = self.sets.get(&request.key).map_or(0, BytesMut::len);
             }
         }
+
         if self.sets.is_empty() {
             self.memory.release();
         }
     }
 
-    /// Takes the memory for the messages of `stored` bytes of batches. Returns the limit for the response.
+    /// Reserves memory for converting `stored` bytes of batches. Returns the size limit for the response, or
+    /// `None` if no memory became available.
     async fn reserve(&mut self, stored: usize) -> Option<usize> {
         if stored == 0 {
             return Some(0);
         }
+
         for _ in 0..MEMORY_TRIES {
             let granted =
                 [MAX_BYTES, FEW_BYTES].into_iter().find(|most| self.memory.try_hold(stored.min(*most)));
@@ -138,7 +151,7 @@ impl Conversion {
         None
     }
 
-    /// Converts the records of one partition. While no unpacker is free, only the light batches at their start are converted.
+    /// Converts the records of one partition.
     async fn in_turn(
         &mut self,
         ctx: &Context,
@@ -155,6 +168,9 @@ impl Conversion {
             let log = stored(result, room.min(LIGHT_BYTES))?;
             Some(light_part(&log)).filter(|part| !part.is_empty()).map(convert).transpose()
         };
+
+        // Convert everything if a decompression slot is free. Otherwise convert only the leading batches that
+        // are cheap, and wait for a slot only if there are none.
         if let Ok(_turn) = ctx.unpackers.take() {
             return aside(|| self.timed(whole));
         }
@@ -171,7 +187,8 @@ impl Conversion {
         done
     }
 
-    /// Counts the work for the client's `request_percentage`. It was done after the request was parked.
+    /// Charges the conversion time to the client's `request_percentage`, which otherwise misses work done
+    /// after parking.
     pub(super) fn count_time(&self, ctx: &Context, client: Consumer<'_>) {
         let percent = self.took.as_secs_f64() * 100.0;
         self.mute(
@@ -180,7 +197,8 @@ impl Conversion {
         );
     }
 
-    /// Makes the client's next request wait. A response of version 0 has no throttle time from which that would follow.
+    /// Mutes the connection for the throttle time. This must be explicit, because a version 0 response has no
+    /// throttle time field.
     pub(super) fn mute(&self, ctx: &Context, throttle_ms: u64) {
         if throttle_ms > 0 {
             ctx.client_quotas.mute(&self.muting, throttle_ms);
@@ -195,6 +213,7 @@ impl Conversion {
         if version >= 1 {
             w.i32(answer.throttle_ms);
         }
+
         let topics = answer.results.chunk_by(|a, b| a.key.0 == b.key.0);
         w.array(topics.clone().count());
         for topic in topics {
@@ -216,17 +235,18 @@ impl Conversion {
     }
 }
 
-/// The topic's `message.downconversion.enable`. Only ZooKeeper mode has that key.
+/// The topic's `message.downconversion.enable`, which exists only in ZooKeeper mode.
 fn is_enabled(ctx: &Context, topic: &TopicKey) -> bool {
     let key = ctx.settings_source.properties.topic_key("message.downconversion.enable");
     let (Some(key), TopicKey::Name(name)) = (key, topic) else { return true };
+
     let image = ctx.metadata.image();
     let overrides = image.configs.of(&ConfigResource::topic(&**name));
     let value = ctx.settings_source.with_layers(&image, |layers| layers.resource_value(&overrides, key));
     !matches!(value, Some(Value::Boolean(false)))
 }
 
-/// The batches of a result, for about `room` bytes of messages.
+/// Reads enough batches of a result to yield about `room` bytes of messages.
 fn stored(result: &ReadResult, room: usize) -> Result<Vec<u8>, ErrorCode> {
     let failed =
         |error| result.owner.as_ref().map_or(ErrorCode::KAFKA_STORAGE_ERROR, |owner| owner.failed(error));

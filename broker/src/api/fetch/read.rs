@@ -49,26 +49,27 @@ pub(crate) struct ReadResult {
     pub(crate) diverging: Option<(i32, i64)>,
     /// Whether the reader is a follower.
     pub(crate) to_follower: bool,
-    /// Whether the reader is a follower whose replica is throttled. Its bytes then count for the throttle.
+    /// Whether the reader is a throttled follower, whose bytes are charged to the replication throttle.
     pub(crate) is_throttled: bool,
     /// The replica from which the consumer should read instead.
     pub(crate) preferred: Option<i32>,
-    /// Set only if the reader wants committed transactions only.
+    /// The aborted transactions in the range. Set only for read_committed.
     pub(crate) aborted: Option<Vec<AbortedTxn>>,
     /// The position of the records.
     pub(crate) slice: Option<LogSlice>,
     /// The replica that owns the records.
     pub(crate) owner: Option<Owner>,
-    /// The response must not wait, for one of two reasons. The reader's offset is not in the active segment, so more
-    /// data cannot arrive there. Or the reader is a follower that must know the log start before it can join the ISR.
+    /// Whether the response must not wait for more data. Either the fetch offset is in an older segment,
+    /// which cannot grow, or the reader is a follower that must learn the log start offset before it can join
+    /// the ISR.
     pub(crate) behind: bool,
     /// The partition's directory does not respond, so nothing is known about the partition now.
     pub(crate) is_left_out: bool,
-    /// The data that must be loaded from the disk before the records can be read, and its log directory.
+    /// Data that is not in the page cache and must be loaded before the read, with its log directory.
     pub(crate) cold: Option<(usize, ColdPart)>,
 }
 
-/// The replica from which records are read. It handles a disk failure.
+/// The replica that records are read from, for reporting a disk failure while they are sent.
 #[derive(Clone)]
 pub(crate) struct Owner {
     partition: Arc<Partition>,
@@ -82,7 +83,7 @@ impl Owner {
         Self { partition: partition.clone(), log_dir: partition.log_dir(), replicas: replicas.clone() }
     }
 
-    /// The file cannot be read. Returns the error code for the response.
+    /// Reports a failed read, and returns the error code for the response.
     pub(crate) fn failed(&self, error: io::Error) -> ErrorCode {
         let dir = &self.replicas.dirs()[self.log_dir].dir;
         let error = StorageError::of("read", dir.partition_path(&self.partition.name))(error);
@@ -130,17 +131,17 @@ impl ReadResult {
 
     /// Whether an incremental response must contain the partition.
     pub(crate) fn is_noteworthy(&self) -> bool {
-        let leads_on = self.diverging.is_some() || self.preferred.is_some();
-        self.len() > 0 || self.error != ErrorCode::NONE || leads_on
+        let is_redirected = self.diverging.is_some() || self.preferred.is_some();
+        self.len() > 0 || self.error != ErrorCode::NONE || is_redirected
     }
 }
 
 /// The pass over the partitions of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadPass {
-    /// The first pass also notes the offsets of a follower. They show which
-    /// records the follower has, and only a new request can bring new offsets.
+    /// The first pass also records a follower's fetch offsets, which cannot change in later passes.
     First,
+    /// A later pass, after a wait or after cold data was loaded.
     Again,
     /// This pass waits for the disk if necessary.
     Blocking,
@@ -175,7 +176,8 @@ pub(crate) fn read_all(
                 ReadResult { aborted: Some(Vec::new()), ..ReadResult::failed(request.key.clone(), error) }
             }
         };
-        // Cold data will be in memory in the next pass. So its size already counts for the limit.
+
+        // Cold data will be returned by the next pass, so it already counts toward the limit.
         let taken = if result.cold.is_some() { request.max_bytes.max(0) as usize } else { result.len() };
         left = left.saturating_sub(taken);
         is_first &= result.len() == 0;
@@ -184,12 +186,12 @@ pub(crate) fn read_all(
     results
 }
 
-/// How often a request loads its cold data into memory. If the data is gone again
-/// after that, memory is short, and the request reads from the disk in its own thread.
+/// How many times a request loads its cold data into the page cache. If the data has been evicted again after
+/// that, memory is short, and the request reads from the disk on its own thread.
 const MAX_COLD_LOADS: usize = 8;
 
-/// Reads all partitions again. Other threads load the data that is
-/// not in memory, so that no other request waits for the disk.
+/// Reads all partitions again. Data that is not in the page cache is loaded on other threads, so that no
+/// other request waits for the disk.
 pub(crate) async fn read_loaded(
     ctx: &Context,
     partitions: &[PartitionRequest],
@@ -201,6 +203,7 @@ pub(crate) async fn read_loaded(
         if cold.is_empty() {
             return results;
         }
+
         for (log_dir, part) in cold {
             let replicas = ctx.replicas.clone();
             let load = move || {
@@ -212,6 +215,7 @@ pub(crate) async fn read_loaded(
             }
         }
     }
+
     read_all(ctx, partitions, limits, ReadPass::Blocking)
 }
 
@@ -232,7 +236,8 @@ pub(crate) fn reader(request: &PartitionRequest, limits: &Limits) -> Reader {
     }
 }
 
-/// Checks whether this replica may serve the request. A leader in recovery also notes the end of the follower's log.
+/// Checks whether this replica may serve the request. A recovering leader first records where the follower's
+/// log ends.
 fn admit(
     state: &mut PartitionState,
     request: &PartitionRequest,
@@ -260,12 +265,16 @@ fn read_one(
         let key = request.key.clone();
         return Ok(ReadResult { is_left_out: true, ..ReadResult::failed(key, ErrorCode::NONE) });
     };
-    // This counter may change only under the lock.
+
+    // This counter may be updated only under the partition's lock.
     partition.traffic.add_locked(Flow::FetchRequests, 1);
     if partition.is_deleted() {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
+
     let reader = admit(&mut state, request, limits)?;
+
+    // A preferred read replica or a diverging epoch is returned without records.
     let mut result = ReadResult::failed(request.key.clone(), ErrorCode::NONE);
     result.preferred = preferred(ctx, &state, request, limits);
     if result.preferred.is_none() {
@@ -275,11 +284,14 @@ fn read_one(
         result.set_offsets(&partition.offsets(&state));
         return Ok(result);
     }
+
+    // Locate the records, unless that would block this thread on the disk.
     let read_failed = |error| ctx.replicas.read_failed(partition, &error);
     let cold = match how.pass {
         ReadPass::Blocking => None,
         _ => state.log.cold_part(request.fetch_offset, how.max_bytes).map_err(read_failed)?,
     };
+
     let slice = match cold {
         Some(_) => None,
         None => {
@@ -288,19 +300,25 @@ fn read_one(
             Some(slice.map_err(read_failed)?)
         }
     };
+
     if let Some(follower) = limits.follower.filter(|_| how.pass == ReadPass::First) {
         note_follower(ctx, partition, &mut state, request, follower)?;
     }
     result.set_offsets(&partition.offsets(&state));
+
     let Some(slice) = slice else {
         result.cold = cold.map(|cold| (partition.log_dir(), cold));
         return Ok(result);
     };
+
+    // A read_committed consumer needs the aborted transactions to filter the records.
     if limits.bound == ReadBound::LastStableOffset {
         let upper = if slice.len == 0 { request.fetch_offset } else { slice.upper_offset };
         let aborted = state.log.aborted_transactions(request.fetch_offset, upper);
         result.aborted = Some(aborted.map_err(|e| ctx.replicas.read_failed(partition, &e))?);
     }
+
+    // A throttled follower outside the ISR gets no records while the rate is exceeded.
     if let Some(follower) = limits.follower {
         result.is_throttled =
             state.settings.leader_throttled.has(partition.name.partition, ctx.config.node_id);
@@ -308,25 +326,27 @@ fn read_one(
             return Ok(result);
         }
     }
+
     let is_in_old_segment =
         slice.len > 0 && slice.segment.base_offset() != state.log.active_segment_base_offset();
     let starts_lower = |follower: FollowerId| {
         request.log_start_offset < result.log_start && !state.isr.contains(&follower.id)
     };
     result.behind = is_in_old_segment || limits.follower.is_some_and(starts_lower);
+
     result.owner = (slice.len > 0).then(|| Owner::of(partition, &ctx.replicas));
     result.slice = Some(slice);
     result.to_follower = limits.follower.is_some();
     Ok(result)
 }
 
-/// Whether the throttled followers have got enough data for now.
+/// Whether `leader.replication.throttled.rate` is currently exceeded.
 fn is_over_the_rate(ctx: &Context) -> bool {
     let rate = ctx.settings().leader_replication_throttled_rate;
     ctx.throttles.leader.is_exceeded(rate, net::steady_ms())
 }
 
-/// Notes the offset of a follower. This may commit records, or bring the follower into the ISR.
+/// Records a follower's fetch offset, which may advance the high watermark or add the follower to the ISR.
 fn note_follower(
     ctx: &Context,
     partition: &Arc<Partition>,
@@ -346,7 +366,7 @@ fn note_follower(
     Ok(())
 }
 
-/// The follower from which a consumer should read. Only the leader knows it.
+/// The preferred read replica for a consumer. Only the leader selects one.
 pub(super) fn preferred(
     ctx: &Context,
     state: &PartitionState,

@@ -17,11 +17,10 @@ use crate::wire::{LeaderHint, Leaders, TopicKey, begin_response, put_node_endpoi
 /// The first version with compact fields and tagged fields.
 const FLEXIBLE: i16 = 12;
 
-/// Records are copied between the fields while the whole response
-/// is not larger than this. Later records are sent by `sendfile`.
+/// Records are copied into the response while it is no larger than this, and sent with `sendfile` after that.
 ///
-/// This was measured. For a few new batches, as followers fetch them, copying costs 10 to 20 % less than
-/// `sendfile`. For consumers' fetches of 16 KiB, it costs 10 % less. For 1 MiB, it costs several times more.
+/// In measurements, copying was 10 to 20 % cheaper than `sendfile` for a few new batches, as followers fetch
+/// them, and 10 % cheaper for consumer fetches of 16 KiB. For 1 MiB it was several times more expensive.
 const READ_IN_BYTES: usize = 128 * 1024;
 
 /// The content of a response.
@@ -56,6 +55,7 @@ pub(crate) fn encode(
         w.i16(answer.error.code());
         w.i32(answer.session_id);
     }
+
     // Consecutive partitions of the same topic share one topic entry. A topic may have several entries.
     let topics = answer.results.chunk_by(|a, b| a.key.0 == b.key.0);
     w.array(topics.clone().count());
@@ -72,6 +72,7 @@ pub(crate) fn encode(
         }
         FieldWriter::new(out.buffer(), flexible).no_tags();
     }
+
     let mut w = FieldWriter::new(out.buffer(), flexible);
     let endpoints = if version >= 16 { leaders.node_endpoints(&named) } else { Vec::new() };
     put_node_endpoints(&mut w, &endpoints);
@@ -95,6 +96,7 @@ fn encode_partition(
     if version >= 5 {
         w.i64(result.log_start);
     }
+
     match &result.aborted {
         None => w.null_array(),
         Some(aborted) => {
@@ -109,14 +111,19 @@ fn encode_partition(
     if version >= 11 {
         w.i32(result.preferred.unwrap_or(-1));
     }
+
+    // If the records cannot be read, patch the error code that was written above.
     if let Err(error) = encode_records(result, out, flexible) {
         note_partition(&result.key, error, None);
         out.buffer()[error_at..error_at + 2].copy_from_slice(&error.code().to_be_bytes());
     }
+
     let mut w = FieldWriter::new(out.buffer(), flexible);
     if !flexible {
         return;
     }
+
+    // The tagged fields: the diverging epoch and the current leader.
     let leader = leader_hint(leaders, version, result);
     if let Some(leader) = leader {
         named.push(leader.id);
@@ -138,7 +145,8 @@ fn encode_partition(
     }
 }
 
-/// The current leader, if the client has a wrong leader.
+/// The current leader, if the client has sent its request to the wrong broker or with a stale epoch
+/// (KIP-951).
 fn leader_hint(leaders: &impl Leaders, version: i16, result: &ReadResult) -> Option<LeaderHint> {
     let wrong_leader =
         matches!(result.error, ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH);
@@ -151,12 +159,13 @@ fn leader_hint(leaders: &impl Leaders, version: i16, result: &ReadResult) -> Opt
     }
 }
 
-/// Writes the records. After an error there are none. If a file cannot be read, its directory goes offline.
+/// Writes the records field, which is empty after an error. A failed read takes the log directory offline.
 pub(crate) fn encode_records(result: &ReadResult, out: &mut Outbox, flexible: bool) -> Result<(), ErrorCode> {
     let Some(slice) = &result.slice else {
         FieldWriter::new(out.buffer(), flexible).bytes_length(0);
         return Ok(());
     };
+
     let reads_in = slice.len < SENDFILE_MIN_BYTES || out.len() + slice.len <= READ_IN_BYTES;
     if !reads_in {
         FieldWriter::new(out.buffer(), flexible).bytes_length(slice.len);
@@ -164,23 +173,27 @@ pub(crate) fn encode_records(result: &ReadResult, out: &mut Outbox, flexible: bo
         out.push_file(FileRange { file, position: slice.position, len: slice.len });
         return Ok(());
     }
+
     // For a small slice, copying costs less than `sendfile`.
     let buffer = out.buffer();
     let field = buffer.len();
     FieldWriter::new(buffer, flexible).bytes_length(slice.len);
     let start = buffer.len();
-    // Without room for the fields that follow, the next byte would move the records to a larger buffer.
+    // Leave room for the following fields, so that writing them does not reallocate and copy the records.
     buffer.reserve(slice.len + super::PARTITION_BYTES);
     buffer.resize(start + slice.len, 0);
     let read = slice.segment.read_at(&mut buffer[start..], slice.position);
     let n = *read.as_ref().unwrap_or(&0);
+
+    // After a short or failed read, rewrite the length prefix. It may be a varint, so the records may have to
+    // move.
     if n < slice.len {
-        // The file ends early, or cannot be read. So the length in front of the records must be corrected.
         let found = buffer[start..start + n].to_vec();
         buffer.truncate(field);
         FieldWriter::new(buffer, flexible).bytes_length(n);
         buffer.extend_from_slice(&found);
     }
+
     match (read, &result.owner) {
         (Ok(_), _) => Ok(()),
         (Err(error), Some(owner)) => Err(owner.failed(error)),

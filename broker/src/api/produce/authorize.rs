@@ -11,26 +11,30 @@ use crate::context::Context;
 use crate::verification::permits::{Permit, Permits};
 use crate::wire::TopicKey;
 
-/// Marks a partition that a test refuses with NONE: its records are acknowledged, but not written.
+/// Stands for an injected error code of NONE: the partition's records are acknowledged, but not written.
 const DISCARDED: ErrorCode = ErrorCode(i16::MIN);
 
-/// The error for each partition of a request, in order, or NONE. The list is empty if nothing limits the request.
+/// The error code for each partition of a request, in order. Empty if there is neither an authorizer nor an
+/// injected error.
 pub(super) fn decide(
     ctx: &Context,
     access: Option<&Access>,
     refusal: Option<&Refusal>,
     received: &Received<'_>,
 ) -> Vec<ErrorCode> {
-    let codes = access.map(|access| by_rights(ctx, access, received)).unwrap_or_default();
+    let codes = access.map(|access| check_acls(ctx, access, received)).unwrap_or_default();
     let Some(refusal) = refusal else { return codes };
-    let (mut by_rights, mut codes) = (codes.into_iter(), Vec::new());
+
+    // An injected error overrides the authorization result. Discarding applies only to authorized partitions.
+    let mut acl_codes = codes.into_iter();
+    let mut codes = Vec::new();
     for topic in &received.request.topics {
         let key = match &topic.topic {
             ProducedTopic::Name(name) => TopicKey::Name(name.as_str().into()),
             ProducedTopic::Id(id) => TopicKey::Id(*id),
         };
         for partition in &topic.partitions {
-            let code = by_rights.next().unwrap_or(ErrorCode::NONE);
+            let code = acl_codes.next().unwrap_or(ErrorCode::NONE);
             codes.push(match refusal.hits(&key, partition.index) {
                 true if refusal.code.is_error() => refusal.code,
                 true if !code.is_error() => DISCARDED,
@@ -41,10 +45,11 @@ pub(super) fn decide(
     codes
 }
 
-fn by_rights(ctx: &Context, access: &Access, received: &Received<'_>) -> Vec<ErrorCode> {
+fn check_acls(ctx: &Context, access: &Access, received: &Received<'_>) -> Vec<ErrorCode> {
     let Received { frame, request, .. } = received;
     let id = request.transactional_id(frame);
     let is_writer = id.is_none_or(|id| access.may(Operation::Write, Resource::transactional_id(id)));
+
     let image = ctx.metadata.image();
     let mut codes = Vec::new();
     for topic in &request.topics {
@@ -57,7 +62,7 @@ fn by_rights(ctx: &Context, access: &Access, received: &Received<'_>) -> Vec<Err
         let code = match name {
             _ if !is_writer => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
             Some(name) if !may_write(name) => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-            // The handler says that there is no topic with this id.
+            // An unknown topic id is reported later, by the handler.
             Some(_) | None => ErrorCode::NONE,
         };
         codes.extend(topic.partitions.iter().map(|_| code));
@@ -68,10 +73,14 @@ fn by_rights(ctx: &Context, access: &Access, received: &Received<'_>) -> Vec<Err
 /// The permits of a request without a transactional id. `None` if everything is allowed.
 pub(super) fn permits(codes: Vec<ErrorCode>) -> Option<Permits> {
     let is_limited = codes.iter().any(|code| *code != ErrorCode::NONE);
+    if !is_limited {
+        return None;
+    }
+
     let each = codes.into_iter().map(|code| match code {
         ErrorCode::NONE => Permit::Append(None),
         DISCARDED => Permit::Forbidden(ErrorCode::NONE),
         code => Permit::Forbidden(code),
     });
-    is_limited.then(|| Permits { each: each.collect(), asked: None })
+    Some(Permits { each: each.collect(), asked: None })
 }

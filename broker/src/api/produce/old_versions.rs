@@ -9,7 +9,7 @@ use crate::limits::conversion::are_light;
 use crate::limits::heavy_requests::aside;
 use crate::verification::permits::Permit;
 
-/// Calls `handle` in a place for the work that the request causes, or makes the request wait for one.
+/// Calls `handle` in a free slot for blocking work, or makes the request wait for one.
 #[cold]
 pub(super) fn in_turn<'a>(
     ctx: &Context,
@@ -21,6 +21,8 @@ pub(super) fn in_turn<'a>(
         Ok(_turn) => return aside(|| handle(received, produced)),
         Err(freed) => RequestOutcome::Early(Box::pin(freed)),
     };
+
+    // All decompression slots are busy. A request that is cheap to convert can use a conversion slot instead.
     if produced.unpacking.is_heavy() {
         return wait;
     }
@@ -28,13 +30,14 @@ pub(super) fn in_turn<'a>(
         if is_light(&received, produced) {
             return handle(received, produced);
         }
-        // The request comes again whenever a place is freed.
+
+        // The request is retried whenever a slot is freed, so remember that it is expensive.
         produced.unpacking.expect_heavy();
         wait
     })
 }
 
-/// Records that the client may not write are not opened.
+/// Whether the request is cheap to convert. Partitions that the client may not write are ignored.
 fn is_light(received: &Received<'_>, produced: &Produced) -> bool {
     let mut permits = produced.permits.iter().flat_map(|permits| &permits.each);
     let partitions = received.request.topics.iter().flat_map(|topic| &topic.partitions);

@@ -1,7 +1,8 @@
-//! The fields of a Produce request. All are read before anything is appended, so a malformed request writes nothing.
+//! Parses a Produce request. It is parsed completely before anything is appended, so a malformed request
+//! writes nothing.
 //!
-//! No other API reads its requests like this. The general check of a request ([`protocol::guard`]) and a decoder
-//! would take a tenth of the time that this node needs for a small batch.
+//! No other API has a parser of its own. The request guard ([`protocol::guard`]) and the generated decoder
+//! would add about a tenth to the time that a small batch takes.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -19,7 +20,7 @@ use crate::replica::acks::AckPlace;
 
 /// A Produce request, with the results of its batches.
 pub(crate) struct ProduceRequest {
-    /// The place of the transactional id in the frame, if there is one.
+    /// The position of the transactional id in the frame, if there is one.
     id: Option<Range<usize>>,
     pub(crate) acks: i16,
     pub(crate) timeout: Duration,
@@ -42,10 +43,10 @@ pub(crate) enum ProducedTopic {
     Id(Uuid),
 }
 
-/// The batch for one partition, and what became of it.
+/// The batch for one partition, and the result of appending it.
 pub(crate) struct PartitionResult {
     pub(crate) index: i32,
-    /// The place of the batch in the frame.
+    /// The position of the batch in the frame.
     pub(crate) records: Option<Range<usize>>,
     pub(crate) error: ErrorCode,
     pub(crate) base_offset: i64,
@@ -54,24 +55,30 @@ pub(crate) struct PartitionResult {
     /// The index and the reason of each refused record.
     pub(crate) record_errors: Vec<(i32, String)>,
     pub(crate) message: Option<String>,
-    /// Set only with acks=all: the place where the batch waits for its commit.
+    /// Set while the batch is waiting to be committed or synced.
     pub(crate) ack: Option<AckPlace>,
 }
 
 impl ProduceRequest {
-    /// Reads a request. `None` if it is malformed, or if it would take too much memory for its length.
+    /// Parses a request. Returns `None` if it is malformed, or would need too much memory for its size.
     pub(crate) fn read(header: &HeaderView, frame: &[u8]) -> Option<Self> {
         let version = header.api_version;
         let form = Form { version, flexible: version >= FLEXIBLE };
         let mut fields = Reader::new(frame.get(header.body_start..)?);
+
+        // The position in the frame of the `len` bytes that were just read. Nothing is copied out of the
+        // frame.
         let last_read = |fields: Reader<'_>, len: usize| {
             let end = frame.len() - fields.left();
             end - len..end
         };
+
         let id_len = if version >= BATCHES { fields.nullable_string(form).ok()?.map(str::len) } else { None };
         let id = id_len.map(|len| last_read(fields, len));
         let acks = fields.i16().ok()?;
         let timeout = Duration::from_millis(u64::try_from(fields.i32().ok()?).unwrap_or(0));
+
+        // Limit the allocations in proportion to the size of the request.
         let mut spare = guard::max_decoded(frame.len() - header.body_start);
         let mut topics = Topics::new();
         for _ in 0..fields.count(form).ok()? {
@@ -80,6 +87,7 @@ impl ProduceRequest {
                 13.. => ProducedTopic::Id(fields.uuid().ok()?),
                 _ => ProducedTopic::Name(CompactString::from(fields.nullable_string(form).ok()??)),
             };
+
             let mut partitions = SmallVec::new();
             for _ in 0..fields.count(form).ok()? {
                 spare = spare.checked_sub(size_of::<PartitionResult>())?;
@@ -91,6 +99,7 @@ impl ProduceRequest {
             fields.end_struct(form).ok()?;
             topics.push(TopicResult { topic, partitions });
         }
+
         fields.end_struct(form).ok()?;
         Some(Self { id, acks, timeout, topics })
     }

@@ -20,6 +20,7 @@ pub(super) fn wait(
     if !ctx.replicas.stall_detector().any_stalled() {
         return None;
     }
+
     let Received { header, frame, request, listener } = received;
     let named = request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (&t.topic, p.index)));
     let found = named.filter_map(|(topic, index)| find(ctx, topic, index).ok());
@@ -27,16 +28,21 @@ pub(super) fn wait(
     if stalled.is_empty() {
         return None;
     }
+
+    // Parked requests may use only part of the memory budget. The rest is kept for clients of other disks.
     let hangs = |partition: &Arc<Partition>| {
         ctx.replicas.stall_detector().stalled_for(partition.log_dir()) >= HUNG_AFTER
     };
     if ctx.bounds.memory.is_much_kept() && stalled.iter().any(hangs) {
-        // Parked requests may use only part of the memory budget. The rest is for clients of other disks.
         return Some(RequestOutcome::Close(
             "a log directory is not responding, and request memory is low".to_owned(),
         ));
     }
-    let (ctx, header, mut frame) = (ctx.clone(), (*header).clone(), frame.to_vec());
+
+    // Copy the request out of the connection's buffer, and parse it again when the directory responds.
+    let ctx = ctx.clone();
+    let header = (*header).clone();
+    let mut frame = frame.to_vec();
     let listener = Arc::clone(listener);
     let mut produced = Produced { permits: produced.permits.take(), ..Produced::default() };
     Some(RequestOutcome::Exclusive(Box::pin(async move {
@@ -44,17 +50,20 @@ pub(super) fn wait(
             .stall_detector()
             .wait_until(|| !stalled.iter().any(|partition| is_closed(partition)))
             .await;
+
         let mut out = Outbox::new();
         let outcome = match ProduceRequest::read(&header, &frame) {
             None => undecodable(&header),
             Some(request) => {
                 let received = Received { header: &header, frame: &mut frame, request, listener: &listener };
+                // Another directory may have stalled meanwhile.
                 match wait(&ctx, &received, &mut produced) {
                     Some(waits_on) => waits_on,
                     None => handle(&ctx, received, &mut produced, &mut out),
                 }
             }
         };
+
         produced.grown.iter().for_each(|partition| partition.waiters.appended());
         drop(frame);
         match outcome {

@@ -1,8 +1,9 @@
 //! Produce requests of transactional producers.
 //!
-//! The first batch of a transaction in a partition may be appended only after the coordinator has said that the
-//! partition belongs to the transaction (KIP-890). The request then waits in the connection's buffer, and comes again
-//! when the coordinator has answered. So batches stay in order, and later batches of the transaction need no wait.
+//! The first batch of a transaction in a partition may be appended only after the coordinator has confirmed
+//! that the partition is in the transaction (KIP-890). Meanwhile the request stays in the connection's
+//! buffer, and is handled again once the coordinator has responded. This keeps the batches in order. Later
+//! batches of the transaction do not wait.
 
 use std::sync::{Arc, OnceLock};
 
@@ -18,8 +19,10 @@ use crate::context::Context;
 use crate::verification::permits::{Asked, Permit, Permits};
 use crate::verification::{OpenTransaction, Protocol};
 
-/// Finds out whether the batches may be appended, and notes it in `produced`. Returns a wait if the coordinator must be
-/// asked. The request then comes again. `decide` gives the error of each partition that must not be written: it is
+/// Determines which batches may be appended, and stores the permits in `produced`. If the coordinator must be
+/// asked, returns a wait, after which the request is handled again.
+///
+/// `decide` returns the authorization error or injected error of each partition. Partitions with an error are
 /// not added to the transaction.
 pub(super) fn check(
     ctx: &Arc<Context>,
@@ -27,15 +30,19 @@ pub(super) fn check(
     produced: &mut Produced,
     decide: impl FnOnce() -> Vec<ErrorCode>,
 ) -> Option<RequestOutcome> {
-    let again = match &produced.permits {
+    // If the coordinator has already given its final response, the permits are complete.
+    let earlier_retries = match &produced.permits {
         Some(permits) => Some(permits.unanswered()?),
         None => None,
     };
+
+    // Find the partitions whose logs have not seen this transaction yet.
     let codes = decide();
     let Received { header, frame, request, .. } = received;
     let transactional_id = request.transactional_id(frame)?.to_owned();
     let protocol = Protocol::of_produce(header.api_version);
-    let mut finding = Finding { ctx, protocol, transactional_id, transaction: None, unknown: Vec::new() };
+    let mut finding =
+        Verification { ctx, protocol, transactional_id, transaction: None, unknown: Vec::new() };
     let mut each = Vec::new();
     for (topic, data) in request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (&t.topic, p))) {
         each.push(match codes.get(each.len()) {
@@ -46,25 +53,30 @@ pub(super) fn check(
             }
         });
     }
-    let Finding { transaction, unknown, .. } = finding;
+    let Verification { transaction, unknown, .. } = finding;
     let Some(transaction) = transaction.filter(|_| !unknown.is_empty()) else {
         produced.permits = Some(Permits { each, asked: None });
         return None;
     };
+
+    // Ask the coordinator about them. Its response is stored in `codes`, which the permits share.
     let (places, partitions) = unknown.into_iter().unzip();
-    let retries = again.unwrap_or_else(|| ctx.verifier.retries(protocol));
+    let retries = earlier_retries.unwrap_or_else(|| ctx.verifier.retries(protocol));
     let answer = ctx.verifier.ask(transaction, partitions, protocol);
     let codes = Arc::new(OnceLock::new());
     let asked = Asked { places, protocol, codes: codes.clone(), retries };
     produced.permits = Some(Permits { each, asked: Some(asked) });
+
+    // A coordinator on this broker may respond at once, in which case the request need not wait.
     let answer = match answer {
         Reply::Ready(Some(known)) if !retries.is_asking_again(&known) => {
-            // This is the first value, here and below.
+            // `codes` is new and is set only once, so this cannot fail.
             let _ = codes.set(known);
             return None;
         }
         answer => answer,
     };
+
     Some(RequestOutcome::Early(Box::pin(async move {
         let known = answer.await;
         if retries.is_asking_again(&known) {
@@ -74,18 +86,18 @@ pub(super) fn check(
     })))
 }
 
-/// Looks for partitions that do not know the transaction yet.
-struct Finding<'a> {
+/// Collects the partitions of a request that the coordinator must verify.
+struct Verification<'a> {
     ctx: &'a Context,
     protocol: Protocol,
     transactional_id: String,
     /// Known from the first transactional batch.
     transaction: Option<OpenTransaction>,
-    /// The partitions for the coordinator, with their places in the request.
+    /// The partitions to verify, each with its position in the request.
     unknown: Vec<(usize, TopicPartition)>,
 }
 
-impl Finding<'_> {
+impl Verification<'_> {
     fn permit(
         &mut self,
         topic: &ProducedTopic,
@@ -94,11 +106,13 @@ impl Finding<'_> {
         place: usize,
     ) -> Result<Permit, ErrorCode> {
         let records = data.records.clone().and_then(|range| frame.get(range)).unwrap_or_default();
-        // The append finds out what is wrong with a batch.
+        // A malformed batch is rejected later, by the append.
         let Ok(batch) = BatchHeader::parse(records) else { return Ok(Permit::Append(None)) };
         if !batch.is_transactional() || !batch.has_producer_id() {
             return Ok(Permit::Append(None));
         }
+
+        // All transactional batches of a request must come from the same producer and epoch.
         let transaction = self.transaction.get_or_insert_with(|| OpenTransaction {
             transactional_id: std::mem::take(&mut self.transactional_id),
             producer_id: batch.producer_id,
@@ -108,6 +122,7 @@ impl Finding<'_> {
         {
             return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
         }
+
         let partition = find(self.ctx, topic, data.index)?;
         let checks = &self.ctx.verifier;
         let guard = checks.begin(&partition, transaction, batch.base_sequence, self.protocol)?;
