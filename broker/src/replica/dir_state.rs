@@ -1,4 +1,4 @@
-//! One log directory of a running node: its lock, its id, its checkpoints, and whether it works.
+//! One log directory of a running node: its lock, its id, its checkpoints, and whether it is online.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -25,18 +25,18 @@ pub(crate) struct DirState {
     pub(crate) id: Uuid,
     pub(crate) reserve: Reserve,
     offline: AtomicBool,
-    /// `cordoned.log.dirs` has it.
+    /// Whether the directory is listed in `cordoned.log.dirs`.
     cordoned: AtomicBool,
     /// The number of replicas in the directory.
     replicas: AtomicUsize,
     /// Limits the threads that read data from the disk.
     readers: Arc<Semaphore>,
-    /// Exists only if names in the directory ignore letter case. A thread holds it from [`DirState::name_clash`] until the
-    /// folder of its replica has its name.
+    /// Present only on a case-insensitive file system. It is held from [`DirState::name_clash`] until the
+    /// replica's directory has been created or renamed.
     pub(crate) naming: Option<Mutex<()>>,
 }
 
-/// A replica cannot have its folder, because the file system takes it for that of another topic.
+/// A replica's directory cannot be created, because its name differs only in case from that of another topic.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "its directory would be {0}, which belongs to another topic: this file system is case-insensitive. \
@@ -68,7 +68,8 @@ impl DirState {
         }
     }
 
-    /// Reserves space, from the first append on. This blocks.
+    /// Enables `log.dir.reserved.space` and measures the free space, so that it applies to the first append.
+    /// This blocks.
     pub(crate) fn with_reserve(mut self, setting: ReservedSpace) -> Self {
         self.reserve = Reserve::new(setting);
         self.update_reserve();
@@ -80,6 +81,7 @@ impl DirState {
         if !self.reserve.is_enabled() {
             return None;
         }
+
         let space = VolumeSpace::of(self.dir.path());
         self.reserve.update(space);
         space
@@ -90,14 +92,14 @@ impl DirState {
         self.cordoned.load(Ordering::Relaxed)
     }
 
-    /// Follows `cordoned.log.dirs`. Returns whether that changes anything.
+    /// Applies `cordoned.log.dirs`. Returns whether this directory's state has changed.
     pub(crate) fn cordon(&self, cordoned: &[String]) -> bool {
         let is_named = cordoned.iter().any(|name| name == "*" || Path::new(name) == self.dir.path());
         self.cordoned.swap(is_named, Ordering::Relaxed) != is_named
     }
 
-    /// Runs `read` on another thread, because it may wait for the disk. Only a few run at a time, so that
-    /// clients with large reads do not take all threads and processors. If the disk hangs, `read` never ends.
+    /// Runs `read` on a blocking thread. Only a few reads run at a time, so that clients with large reads
+    /// cannot take all threads and CPUs. If the disk hangs, this never returns.
     pub(crate) async fn read_aside<T: Send + 'static>(&self, read: impl FnOnce() -> T + Send + 'static) -> T {
         let turn = self.readers.clone().acquire_owned().await;
         blocking(move || {
@@ -107,7 +109,8 @@ impl DirState {
         .await
     }
 
-    /// Tells whether another topic has the folder of this replica. The caller holds [`DirState::naming`].
+    /// Checks whether another topic's directory has the same name except for case. The caller holds
+    /// [`DirState::naming`].
     pub(crate) fn name_clash(&self, name: &TopicPartition) -> Result<Option<NameClash>, StorageError> {
         if self.naming.is_none() {
             return Ok(None);
@@ -152,10 +155,12 @@ impl DirState {
         Some((signed(space.total), signed(space.usable)))
     }
 
-    /// Reads the checkpoints and the clean-shutdown mark. The mark stays until the first change to a log. If a
-    /// checkpoint cannot be read, it counts as empty and the shutdown as unclean. It is then rebuilt from the logs.
+    /// Reads the checkpoints and the clean shutdown marker, which stays in place until a log is modified. An
+    /// unreadable checkpoint is treated as empty and the shutdown as unclean, so that it is rebuilt from the
+    /// logs.
     pub(crate) fn last_state(&self) -> Result<LastState, DirError> {
         let mut clean_shutdown = self.dir.clean_shutdown()?.map(|mark| mark.broker_epoch);
+
         let mut read = |kind| {
             self.dir.read_checkpoint(kind).unwrap_or_else(|e| {
                 tracing::warn!("{e}; it is rebuilt from the logs");
@@ -166,11 +171,13 @@ impl DirState {
         let log_starts = read(Checkpoint::LogStart);
         let recovery_points = read(Checkpoint::RecoveryPoint);
         let high_watermarks = read(Checkpoint::HighWatermark);
-        // Without this checkpoint, compaction starts again at the beginning of the logs.
+
+        // Losing this checkpoint only makes compaction start over, so the shutdown still counts as clean.
         let clean_offsets = self.dir.read_checkpoint(Checkpoint::Cleaner).unwrap_or_else(|e| {
             tracing::warn!("{e}; a new one is created");
             HashMap::new()
         });
+
         Ok(LastState { clean_shutdown, log_starts, recovery_points, high_watermarks, clean_offsets })
     }
 }
@@ -182,8 +189,9 @@ impl LastState {
         all.map(|(name, _)| name)
     }
 
-    /// The arguments to open the copy of a replica that is moving to this directory. Only a copy that was
-    /// closed has a recovery point. The copy gets the current offsets of the replica when the move continues.
+    /// The arguments for opening the copy of a replica that is moving to this directory. The copy has a
+    /// recovery point only if it was closed cleanly. Its other offsets are taken from the replica when the
+    /// move resumes.
     pub(crate) fn copy_args(&self, partition: &TopicPartition, now_ms: i64) -> OpenArgs {
         let recovery_point = self.recovery_points.get(partition).copied();
         OpenArgs {

@@ -1,10 +1,11 @@
-//! The replicas of this node. They are found by topic name or id ([`hosted`]), and follow the metadata ([`apply`]).
+//! The replicas on this node, which are looked up by topic name or id ([`hosted`]) and follow the metadata
+//! ([`apply`]).
 //!
-//! Only the metadata applier adds and removes replicas ([`ReplicaManager::apply`]). All other code only looks them up,
-//! which may open a log that the start has left closed ([`unopened`]).
+//! Only the metadata applier adds and removes replicas ([`ReplicaManager::apply`]). All other code only looks
+//! them up, although a lookup may open a log that was left closed at startup ([`unopened`]).
 //!
-//! Invariant: if the log directory of an in-sync replica is missing,
-//! the broker never creates a new, empty log for the replica, unless an administrator asks for an unclean election.
+//! Invariant: if the log directory of an in-sync replica is missing, the broker never creates a new, empty
+//! log for it, unless an administrator requests an unclean election.
 
 mod apply;
 pub(crate) mod checkpoints;
@@ -66,7 +67,8 @@ use crate::replica::stall_detector::StallDetector;
 pub(super) const DELETE: &str = "delete";
 pub(super) const STRAY: &str = "stray";
 
-/// This node has begun or stopped to lead a partition. The coordinators must know this.
+/// This node has started or stopped leading a partition. The coordinators load or unload their state in
+/// response.
 pub(crate) struct LeadershipChange {
     pub(crate) partition: Arc<Partition>,
     pub(crate) leads: bool,
@@ -80,17 +82,19 @@ pub(crate) struct ReplicaManager {
     pub(super) dirs: Vec<DirState>,
     /// See [`crate::config::LogDirOptions::unreadable`].
     pub(crate) unreadable_dirs: Vec<String>,
-    /// The keys are names and ids of existing topics. So clients cannot choose keys that collide for long.
+    /// A fast hash is safe here: the keys are existing topics, so clients cannot flood the maps with
+    /// colliding keys.
     by_name: DashMap<Arc<str>, Arc<HostedTopic>, foldhash::fast::RandomState>,
     by_id: DashMap<Uuid, Arc<HostedTopic>, foldhash::fast::RandomState>,
+    /// The logs that were found on disk and that no replica has claimed yet.
     pub(super) found: Mutex<HashMap<TopicPartition, Vec<FoundLog>>>,
-    /// Whether the start has found that records are missing which had been on the disk.
+    /// Whether the startup found that records which had been on disk are missing.
     pub(crate) has_lost_records: bool,
     unopened: Unopened,
     strays: Mutex<Strays>,
     /// The replicas that are not idle.
     active: Arc<ReplicaSet<Partition>>,
-    /// The replicas whose `cleanup.policy` has `compact`.
+    /// The replicas whose `cleanup.policy` includes `compact`.
     pub(crate) compacted: ReplicaSet<Partition>,
     /// The replicas with `flush.ms`.
     pub(crate) flushed_by_time: ReplicaSet<Partition>,
@@ -109,24 +113,26 @@ pub(crate) struct ReplicaManager {
     pub(super) moves: Mutex<HashMap<(Uuid, i32), Arc<Move>>>,
     /// The chosen directories for replicas that are not on this node yet.
     pub(super) preferred_dirs: Mutex<HashMap<TopicPartition, usize>>,
-    /// The traffic of replicas that are no longer on this node, and requests for partitions that are not on this node.
+    /// The traffic of replicas that have been removed, and of requests for partitions that are not on this
+    /// node.
     pub(crate) elsewhere: Traffic,
     /// Whether the administrator has announced that the metadata is from a backup.
     pub(crate) is_metadata_restored: bool,
     announcement: Option<Announcement>,
-    /// The last id of each block of producer ids that the logs used before this start.
+    /// The last id of each block of producer ids that was found in the logs at startup.
     used_producer_ids: watch::Sender<BTreeSet<i64>>,
     /// The number of directories that have failed.
     dir_failures: watch::Sender<usize>,
-    /// Whether the log already has an error about too many open files or too little memory.
+    /// Whether the error about too many open files or too little memory has been logged.
     is_shortage_told: AtomicBool,
-    /// The number of the current turn. See [`ReplicaManager::begin_turn`].
+    /// The number of the applier's current turn. See [`Turn`].
     turn: AtomicU64,
     /// Changes of leadership that are not reported yet.
     changes: Mutex<Vec<LeadershipChange>>,
 }
 
-/// The right to apply metadata. It ends when another thread takes over because this one hangs.
+/// An applier thread's permission to apply metadata. If the thread hangs, another one begins a new turn,
+/// which fences it.
 pub(crate) struct Turn<'a> {
     current: &'a AtomicU64,
     mine: u64,
@@ -198,7 +204,7 @@ impl ReplicaManager {
         &self.dirs
     }
 
-    /// The reserve of the directory that has a replica.
+    /// The reserved space of the replica's log directory.
     pub(crate) fn reserve_of(&self, partition: &Partition) -> &Reserve {
         &self.dirs[partition.log_dir()].reserve
     }
@@ -208,7 +214,7 @@ impl ReplicaManager {
         &self.home.stall_detector
     }
 
-    /// How long a replica may lag, according to the properties file.
+    /// `replica.lag.time.max.ms` from the static configuration.
     pub(crate) fn lag_max(&self) -> Duration {
         millis(self.settings.default_topic().replica_lag_max_ms)
     }
@@ -218,9 +224,9 @@ impl ReplicaManager {
         Turn { current: &self.turn, mine: self.turn.fetch_add(1, Ordering::AcqRel) + 1 }
     }
 
-    /// Ends the pause of a follower's fetcher.
+    /// Makes a follower's fetcher retry at once, instead of finishing its backoff.
     pub(crate) fn follow_at_once(&self, partition: &Arc<Partition>) {
-        // The order leaves under the lock, so that it cannot follow the order for a later leader.
+        // Send under the lock, so that this order cannot arrive after the order for a later leader.
         if let Some(state) = partition.try_enter().filter(|state| state.role.is_follower()) {
             let leader = Some((state.leader, state.leader_epoch));
             // The receiver is gone only while the node stops.

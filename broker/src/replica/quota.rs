@@ -1,8 +1,8 @@
 //! Throttles for replication: a limit in bytes per second for replicas that are being moved (KIP-73, KIP-113).
 //!
-//! A topic's settings name the throttled replicas, and the broker's settings have
-//! the rate. A replica in the ISR is never delayed. A response is never cut short.
-//! Instead, a replica above the rate gets no records until the rate has come down.
+//! A topic's configuration lists the throttled replicas, and the broker's configuration sets the rate.
+//! Replicas in the ISR are never throttled. Responses are not shortened: a throttled replica gets no records
+//! at all until the rate has dropped.
 //!
 //! The code is pure: the time is an argument. Source: Kafka's `ReplicationQuotaManager`, `SimpleRate`.
 //!
@@ -42,7 +42,7 @@ impl Throttles {
     }
 }
 
-/// Counts the bytes of the last seconds.
+/// Measures a byte rate over a sliding window of samples.
 pub(crate) struct Throttle {
     samples_max: usize,
     sample_ms: i64,
@@ -64,6 +64,7 @@ impl Throttle {
     pub(crate) fn record(&self, bytes: usize, now_ms: i64) {
         let mut samples = self.samples.lock();
         self.forget_old(&mut samples, now_ms);
+
         match samples.back_mut() {
             Some(sample) if now_ms - sample.began_ms < self.sample_ms => sample.bytes += bytes as u64,
             _ => {
@@ -80,9 +81,13 @@ impl Throttle {
         if bytes_per_second == i64::MAX {
             return false;
         }
+
         let mut samples = self.samples.lock();
         self.forget_old(&mut samples, now_ms);
         let Some(oldest) = samples.front() else { return false };
+
+        // Assume that at least one sample period has passed, so that a first burst does not look like an
+        // extreme rate.
         let elapsed_ms = (now_ms - oldest.began_ms).max(self.sample_ms);
         let bytes: u64 = samples.iter().map(|sample| sample.bytes).sum();
         u128::from(bytes) * 1000

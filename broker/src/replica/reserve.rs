@@ -1,7 +1,8 @@
-//! Keeps ordinary topics out of the space that `log.dir.reserved.space` reserves in a log directory.
+//! Stops ordinary topics from using the space that `log.dir.reserved.space` reserves in a log directory.
 //!
-//! A background task measures the free space ([`crate::tasks::free_space`]). Between two measurements, appends count the headroom
-//! down. So they need no system call, and a fast producer cannot overrun the reserve.
+//! A background task measures the free space ([`crate::tasks::free_space`]). Between measurements, appends
+//! subtract their size from the headroom. This needs no system call, and a fast producer cannot overrun the
+//! reserve.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -31,12 +32,12 @@ impl Reserve {
         self.setting.bytes_of(space.total)
     }
 
-    /// Whether no more than the reserve is free.
+    /// Whether the free space has shrunk to the reserve.
     pub(crate) fn is_reached(&self) -> bool {
         self.headroom.load(Ordering::Relaxed) <= 0
     }
 
-    /// Whether a topic must not grow now. The internal topics may use the reserve.
+    /// Whether appends to this topic must be rejected now. Internal topics may use the reserve.
     pub(crate) fn blocks(&self, topic: &str) -> bool {
         self.is_reached() && !is_internal(topic)
     }
@@ -48,9 +49,9 @@ impl Reserve {
         }
     }
 
-    /// Replaces the count with a measurement. A volume without a known size has no reserve.
+    /// Replaces the estimate with a measurement. A volume of unknown size has no reserve.
     pub(crate) fn update(&self, space: Option<VolumeSpace>) {
-        // Half of the range is left for counting down.
+        // Cap the values so that the subtractions cannot overflow.
         let signed = |bytes: u64| bytes.min(1 << 62).cast_signed();
         let headroom = space.map_or(i64::MAX, |space| signed(space.usable) - signed(self.bytes(space)));
         self.headroom.store(headroom, Ordering::Relaxed);

@@ -31,9 +31,10 @@ pub(crate) const HUNG_AFTER: Duration = Duration::from_secs(1);
 const STEERED_GRACE: Duration = Duration::from_secs(5);
 /// A directory that this many threads have entered is stalled at once. Otherwise all threads could hang in it.
 const MAX_THREADS_PER_DIR: usize = 256;
-/// The most threads that wait in [`StallDetector::responds_soon`]. The others are needed for directories that respond.
+/// The maximum number of threads that wait in [`StallDetector::responds_soon`]. The others are needed for
+/// healthy directories.
 const WAITING_THREADS: usize = 64;
-/// The checks pause after this many found no activity. So a waiting consumer rarely wakes an idle node.
+/// The checks pause after this many have found no activity, so that an idle node rarely wakes up.
 const QUIET_CHECKS: u32 = 1;
 
 /// The checks are paused.
@@ -60,8 +61,10 @@ pub(crate) struct StallDetector {
     activity: AtomicU8,
     quiet_checks: AtomicU32,
     check_now: Notify,
+    /// Signalled when a directory recovers or goes offline.
     answers: watch::Sender<()>,
-    /// A clock that advances only with the checks. So it leaves out time in which the whole process was frozen.
+    /// A clock that advances only with the checks, and so excludes time during which the whole process was
+    /// frozen.
     awake_us: AtomicU64,
     works: Mutex<Works>,
     /// See [`serving_threads`].
@@ -118,7 +121,7 @@ impl Drop for DirGuard<'_> {
     fn drop(&mut self) {
         let before = self.progress.inside[self.generation].fetch_sub(1, Ordering::SeqCst);
         if before == 1 && self.progress.stalled_us.load(Ordering::Relaxed) > 0 {
-            // The directory may respond again.
+            // The last thread of its generation has left, so the directory may have recovered.
             self.stall_detector.check_now.notify_one();
         }
     }
@@ -153,7 +156,7 @@ impl StallDetector {
         }
     }
 
-    /// The thread enters a directory. It leaves when the guard is dropped.
+    /// Counts this thread as using a directory until the guard is dropped.
     pub(crate) fn enter(&self, dir: usize) -> DirGuard<'_> {
         let progress = &self.dirs[dir];
         let generation = progress.generation.load(Ordering::Relaxed);
@@ -162,10 +165,12 @@ impl StallDetector {
         DirGuard { stall_detector: self, progress, generation }
     }
 
-    /// Runs `work`, which writes to a directory that the caller has entered. If as many threads are in directories as serve
-    /// clients, another thread takes over this one's connections. So hung disks never block all threads.
+    /// Runs `work`, which writes to a directory that the caller has entered. If this could block the last
+    /// free worker, another thread takes over this one's connections first, so that hung disks never block
+    /// all of them.
     pub(crate) fn write_inside<T>(&self, dir: usize, work: impl FnOnce() -> T) -> T {
-        // Each thread is counted before it counts the others. So too many threads cannot pass at the same time.
+        // Each thread has counted itself before it reads the total, so two threads cannot both miss each
+        // other.
         if self.dirs.iter().map(DirProgress::inside).sum::<usize>() < self.serving {
             work()
         } else {
@@ -173,17 +178,21 @@ impl StallDetector {
         }
     }
 
-    /// Runs `work`, which may hang in a directory that the caller has
-    /// entered. Meanwhile another thread serves the connections of this one.
+    /// Runs `work`, which may hang in a directory that the caller has entered, while another thread takes
+    /// over this one's connections.
     pub(crate) fn hand_over<T>(&self, dir: usize, work: impl FnOnce() -> T) -> T {
         let progress = &self.dirs[dir];
+
+        // Stall a crowded directory now, because waiting for the next check would let more threads pile up.
         if progress.is_crowded() && progress.stalled_us.fetch_max(1, Ordering::Relaxed) == 0 {
-            // The next check corrects this number.
+            // The next check recomputes this count.
             self.stalled.fetch_add(1, Ordering::Relaxed);
         }
+
         tokio::task::block_in_place(work)
     }
 
+    /// Records activity, and resumes the checks if they are paused.
     fn is_active(&self) {
         if self.activity.load(Ordering::SeqCst) != BUSY
             && self.activity.swap(BUSY, Ordering::SeqCst) == ASLEEP
@@ -208,6 +217,7 @@ impl StallDetector {
         works.next += 1;
         works.under_way.insert(id, Operation { dir, since: self.awake_us.load(Ordering::Relaxed), is_sync });
         drop(works);
+
         self.is_active();
         Work { stall_detector: self, id }
     }
@@ -235,8 +245,8 @@ impl StallDetector {
         self.any_stalled() && self.stalled_for(dir) > self.grace()
     }
 
-    /// How long a directory may be stalled before requests get errors. This is above zero only in a node of `dev`: on a
-    /// machine that runs many tests, a thread more likely waits for a processor than for the disk.
+    /// How long a directory may be stalled before requests get errors. It is zero except under `dev`: on a
+    /// machine that runs many tests, a slow thread is more likely waiting for a CPU than for the disk.
     fn grace(&self) -> Duration {
         self.faults.get().filter(|faults| !faults.is_slow()).map_or(Duration::ZERO, |_| STEERED_GRACE)
     }
@@ -256,6 +266,7 @@ impl StallDetector {
         if !self.is_stalled(dir) {
             return true;
         }
+
         let Some(left) = HUNG_AFTER.checked_sub(self.stalled_for(dir)) else { return false };
         let permit = self.waiting_threads.try_acquire();
         permit.is_ok() && !tokio::task::block_in_place(|| self.hangs(dir, left))
@@ -285,24 +296,27 @@ impl StallDetector {
         if self.falls_asleep() {
             self.check_now.notified().await;
         }
+
         tokio::select! {
             () = tokio::time::sleep(CHECK_INTERVAL) => {}
             () = self.check_now.notified(), if self.any_stalled() => {}
         }
     }
 
-    /// Whether there is nothing to check for now.
+    /// Pauses the checks if no directory is in use. Returns whether they are paused.
     fn falls_asleep(&self) -> bool {
         if self.activity.load(Ordering::SeqCst) == ASLEEP {
             return true;
         }
+
         let is_empty =
             |progress: &DirProgress| progress.inside.iter().all(|inside| inside.load(Ordering::SeqCst) == 0);
         let is_idle = self.dirs.iter().all(is_empty) && self.works.lock().under_way.is_empty();
         if self.quiet_checks.load(Ordering::Relaxed) < QUIET_CHECKS || !is_idle || self.any_stalled() {
             return false;
         }
-        // This fails if a thread has entered a directory since the check above.
+
+        // This fails if a thread has entered a directory since the test above.
         self.activity.compare_exchange(QUIET, ASLEEP, Ordering::SeqCst, Ordering::SeqCst).is_ok()
     }
 
@@ -312,13 +326,16 @@ impl StallDetector {
             BUSY => self.quiet_checks.store(0, Ordering::Relaxed),
             _ => drop(self.quiet_checks.fetch_add(1, Ordering::Relaxed)),
         }
-        // If the whole process was frozen, this time does not count against the disk.
+
+        // Cap the elapsed time, so that a freeze of the whole process is not blamed on the disk.
         let us = u64::try_from(since.min(2 * CHECK_INTERVAL).as_micros()).unwrap_or(0).max(1);
         self.awake_us.fetch_add(us, Ordering::Relaxed);
+
         let sync_hangs =
             |dir| self.longest(|operation| operation.is_sync && operation.dir == dir) >= HUNG_AFTER;
         let states: Vec<DirHealth> =
             self.dirs.iter().enumerate().map(|(dir, progress)| progress.look(us, sync_hangs(dir))).collect();
+
         let stalled = states.iter().filter(|look| matches!(look, DirHealth::Stalled(_))).count();
         self.stalled.store(stalled, Ordering::Relaxed);
         states
@@ -336,17 +353,21 @@ impl DirProgress {
     }
 
     fn look(&self, us: u64, sync_hangs: bool) -> DirHealth {
+        // Switch generations once the older one is empty. Any thread left in it has been there for a whole
+        // interval.
         let generation = self.generation.load(Ordering::Relaxed);
         let before = 1 - generation;
         let have_left = self.inside[before].load(Ordering::SeqCst) == 0;
         if have_left {
             self.generation.store(before, Ordering::Relaxed);
         }
+
         if !have_left || sync_hangs || self.is_crowded() {
             return DirHealth::Stalled(Duration::from_micros(
                 self.stalled_us.fetch_add(us, Ordering::Relaxed) + us,
             ));
         }
+
         match self.stalled_us.swap(0, Ordering::Relaxed) {
             0 => DirHealth::Responsive,
             _ => DirHealth::Recovered,

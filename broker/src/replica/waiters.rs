@@ -1,5 +1,6 @@
-//! Requests that wait for a partition. Fetches of followers wait for an append, fetches of consumers for
-//! the high watermark, and deletions for the log starts of all replicas. Produce requests are in `acks.rs`.
+//! Requests that are waiting for a partition. Follower fetches wait for an append, consumer fetches for the
+//! high watermark, and DeleteRecords for the log start offsets of all replicas. Produce requests wait in
+//! `acks.rs`.
 //!
 //! This is Kafka's purgatory (`DelayedOperationPurgatory`) without its timer. A waiting request is a future
 //! that registers here and sleeps until its own deadline. An append or a new high watermark wakes it, and
@@ -34,22 +35,23 @@ pub(crate) struct Wait {
 /// The requests that are woken after this one. See [`wake_in_turn`].
 #[derive(Default)]
 struct After {
-    /// The request does not wait any more, and wakes no other requests.
+    /// Whether this request has stopped waiting, and so cannot pass a wake-up on.
     has_gone: bool,
     waits: Vec<Arc<Wait>>,
 }
 
-/// Wakes requests one after the other. Each request wakes the
-/// next one when it is woken itself, or when it no longer waits.
+/// Wakes requests in a chain: each one wakes the next when it runs or stops waiting.
 ///
-/// If two requests are woken at the same time, the runtime wakes another
-/// thread for the second one. This costs more than the request itself.
+/// Waking two requests at once would make the runtime wake another thread for the second, which costs more
+/// than the request itself.
 pub(crate) fn wake_in_turn(mut waits: Vec<Arc<Wait>>) {
     while let Some(wait) = waits.pop() {
         let mut after = wait.after.lock();
         if after.has_gone {
             continue;
         }
+
+        // This request takes over the duty of waking the rest.
         for other in waits {
             put(&mut after.waits, &other);
         }
@@ -67,17 +69,17 @@ fn put(waits: &mut Vec<Arc<Wait>>, wait: &Arc<Wait>) {
 }
 
 impl Wait {
-    /// A fetch that lacks `missing` bytes. With 0, any change wakes it.
+    /// Creates the wait of a fetch that needs `missing` more bytes. With 0, any change wakes it.
     pub(crate) fn for_bytes(missing: i64) -> Arc<Self> {
         Arc::new(Self { missing: AtomicI64::new(missing), ..Self::default() })
     }
 
-    /// A deletion of records.
+    /// Creates the wait of a DeleteRecords request.
     pub(crate) fn for_log_starts() -> Arc<Self> {
         Arc::new(Self::default())
     }
 
-    /// Sets the number of bytes that the fetch lacks from now on.
+    /// Sets how many more bytes the fetch needs before it is woken.
     pub(crate) fn expect(&self, missing: i64) {
         self.missing.store(missing, Ordering::Relaxed);
     }
@@ -85,17 +87,19 @@ impl Wait {
     /// Waits until the request is woken. It also returns if the request was woken before this call.
     pub(crate) async fn woken(&self) {
         self.notify.notified().await;
-        // The lock must be free first: the next request may be about to wake this one.
+
+        // Release this lock before waking the next request, which may be about to wake this one.
         let waits = mem::take(&mut self.after.lock().waits);
         wake_in_turn(waits);
     }
 
-    /// A fetch of a follower must keep this while it waits: others may be woken after it.
+    /// Returns a guard that a follower's fetch must hold while it waits, so that the wake-up chain continues
+    /// if the fetch ends.
     pub(crate) fn turn(self: &Arc<Self>) -> Turn {
         Turn(self.clone())
     }
 
-    /// The request no longer waits.
+    /// Leaves the wake-up chain, and wakes the requests that came after this one.
     fn go(&self) {
         let mut after = self.after.lock();
         after.has_gone = true;
@@ -127,7 +131,7 @@ impl Wait {
     }
 }
 
-/// When this is dropped, the requests that were to be woken after this one are woken.
+/// Passes a request's pending wake-ups on when it is dropped.
 pub(crate) struct Turn(Arc<Wait>);
 
 impl Drop for Turn {
@@ -156,7 +160,7 @@ impl EarlyResponse for Wait {
 #[derive(Default)]
 pub(crate) struct Waiters {
     count: AtomicUsize,
-    /// New bytes that the waiting consumers do not know yet.
+    /// Bytes that have become readable, but that waiting consumers have not been woken for yet.
     untold: AtomicI64,
     fetches: Mutex<Vec<Arc<Wait>>>,
     /// Fetches of followers. They read up to the log end.
@@ -173,7 +177,8 @@ pub(crate) enum WaitsFor {
     Commits,
     /// A follower waits for an append.
     Appends,
-    /// A deletion waits until all replicas have removed the records. And a fetcher tells its leader of a new log start.
+    /// DeleteRecords waits for the log start offsets of all replicas. A fetcher waits to report a new one to
+    /// its leader.
     LogStarts,
 }
 
@@ -202,27 +207,28 @@ impl Waiters {
         }
     }
 
-    /// Consumers can read `bytes` more, but they are woken later. The reason: if a thread
-    /// wakes a request and then hangs in another directory, the request hangs with it.
+    /// Records that consumers can read `bytes` more, without waking them yet. A woken task runs next on the
+    /// same thread, so it would hang if that thread went on to write to a hung directory.
     pub(crate) fn readable_soon(&self, bytes: i64) {
         if self.count.load(Ordering::SeqCst) > 0 {
             self.untold.fetch_add(bytes.min(i64::from(i32::MAX)), Ordering::Relaxed);
         }
     }
 
-    /// Whether there is news for waiting consumers.
+    /// Whether a wake-up from [`Waiters::readable_soon`] is pending.
     pub(crate) fn has_untold(&self) -> bool {
         self.untold.load(Ordering::Relaxed) > 0
     }
 
-    /// Wakes consumers for the bytes since [`Waiters::readable_soon`].
+    /// Delivers the wake-up that [`Waiters::readable_soon`] has deferred.
     pub(crate) fn tell_consumers(&self) {
         if self.has_untold() {
             self.readable(self.untold.swap(0, Ordering::Relaxed));
         }
     }
 
-    /// Consumers can read `bytes` more. `i64::MAX` means an unknown number.
+    /// Wakes the consumers for which `bytes` more readable bytes are enough. `i64::MAX` means an unknown
+    /// number.
     pub(crate) fn readable(&self, bytes: i64) {
         if self.count.load(Ordering::SeqCst) > 0 {
             for wait in self.fetches.lock().iter() {
@@ -232,14 +238,14 @@ impl Waiters {
         }
     }
 
-    /// A replica has removed records.
+    /// Wakes the requests that wait for a replica's log start offset to move.
     pub(crate) fn log_start_moved(&self) {
         if self.count.load(Ordering::SeqCst) > 0 {
             self.deletions.lock().iter().for_each(|wait| wait.notify.notify_one());
         }
     }
 
-    /// Like [`Waiters::wake_all`], and ends the waits of followers, so that they get news without records.
+    /// Like [`Waiters::wake_all`], but also makes followers' fetches respond at once, even without records.
     pub(crate) fn tell_followers(&self) {
         self.follower_fetches.lock().iter().for_each(|wait| wait.end());
         self.tell_idle(Some(WaitsFor::Appends), |wait| wait.end());
@@ -256,7 +262,7 @@ impl Waiters {
     }
 }
 
-/// The place of a request in the list of one partition.
+/// A request's entry in the waiters of one partition. Dropping it removes the entry.
 pub(crate) struct WaitRegistration {
     waiters: Arc<Waiters>,
     wait: Arc<Wait>,
@@ -320,7 +326,7 @@ mod tests {
         assert!(is_woken(&waits[1]) && is_woken(&waits[0]));
         assert_eq!([0, 1, 2].map(|i| is_woken(&waits[i])), [false; 3]);
 
-        // One request ends without a check. The others are woken all the same.
+        // One request ends without having been woken. The others are still woken.
         waiters.appended();
         drop(places.pop());
         assert!(is_woken(&waits[1]) && is_woken(&waits[0]));

@@ -1,4 +1,4 @@
-//! Gives the replicas the roles and the settings that the metadata has for them.
+//! Applies the metadata to the replicas: their roles and their topic configurations.
 
 use std::sync::Arc;
 
@@ -20,40 +20,48 @@ use crate::replica::partition::{Applied, FoundLog, Partition};
 impl ReplicaManager {
     /// Updates the replicas to match the metadata. This blocks on file operations.
     ///
-    /// Returns all changes of leadership that are not reported yet. An earlier turn may have
-    /// found some of them, and then ended. This method may be called again with the same delta.
+    /// Returns all leadership changes that have not been reported yet, including those of an earlier applier
+    /// that was fenced. It is safe to call this again with the same delta.
     pub(crate) fn apply(&self, delta: &MetadataDelta, turn: &Turn<'_>) -> Vec<LeadershipChange> {
         let mut local = delta.local_changes(self.node_id);
         self.leave_out_unopened(&mut local, delta);
         self.probe_dirs(&local);
+
+        // Deletions come first, because a new topic may need the folder name of a deleted one.
         self.drop_replicas(&local.deletes);
         let mut settings = SettingsOfTopics::new(&self.settings, delta.after());
         let is_new = |mine: &&LocalPartition| self.hosted(mine).is_none();
         let new: Vec<_> = local.leads.iter().chain(&local.follows).filter(is_new).collect();
         new.iter().for_each(|mine| self.displace(mine));
         self.rename_folders(turn);
+
+        // Create the new logs in parallel, which is much faster than one at a time in the loop below.
         if !turn.is_over() {
             self.make_logs(&new, &mut settings, turn);
         }
+
+        // Give each replica its role. A failure affects only that replica.
         for mine in local.leads.iter().chain(&local.follows) {
             if turn.is_over() {
                 return Vec::new();
             }
+
             self.stall_probe.lock().remove_replica(mine.topic_id, mine.partition);
             let _visit =
                 self.hosted(mine).and_then(|partition| self.begin_visit(partition.log_dir(), [], turn));
             match self.apply_partition(mine, &mut settings) {
                 Err(ReplicaError::StallProbe) => {
+                    // The directory is stalled, so try this replica again later.
                     self.stall_probe.lock().add_replica(mine.topic_id, mine.partition)
                 }
                 Ok(change) => {
                     self.unavailable.lock().remove(mine.topic_id, mine.partition);
-                    // After a visit that hung, a later turn may have deleted the replica.
+                    // If this thread hung meanwhile, its successor may have deleted the replica.
                     let mut changes = self.changes.lock();
                     changes.extend(change.filter(|change| !change.partition.is_deleted()));
                 }
                 Err(error) => {
-                    // After a failure of a directory or a shortage of files or memory, the log already has a message.
+                    // Disk failures and shortages of file descriptors or memory have been logged already.
                     if !matches!(error, ReplicaError::Storage(_)) && !is_shortage(&error) {
                         tracing::error!("{}-{}: {error}", mine.topic, mine.partition);
                     }
@@ -64,6 +72,7 @@ impl ReplicaManager {
         if turn.is_over() {
             return Vec::new();
         }
+
         if !delta.changes.configs.is_empty() {
             self.reconfigure(delta);
         }
@@ -81,6 +90,7 @@ impl ReplicaManager {
             let named = changed.iter().filter(|resource| resource.kind == resource_type::TOPIC);
             named.filter_map(|resource| Some(self.by_name.get(&*resource.name)?.value().clone())).collect()
         };
+
         let mut settings = SettingsOfTopics::new(&self.settings, delta.after());
         for topic in topics {
             let partitions = topic.partitions.read().clone();
@@ -101,18 +111,24 @@ impl ReplicaManager {
             None => self.host(self.new_replica(mine, settings.of(&mine.topic))?),
         };
         self.report_dir(mine, &partition);
+
+        // Do not touch a stalled directory. Wait for it, unless it has gone offline.
         if self.is_skipped(partition.log_dir()) {
             if !partition.is_offline() {
                 return Err(ReplicaError::StallProbe);
             }
-            // The directory is given up. So the replica is out of service, whichever broker leads.
+            // An offline replica is out of service whichever broker leads.
             partition.resign();
             return Ok(Some(LeadershipChange { partition, leads: false, is_deleted: false }));
         }
+
+        // After a restore of older metadata, the replica takes no role until its leader epoch has been
+        // raised.
         if let Some(epoch) = self.awaited_epoch(&partition, &mine.state) {
             self.report_epoch(partition, epoch);
             return Ok(None);
         }
+
         let applied = match partition.apply(&mine.state) {
             Ok(applied) => applied,
             Err(error) => {
@@ -121,9 +137,12 @@ impl ReplicaManager {
             }
         };
         self.follow(&partition, applied, &mine.state);
+
+        // A follower that has lost records must not stay electable.
         if partition.is_trusted_too_much(&mine.state) {
             self.report_lost(&partition);
         }
+
         Ok(match applied {
             Applied::Unchanged | Applied::Follows => None,
             Applied::Leads => Some(LeadershipChange { partition, leads: true, is_deleted: false }),
@@ -143,7 +162,7 @@ impl ReplicaManager {
         let _ = self.task_senders.follow_orders.send(FollowOrder { partition: partition.clone(), leader });
     }
 
-    /// Reports the directory of the replica to the controller, if the controller has another one (KIP-858).
+    /// Reports the replica's directory to the controller, if the metadata names a different one (KIP-858).
     fn report_dir(&self, mine: &LocalPartition, partition: &Partition) {
         // During a move, the task that moves the replica reports the new directory.
         if self.move_of(partition).is_some() || self.is_locked_out(partition) {
@@ -151,27 +170,31 @@ impl ReplicaManager {
         }
         let dir = self.dirs[partition.log_dir()].id;
         if mine.state.directory(self.node_id).is_some_and(|assigned| assigned != dir) {
-            let (topic_id, partition) = (mine.topic_id, mine.partition);
-            // The receiver is gone only while the node stops. The next start reports the directory.
-            let _ = self.task_senders.assignments.send(DirAssignment { topic_id, partition, dir });
+            let assignment = DirAssignment { topic_id: mine.topic_id, partition: mine.partition, dir };
+            // The receiver is dropped only at shutdown, and the next startup reports the directory.
+            let _ = self.task_senders.assignments.send(assignment);
         }
     }
 
-    /// Whether the replica is out of service although its directory works: its move hung in another directory.
+    /// Whether the replica is offline although its directory is not, because a move to another directory hung
+    /// while holding its lock.
     fn is_locked_out(&self, partition: &Partition) -> bool {
         partition.is_offline() && !self.dirs[partition.log_dir()].is_offline()
     }
 
-    /// Reports a replica that lacks records as lost. The controller then gives the leadership
-    /// to another replica. After that, this broker reports the real directory again.
+    /// Reports a replica that is missing records as lost, which makes the controller move its leadership and
+    /// remove it from the ISR. This broker then reports the real directory again.
     pub(crate) fn report_lost(&self, partition: &Partition) {
-        let (topic_id, partition) = (partition.topic_id, partition.name.partition);
+        let assignment = DirAssignment {
+            topic_id: partition.topic_id,
+            partition: partition.name.partition,
+            dir: directory::LOST,
+        };
         // The receiver is gone only while the node stops.
-        let _ =
-            self.task_senders.assignments.send(DirAssignment { topic_id, partition, dir: directory::LOST });
+        let _ = self.task_senders.assignments.send(assignment);
     }
 
-    /// Opens the log that was found on the disk, or creates a new one.
+    /// Creates a replica from the log that was found on disk, or with a new log.
     pub(super) fn new_replica(
         &self,
         mine: &LocalPartition,
@@ -181,6 +204,7 @@ impl ReplicaManager {
             self.by_id.get(&mine.topic_id).map_or_else(|| (*mine.topic).into(), |topic| topic.name.clone());
         let name = TopicPartition { topic, partition: mine.partition };
 
+        // Wait if an existing log may be in a stalled directory, or if a hung thread may still create one.
         let strays = self.strays.lock().of(mine);
         let is_skipped = |log: &FoundLog| self.must_wait_for(log.log_dir);
         if self.is_reserved(&name)
@@ -208,13 +232,16 @@ impl ReplicaManager {
         Ok(Partition::new(name, mine.topic_id, found, self.home.clone(), settings))
     }
 
-    /// The log that was found at the start. If there are several logs, this
-    /// is the one in the assigned directory, and the others are strays.
+    /// Takes the replica's log from those found at startup. If there are several, it prefers the one in the
+    /// assigned directory, and marks the others as strays.
     fn claim(&self, mine: &LocalPartition, name: &TopicPartition) -> Option<FoundLog> {
         let mut found = self.found.lock().remove(name)?;
+
+        // Prefer the assigned directory, and then a log that has a topic id.
         let assigned = mine.state.directory(self.node_id);
         found.sort_by_key(|log| (assigned != Some(self.dirs[log.log_dir].id), log.topic_id.is_none()));
         let at = found.iter().position(|log| log.topic_id.is_none_or(|id| id == mine.topic_id));
+
         let at = at.or_else(|| {
             let log = found.first().filter(|_| self.keeps_log_with_other_id(mine))?;
             tracing::warn!(
@@ -238,16 +265,17 @@ impl ReplicaManager {
         claimed
     }
 
-    /// Whether the topic's id was lost, so that the replica's log still has the earlier one. A log that a reassignment finds
-    /// here may be left over from a deleted topic instead.
+    /// Whether the replica keeps a log with a different topic id, because the metadata has lost the original
+    /// id. This excludes a replica that a reassignment is adding, since its log may be left over from a
+    /// deleted topic.
     fn keeps_log_with_other_id(&self, mine: &LocalPartition) -> bool {
         is_derived_topic_id(&mine.topic, mine.topic_id)
             && (mine.state.isr.contains(&self.node_id) || !mine.state.adding_replicas.contains(&self.node_id))
     }
 
-    /// Whether new logs are missing that may be created if the metadata is applied again. The reason
-    /// is a shortage of open files or memory, a folder that has gone, or other brokers that have started since.
-    /// This is also true while changes wait for a directory that does not respond.
+    /// Whether the metadata should be applied again. That is so if changes are waiting for a stalled
+    /// directory, or if a missing log may be created now: a shortage may have ended, a clashing folder may be
+    /// gone, or other brokers may have started.
     pub(crate) fn lacks_logs(&self) -> bool {
         let is_worth_a_retry = self.unavailable.lock().is_worth_a_retry();
         let is_behind = self.stall_probe.lock().has_work();

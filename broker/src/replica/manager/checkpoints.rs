@@ -1,13 +1,13 @@
-//! The checkpoint files of the log directories, written from the current state of the replicas.
+//! Writes the checkpoint files of the log directories from the current state of the replicas.
 //!
-//! Each file is written once after the start, because it may have replicas that no longer exist.
-//! After that it is written only if something has changed. So an idle node writes nothing.
+//! Each file is written once after startup, because it may list replicas that have been deleted. After that
+//! it is written only if an offset has changed, so an idle node writes nothing.
 //!
-//! Only active replicas are asked for their offsets. All are asked after one has left a directory, and while
-//! logs without a replica are in it.
+//! A write normally collects offsets only from active replicas. It visits all replicas after one has left the
+//! directory, and while the directory has logs without a replica.
 //!
-//! A file may keep the offsets of a deleted replica until its next write. [`Checkpoints::forget`] removes them before another
-//! log gets that name.
+//! A deleted replica's offsets may stay in a file until its next write. [`Checkpoints::forget`] removes them
+//! before another log gets that name.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,25 +23,26 @@ use crate::replica::partition::{Partition, PartitionState};
 /// How long a thread waits for another thread that writes to the same directory.
 const WRITE_LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// After a crash, the records below these offsets count as deleted, as checked and as compacted. So a log gets no new records there.
+/// The checkpoints that must be lowered after a truncation, before the log gets new records. After a crash,
+/// records below these offsets would be considered deleted, already recovered, or already compacted.
 pub(super) const NEVER_TOO_HIGH: [Checkpoint; 3] =
     [Checkpoint::LogStart, Checkpoint::RecoveryPoint, Checkpoint::Cleaner];
 
 type Offsets = HashMap<TopicPartition, i64>;
 
-/// What to do if a directory does not respond now. Even a healthy disk may not respond for about 40 ms.
+/// What to do if a directory is stalled. Even a healthy disk can stall for about 40 ms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stalled {
-    /// Do not write its files now. They will be written again soon.
+    /// Skip it. Its files will be written again soon.
     PassOver,
-    /// Wait until the directory responds or has failed. This is the last write of its files.
+    /// Wait until it responds or goes offline, because this is the final write.
     WaitFor,
 }
 
-/// What is known of the checkpoints, by directory and kind.
+/// The in-memory state of the checkpoint files, by directory and kind.
 pub(crate) struct Checkpoints {
     pub(super) written: Vec<Mutex<[File; Checkpoint::ALL.len()]>>,
-    /// Grows whenever a log leaves a directory.
+    /// Incremented whenever a log leaves a directory.
     generation: AtomicU64,
 }
 
@@ -50,9 +51,10 @@ pub(crate) struct Checkpoints {
 pub(super) struct File {
     /// The content on the disk. `None` if it was neither read nor written yet.
     offsets: Option<Offsets>,
-    /// How the replicas differ from `offsets`. `None` takes a replica out of the file.
+    /// The pending changes to `offsets`. `None` removes a replica from the file.
     changes: HashMap<TopicPartition, Option<i64>>,
-    /// The generation in which `offsets`, `changes` and the active replicas together show the whole directory.
+    /// The generation of the last full write. While it is current, only active replicas can have other
+    /// offsets than `offsets` and `changes` show.
     complete_in: Option<u64>,
     /// Whether this process has written the whole file.
     is_written: bool,
@@ -63,12 +65,13 @@ impl File {
         self.offsets.as_ref()?.get(name).copied()
     }
 
-    /// Notes the current offset of a replica.
+    /// Records a replica's current offset, as a pending change if it differs from the one on disk.
     fn note(&mut self, kind: Checkpoint, partition: &Partition, offset: Option<i64>) {
         if self.on_disk(&partition.name) != offset {
             self.changes.insert(partition.name.clone(), offset);
             return;
         }
+
         self.changes.remove(&partition.name);
         if kind == Checkpoint::LogStart {
             partition.log_start_written(offset);
@@ -83,12 +86,13 @@ impl Checkpoints {
         Self { written, generation: AtomicU64::new(0) }
     }
 
-    /// A log has left its directory. The next write of each file asks all replicas.
+    /// Makes the next write of each file visit all replicas. Called when a log has left its directory.
     pub(super) fn begin_anew(&self) {
         self.generation.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Removes the offsets that earlier logs of these names have left in the directory `at`. Writes each file at most once.
+    /// Removes the offsets that earlier logs with these names left in directory `at`. Writes each file at
+    /// most once.
     pub(super) fn forget(
         &self,
         at: usize,
@@ -99,7 +103,8 @@ impl Checkpoints {
         for kind in Checkpoint::ALL {
             let file = &mut files[kind as usize];
             names.iter().for_each(|name| _ = file.changes.remove(name));
-            // A start takes a file that it cannot read for empty, too.
+
+            // An unreadable file is treated as empty, as it is at startup.
             let offsets = file.offsets.get_or_insert_with(|| dir.read_checkpoint(kind).unwrap_or_default());
             if names.iter().any(|name| offsets.get(name).is_some_and(|offset| *offset != 0)) {
                 let others = offsets.iter().filter(|(other, _)| !names.contains(other));
@@ -110,20 +115,22 @@ impl Checkpoints {
         Ok(())
     }
 
-    /// Runs `rest` if the replica is at rest, after its offsets were noted for the next writes. Waits for no disk before that.
+    /// If the replica may become idle, records its offsets for the next writes and then runs `rest`. Gives up
+    /// rather than wait for a lock that may be stuck on a disk.
     pub(super) fn if_at_rest<T>(
         &self,
         partition: &Partition,
         rest: impl FnOnce(&mut PartitionState) -> T,
     ) -> Option<T> {
         let at = partition.log_dir();
-        // As in a write, this lock comes before that of the partition.
+        // The same lock order as in a write: the files, and then the partition.
         let mut files = self.written[at].try_lock()?;
         let mut state = partition.try_enter()?;
         let state = state.unnoticed();
         if partition.is_deleted() || partition.log_dir() != at || !partition.is_at_rest(state) {
             return None;
         }
+
         for kind in Checkpoint::ALL {
             let file = &mut files[kind as usize];
             if file.complete_in.is_some() {
@@ -147,46 +154,52 @@ impl Checkpoints {
         if replicas.dirs()[at].is_offline() || is_passed_over {
             return false;
         }
-        // The thread that writes there now may hang.
+
+        // The thread that holds this lock may be hung on the disk.
         let Some(mut files) = self.written[at].try_lock_for(WRITE_LOCK_TIMEOUT) else {
             if stalled == Stalled::WaitFor {
                 replicas.dir_failed(at, &"it does not respond");
             }
             return false;
         };
-        let (file, writer) = (&mut files[kind as usize], Writer { replicas, at, kind, stalled });
+
+        let file = &mut files[kind as usize];
+        let writer = Writer { replicas, at, kind, stalled };
         let generation = self.generation.load(Ordering::Acquire);
         let has_copies = replicas.moves().iter().any(|copy| copy.to == at);
-        let written = match file.complete_in == Some(generation) && !has_copies {
-            true => writer.write_changes(file),
-            false => writer.write_all(file, generation),
+        let written = if file.complete_in == Some(generation) && !has_copies {
+            writer.write_changes(file)
+        } else {
+            writer.write_all(file, generation)
         };
         written.is_some()
     }
 }
 
 impl ReplicaManager {
-    /// Writes one kind of checkpoint in every directory that works.
+    /// Writes one kind of checkpoint in every online directory.
     pub(crate) fn write_checkpoint(&self, kind: Checkpoint) {
         for at in 0..self.dirs.len() {
             self.checkpoints.write(self, at, kind, Stalled::PassOver);
         }
     }
 
-    /// Writes the log starts of these directories to the disk. This must happen before
-    /// anyone learns that the records are deleted. Otherwise the records could come back
-    /// after a crash. There is one write per directory, even if many logs have a new start.
-    /// Returns the directories that do not have the log starts, because they are slow or have failed.
+    /// Persists the log start offsets in these directories, with one write per directory. This must happen
+    /// before anyone learns that records were deleted, because a crash could otherwise bring them back.
+    ///
+    /// Returns the directories that could not be written, because they are stalled or offline.
     pub(crate) fn keep_log_starts(&self, log_dirs: &BTreeSet<usize>) -> BTreeSet<usize> {
         log_dirs.iter().copied().filter(|at| !self.keep_log_starts_in(*at)).collect()
     }
 
-    /// After a truncation, the other checkpoints are written too.
+    /// Persists the log start offsets in one directory. After a truncation, it writes all of
+    /// [`NEVER_TOO_HIGH`].
     fn keep_log_starts_in(&self, at: usize) -> bool {
         let here = self.active().into_iter().filter(|partition| partition.log_dir() == at);
         let counted = here.map(|partition| (partition.unwritten_truncations(), partition));
         let truncated: Vec<_> = counted.filter(|(count, _)| *count > 0).collect();
         let kinds = if truncated.is_empty() { &[Checkpoint::LogStart][..] } else { &NEVER_TOO_HIGH };
+
         let is_kept = kinds.iter().all(|kind| self.checkpoints.write(self, at, *kind, Stalled::PassOver));
         if is_kept {
             truncated.iter().for_each(|(count, partition)| partition.truncations_written(*count));
@@ -222,17 +235,22 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
+    /// Rewrites the file if the offset of an active replica has changed.
     fn write_changes(&self, file: &mut File) -> Option<()> {
         for partition in self.replicas.active().iter().filter(|p| p.log_dir() == self.at) {
             file.note(self.kind, partition, self.offset(partition)?);
         }
+
         if file.changes.is_empty() {
             return Some(());
         }
+
+        // Merge the changes into the cached offsets only after the write has succeeded.
         let offsets = file.offsets.get_or_insert_default();
         let unchanged = offsets.iter().filter(|(name, _)| !file.changes.contains_key(*name));
         let changed = file.changes.iter().filter_map(|(name, offset)| Some((name, offset.as_ref()?)));
         self.replace(unchanged.chain(changed))?;
+
         for (name, offset) in std::mem::take(&mut file.changes) {
             if self.kind == Checkpoint::LogStart
                 && let Some(partition) = self.replicas.hosted_as(&name).filter(|p| p.log_dir() == self.at)
@@ -247,10 +265,13 @@ impl Writer<'_> {
         Some(())
     }
 
+    /// Collects the offsets of all logs in the directory, and rewrites the file if they differ from it.
     fn write_all(&self, file: &mut File, generation: u64) -> Option<()> {
         let Self { replicas, at, kind, .. } = *self;
-        // These come first: a log that is opened meanwhile is among the replicas then.
+
+        // Unopened logs come first, so that one that is opened meanwhile is found among the replicas below.
         let mut offsets: Offsets = replicas.unopened_offsets(kind, WRITE_LOCK_TIMEOUT)?;
+
         let here: Vec<_> = replicas.all().into_iter().filter(|p| p.log_dir() == at).collect();
         for partition in &here {
             match self.offset(partition)? {
@@ -258,20 +279,24 @@ impl Writer<'_> {
                 None => offsets.remove(&partition.name),
             };
         }
+
+        // Add the copies of moving replicas and the unclaimed logs. Their changes are not tracked, so while
+        // there are any, every write must be a full one.
         let copies = replicas.moves().into_iter().filter(|copy| copy.to == at);
         let copies = copies.filter_map(|copy| Some((copy.partition.name.clone(), copy.checkpoint(kind)?)));
         let others: Vec<_> = copies.chain(replicas.unclaimed_offsets(at, kind)).collect();
-        // Nobody tells when these change or go.
         let complete_in = others.is_empty().then_some(generation);
         for (name, offset) in others {
             offsets.entry(name).or_insert(offset);
         }
+
         if !file.is_written || file.offsets.as_ref() != Some(&offsets) {
             self.replace(offsets.iter())?;
         }
         if kind == Checkpoint::LogStart {
             here.iter().for_each(|p| p.log_start_written(offsets.get(&p.name).copied()));
         }
+
         *file = File { offsets: Some(offsets), changes: HashMap::new(), complete_in, is_written: true };
         Some(())
     }
@@ -311,7 +336,7 @@ pub(super) fn offset_of(log: &Log, kind: Checkpoint) -> Option<i64> {
         Checkpoint::HighWatermark | Checkpoint::RecoveryPoint => None,
         // As in Kafka, this is written only if the name of the first segment does not show the log start.
         Checkpoint::LogStart => (start > log.first_segment_base_offset()).then_some(start),
-        // This stays when the topic is not compacted any more: it explains the gaps below it.
+        // Kept even if compaction is turned off, because it explains the gaps in the offsets below it.
         Checkpoint::Cleaner => Some(log.clean_offset()).filter(|offset| *offset > 0),
     }
 }

@@ -1,9 +1,10 @@
-//! Takes replicas out of service for good, and renames their folders: as deleted, or as strays that an administrator may want.
+//! Removes replicas permanently, and renames their folders: either for deletion, or as strays that an
+//! administrator may want to keep.
 //!
-//! A replica leaves the table at once. Its folder goes into the queue of its directory, because that may hang
-//! ([`super::stall_probe`]). Each folder is taken from the queue by one thread only.
+//! A replica is removed from the lookup tables at once. The rename is queued for its directory, because it
+//! may hang ([`super::stall_probe`]). Only one thread takes each folder from the queue.
 //!
-//! Invariant: no log is created in a directory, or moved there, while its queue has folders.
+//! Invariant: no log is created in a directory, or moved there, while its queue is not empty.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::path::PathBuf;
@@ -17,11 +18,11 @@ use super::{LeadershipChange, ReplicaManager, Turn};
 use crate::replica::followed_leader::FollowOrder;
 use crate::replica::partition::Partition;
 
-/// A folder that must lose its name.
+/// A folder that must be renamed.
 pub(super) enum Folder {
     /// Its replica is deleted.
     Deleted(Arc<Partition>),
-    /// Another topic has the name of its replica now.
+    /// Its replica belongs to an earlier topic, whose name a new topic has taken.
     Displaced(Arc<Partition>),
     /// Its log was deleted before a replica claimed it.
     Unclaimed(TopicPartition, PathBuf),
@@ -31,7 +32,7 @@ pub(super) enum Folder {
 pub(super) struct Deletions {
     /// By directory.
     folders: Vec<VecDeque<Folder>>,
-    /// Deleted replicas, with their topic ids, whose logs a thread that hangs may still create.
+    /// Deleted replicas, with their topic ids, whose logs a hung thread may still be creating.
     awaited: HashSet<(Uuid, TopicPartition)>,
     /// Directories in which folders were renamed, and which are not synced yet.
     unsynced: BTreeSet<usize>,
@@ -51,7 +52,7 @@ impl Deletions {
         !(self.folders.iter().all(VecDeque::is_empty) && self.awaited.is_empty() && self.unsynced.is_empty())
     }
 
-    /// Whether a folder in this directory may still have the name that it must lose.
+    /// Whether a rename in this directory is still queued, or not synced yet.
     pub(super) fn has_work_in(&self, log_dir: usize) -> bool {
         !self.folders[log_dir].is_empty() || self.unsynced.contains(&log_dir)
     }
@@ -78,6 +79,8 @@ impl ReplicaManager {
                 unclaimed.insert((dropped.topic_id, name));
             }
         }
+
+        // These have no open replica, but may have a log on disk.
         for (topic_id, name) in unclaimed {
             if self.is_reserved(&name) {
                 self.deletions.lock().awaited.insert((topic_id, name));
@@ -87,7 +90,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Makes a stray of the replica of an earlier topic with this name. Nobody has told this broker of its deletion.
+    /// Turns the replicas of an earlier topic with this name into strays. This broker has missed that topic's
+    /// deletion.
     pub(super) fn displace(&self, mine: &LocalPartition) {
         let earlier = self.by_name.get(&*mine.topic).map(|topic| topic.value().clone());
         let Some(earlier) = earlier.filter(|topic| topic.id != mine.topic_id) else { return };
@@ -97,19 +101,24 @@ impl ReplicaManager {
         }
     }
 
-    /// Takes a replica out of service for good, and waits for no disk. Returns false if this node does not have it.
+    /// Takes a replica out of service permanently, without waiting for any disk. Returns false if it is not
+    /// on this node.
     fn retire(&self, topic_id: Uuid, name: &TopicPartition, folder: fn(Arc<Partition>) -> Folder) -> bool {
         let ongoing = self.moves.lock().get(&(topic_id, name.partition)).cloned();
         if let Some(ongoing) = ongoing {
             // The task that moves the replica removes the copy. This thread must not wait for the other directory.
             self.forget_move(&ongoing);
         }
+
         let Some(partition) = self.by_id.get(&topic_id).and_then(|topic| topic.partition(name.partition))
         else {
             return false;
         };
+
         partition.mark_deleted();
         self.remove(topic_id, name);
+
+        // Tell the coordinators and the fetchers.
         self.changes.lock().push(LeadershipChange {
             partition: partition.clone(),
             leads: false,
@@ -119,11 +128,13 @@ impl ReplicaManager {
         // The receiver is gone only while the node stops.
         let _ = self.task_senders.follow_orders.send(order);
         self.elsewhere.take_over(partition.traffic.counts());
+
         self.deletions.lock().add(partition.log_dir(), folder(partition));
         true
     }
 
-    /// Empties the queues of the directories that are not held back, and makes that durable. This blocks.
+    /// Renames the queued folders in all directories that are not stalled, and syncs those directories. This
+    /// blocks.
     pub(super) fn rename_folders(&self, turn: &Turn<'_>) {
         for at in (0..self.dirs.len()).filter(|at| !self.must_wait_for(*at)) {
             while !turn.is_over() {
@@ -131,8 +142,11 @@ impl ReplicaManager {
                 self.rename(at, folder, turn);
                 self.unavailable.lock().folders_have_gone();
             }
+
+            // One sync covers all the renames.
             if !turn.is_over() && self.deletions.lock().unsynced.remove(&at) && !self.dirs[at].is_offline() {
-                let (_visit, _work) = (self.begin_visit(at, [], turn), self.stall_detector().work(at));
+                let _visit = self.begin_visit(at, [], turn);
+                let _work = self.stall_detector().work(at);
                 if let Err(error) = self.dirs[at].dir.sync() {
                     self.io_failed(at, &error);
                 }
@@ -144,32 +158,39 @@ impl ReplicaManager {
         let partition = match &folder {
             Folder::Deleted(partition) | Folder::Displaced(partition) => partition,
             Folder::Unclaimed(name, path) => {
-                let (_visit, _work) =
-                    (self.begin_visit(queued_in, [name], turn), self.stall_detector().work(queued_in));
+                let _visit = self.begin_visit(queued_in, [name], turn);
+                let _work = self.stall_detector().work(queued_in);
                 let delay_ms = self.settings.default_topic().log.file_delete_delay_ms;
                 return self.doom_folder(name, queued_in, path.clone(), delay_ms);
             }
         };
-        let (name, written_dir) = (&partition.name, partition.written_dir());
+
+        let name = &partition.name;
+        let written_dir = partition.written_dir();
         let has_failed = || [written_dir, partition.log_dir()].iter().any(|at| self.dirs[*at].is_offline());
         if has_failed() {
-            // The failure of a directory reaches only the replicas in the table.
+            // A directory failure is propagated only to replicas that are still in the lookup tables.
             partition.set_offline();
         }
+
+        // After this, nothing can append to the log or move it to another directory.
         let _visit = self.begin_visit(written_dir, [name], turn);
-        // After this, nobody appends, and no move can change the directory.
         partition.lose_role();
         if let Ok(mut state) = partition.enter() {
             state.log.detach();
         }
+
         let at = partition.log_dir();
         self.dirs[at].remove_replica();
-        // If a move has ended meanwhile, a new log in that directory may have made a stray of the folder.
+
+        // If a move completed meanwhile, a new log in that directory may have turned this folder into a stray.
         let is_replaced = self.hosted_as(name).is_some_and(|new| new.log_dir() == at);
         if partition.is_offline() || has_failed() || is_replaced {
             return;
         }
-        let (_work, path) = (self.stall_detector().work(at), self.dirs[at].dir.partition_path(name));
+
+        let _work = self.stall_detector().work(at);
+        let path = self.dirs[at].dir.partition_path(name);
         match folder {
             Folder::Displaced(_) => self.mark_stray(name, at, &path),
             _ => self.doom_folder(name, at, path, partition.settings().log.file_delete_delay_ms),

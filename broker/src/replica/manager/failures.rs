@@ -1,5 +1,6 @@
-//! Errors of the disk, and log directories that hang. A directory that fails goes offline with all its replicas, and the others
-//! still work. An operation that fails because its replica was deleted does not affect the directory.
+//! Handles disk errors and hung log directories. A failed directory goes offline with all its replicas, and
+//! the others keep working. An operation that fails because its replica was deleted does not affect the
+//! directory.
 
 use std::error::Error;
 use std::path::Path;
@@ -19,7 +20,7 @@ use crate::replica::partition::Partition;
 const TAKEOVER_DELAY: Duration = Duration::from_secs(3);
 
 impl ReplicaManager {
-    /// A stalled directory responds again. Wakes all requests that wait for its replicas.
+    /// Called when a stalled directory responds again. Wakes all requests that wait for its replicas.
     pub(crate) fn dir_recovered(&self, log_dir: usize) {
         self.home.stall_detector.changed();
         for partition in self.all().iter().filter(|p| p.log_dir() == log_dir) {
@@ -55,14 +56,14 @@ impl ReplicaManager {
         }
     }
 
-    /// An operation on the partition's files has failed. If the directory is the cause, it
-    /// goes offline. Returns the error code for the response, which makes clients try again.
+    /// Handles a failed operation on the partition's files. If the disk is the cause, the directory goes
+    /// offline. Returns a retriable error code for the response.
     pub(crate) fn storage_failed(&self, partition: &Partition, error: &(dyn Error + 'static)) -> ErrorCode {
         self.storage_failed_in(partition.log_dir(), partition, error)
     }
 
-    /// Like [`ReplicaManager::storage_failed`], for an operation that took long: the replica may have
-    /// moved to another directory since. If the replica was deleted, the missing files are no error.
+    /// Like [`ReplicaManager::storage_failed`], for a long operation during which the replica may have moved
+    /// to another directory. Missing files are not a disk error if the replica was deleted.
     pub(crate) fn storage_failed_in(
         &self,
         log_dir: usize,
@@ -72,15 +73,17 @@ impl ReplicaManager {
         if partition.is_deleted() {
             return ErrorCode::NOT_LEADER_OR_FOLLOWER;
         }
+
         if !partition.is_offline() {
             self.io_failed(log_dir, error);
         }
         ErrorCode::KAFKA_STORAGE_ERROR
     }
 
-    /// An operation on files of a directory has failed. The directory goes offline, unless there
-    /// were too many open files or too little memory: then the operation may succeed later, and
-    /// other directories have the same problem. Returns whether the directory is offline.
+    /// Handles a failed file operation in a directory, and returns whether the directory is offline.
+    ///
+    /// A shortage of file descriptors or memory does not take it offline: the operation may succeed later,
+    /// and the other directories have the same problem.
     pub(crate) fn io_failed(&self, log_dir: usize, error: &(dyn Error + 'static)) -> bool {
         if !is_shortage(error) {
             self.dir_failed(log_dir, &error);
@@ -99,21 +102,25 @@ impl ReplicaManager {
         if !dir.set_offline() {
             return;
         }
+
         let hint = "its partitions are offline until the node is restarted with a working disk";
         tracing::error!("Stopping serving logs in dir {}: {error}; {hint}", dir.absolute_path());
+
         for partition in self.all().iter().filter(|p| p.log_dir() == log_dir || p.written_dir() == log_dir) {
             partition.set_offline();
             if partition.log_dir() != log_dir {
-                // A thread that hangs in the failed directory keeps the lock. Another replica must lead.
+                // A thread that is hung in the failed directory holds this replica's lock, so another replica
+                // must lead.
                 self.report_lost(partition);
             }
         }
+
         self.dir_failures.send_modify(|failures| *failures += 1);
         self.home.stall_detector.changed();
     }
 
-    /// Completes some time after a hung directory has gone offline. File work that began before this call and has not ended
-    /// by then is stuck in that directory, and another thread must take over.
+    /// Completes [`TAKEOVER_DELAY`] after a hung directory has gone offline. File operations that are still
+    /// running by then are stuck in that directory, and another thread must take over their work.
     pub(crate) fn hangs(&self) -> impl Future<Output = ()> + '_ {
         let mut failures = self.dir_failures();
         async move {
@@ -131,7 +138,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Reports when a directory fails.
+    /// Subscribes to the number of failed directories.
     pub(crate) fn dir_failures(&self) -> watch::Receiver<usize> {
         self.dir_failures.subscribe()
     }
@@ -165,11 +172,13 @@ impl ReplicaManager {
                 ErrorCode::CORRUPT_MESSAGE
             }
             ReadError::Io(error) => {
-                // If the folder is still there, the disk works, and somebody has removed the file.
+                // If a segment is missing but its folder exists, the disk works and somebody has deleted the
+                // file.
                 let has_folder = || error.path.parent().is_some_and(Path::is_dir);
                 let Some(base_offset) = error.missing_segment().filter(|_| has_folder()) else {
                     return self.storage_failed(partition, error);
                 };
+
                 if partition.is_new_damage(base_offset) {
                     tracing::error!(
                         "{}: {error}; put the file back, delete its records with kafka-delete-records, or restart the broker",

@@ -30,14 +30,14 @@ impl HostedTopic {
 }
 
 impl ReplicaManager {
-    /// The replicas that were used lately, or have work left. Periodic tasks visit only these.
+    /// The replicas that were used recently or have work pending. Periodic tasks visit only these.
     pub(crate) fn active(&self) -> Vec<Arc<Partition>> {
         let mut active = self.active.members();
         active.retain(|partition| !partition.is_deleted());
         active
     }
 
-    /// Makes the replicas idle that nobody has used since the last call or longer, and that have no work left.
+    /// Marks replicas as idle if they have been unused since at least the last call and have no work pending.
     pub(crate) fn find_idle(&self) {
         for partition in self.active().iter().filter(|partition| !partition.is_offline()) {
             if let Some(Err(error)) =
@@ -64,29 +64,35 @@ impl ReplicaManager {
 
     /// The replica of a partition. If this node does not have it, returns Kafka's error code for the reason.
     pub(crate) fn by_name(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
-        let hosted = self.by_name.get(topic).and_then(|hosted| hosted.partition(partition));
-        hosted.map(Ok).unwrap_or_else(|| match self.home.metadata.image().topics.by_name(topic) {
+        if let Some(replica) = self.by_name.get(topic).and_then(|hosted| hosted.partition(partition)) {
+            return Ok(replica);
+        }
+
+        match self.home.metadata.image().topics.by_name(topic) {
             Some(t) if t.partition(partition).is_some() => self.first_use(t, partition),
             _ => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
-        })
+        }
     }
 
-    /// The replica of a partition, by topic id. If this node does
-    /// not have it, returns Kafka's error code for the reason.
+    /// Like [`ReplicaManager::by_name`], but looks the topic up by its id.
     pub(crate) fn by_id(&self, topic: Uuid, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
-        let hosted = self.by_id.get(&topic).and_then(|hosted| hosted.partition(partition));
-        hosted.map(Ok).unwrap_or_else(|| match self.home.metadata.image().topics.by_id(topic) {
+        if let Some(replica) = self.by_id.get(&topic).and_then(|hosted| hosted.partition(partition)) {
+            return Ok(replica);
+        }
+
+        match self.home.metadata.image().topics.by_id(topic) {
             Some(t) if t.partition(partition).is_some() => self.first_use(t, partition),
             Some(_) => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
             None => Err(ErrorCode::UNKNOWN_TOPIC_ID),
-        })
+        }
     }
 
     /// The error code for an existing partition without a usable replica on this node.
     pub(super) fn why_not_hosted(&self, topic: Uuid, partition: i32) -> ErrorCode {
-        match self.unavailable.lock().contains(topic, partition) {
-            true => ErrorCode::KAFKA_STORAGE_ERROR,
-            false => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        if self.unavailable.lock().contains(topic, partition) {
+            ErrorCode::KAFKA_STORAGE_ERROR
+        } else {
+            ErrorCode::NOT_LEADER_OR_FOLLOWER
         }
     }
 
@@ -106,15 +112,18 @@ impl ReplicaManager {
         self.by_name.get(&*name.topic).and_then(|topic| topic.partition(name.partition))
     }
 
-    /// Puts a replica into the sets that its settings call for, or takes a deleted one out.
+    /// Updates a replica's membership in the sets for compaction and `flush.ms`. A deleted replica leaves
+    /// both.
     pub(super) fn sort_in(&self, partition: &Arc<Partition>) {
-        let (replica, settings, is_here) =
-            (Arc::downgrade(partition), partition.settings(), !partition.is_deleted());
+        let replica = Arc::downgrade(partition);
+        let settings = partition.settings();
+        let is_here = !partition.is_deleted();
         self.compacted.set(&replica, is_here && settings.log.cleanup_compact);
         self.flushed_by_time.set(&replica, is_here && settings.log.flush_ms < i64::MAX);
     }
 
-    /// If a test has advanced the clock: notes which records the replica had then, and tells its log their ages.
+    /// Under `dev`, records where the log ended at each advance of the clock, and tells the log how old its
+    /// records are.
     pub(crate) fn note_ages(&self, partition: &Partition) {
         let Some(ages) = self.ages.get() else { return };
         let Ok(mut state) = partition.enter() else { return };
@@ -125,18 +134,21 @@ impl ReplicaManager {
         }
     }
 
-    /// Lets requests and background tasks find a replica.
+    /// Makes a replica visible to requests and background tasks.
     pub(super) fn host(&self, mut partition: Partition) -> Arc<Partition> {
         if let Err(error) = partition.sync_recovered() {
             self.storage_failed(&partition, &error);
         }
+
         let partition = Arc::new(partition);
         partition.begin_in(&self.active, &self.task_senders.syncs);
         self.sort_in(&partition);
+
         self.note_ages(&partition);
         self.insert(&partition);
-        // An advance between these lines has not found the replica.
+        // Repeat this, because a clock advance just before the insert would have missed the replica.
         self.note_ages(&partition);
+
         if self.dirs[partition.log_dir()].is_offline() {
             // The directory failed after the log was opened, and before the replica was inserted.
             partition.set_offline();
@@ -146,10 +158,12 @@ impl ReplicaManager {
     }
 
     fn insert(&self, partition: &Arc<Partition>) {
-        let (id, name) = (partition.topic_id, partition.name.topic.clone());
+        let id = partition.topic_id;
+        let name = partition.name.topic.clone();
         let new =
             || Arc::new(HostedTopic { id, name, partitions: RwLock::default(), count: AtomicUsize::new(0) });
         let topic = self.by_id.entry(partition.topic_id).or_insert_with(new).value().clone();
+
         let at = usize::try_from(partition.name.partition).expect("partition numbers are not negative");
         let mut partitions = topic.partitions.write();
         if partitions.len() <= at {
@@ -159,6 +173,7 @@ impl ReplicaManager {
             topic.count.fetch_add(1, Ordering::Relaxed);
         }
         drop(partitions);
+
         self.dirs[partition.log_dir()].add_replica();
         self.by_name.insert(partition.name.topic.clone(), topic);
     }
@@ -169,6 +184,7 @@ impl ReplicaManager {
         let partition = partitions.get_mut(usize::try_from(name.partition).ok()?)?.take()?;
         let is_empty = topic.count.fetch_sub(1, Ordering::Relaxed) == 1;
         drop(partitions);
+
         self.sort_in(&partition);
         self.checkpoints.begin_anew();
         if is_empty {

@@ -1,4 +1,4 @@
-//! Opens the logs of a node at its start, several at a time.
+//! Opens a node's logs at startup, on several threads.
 //!
 //! A node with many logs may leave some of them for later ([`super::unopened`]).
 
@@ -29,7 +29,8 @@ use crate::replica::partition::FoundLog;
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// If there are fewer logs than this, the calling thread opens them alone.
 const LOGS_PER_THREAD: usize = 64;
-/// Every start opens at least this many logs. That takes a moment, and finds a format that another release writes everywhere.
+/// Startup always opens at least this many logs. That is quick, and detects an unknown format that a newer
+/// release has written to all logs.
 pub(super) const OPENED_AT_ONCE: usize = 500;
 
 type Logs = HashMap<TopicPartition, Vec<FoundLog>>;
@@ -39,7 +40,7 @@ type Logs = HashMap<TopicPartition, Vec<FoundLog>>;
 pub(crate) struct Loaded {
     /// A partition has several logs only if someone has moved folders by hand.
     pub(crate) logs: Logs,
-    /// Logs that nobody has looked at. Their node has stopped cleanly, and has one directory.
+    /// Logs that have not been opened yet. Only after a clean shutdown of a node with one directory.
     pub(crate) unopened: BTreeMap<TopicPartition, ClosedLog>,
     /// Copies from interrupted moves between directories.
     pub(crate) copies: HashMap<TopicPartition, ClosedLog>,
@@ -48,7 +49,7 @@ pub(crate) struct Loaded {
     clean_epoch: Option<i64>,
     /// Whether records are missing that had been on the disk.
     pub(super) has_lost: bool,
-    /// Names a log with an intact batch that this version cannot read. The broker must not start then.
+    /// Describes a log with a valid batch that this version cannot read. If set, the broker must not start.
     pub(crate) unknown_format: Option<String>,
 }
 
@@ -58,7 +59,7 @@ impl Loaded {
         self.unopened.keys().rev().all(|name| registration(image, name).is_some())
     }
 
-    /// Opens the unopened logs, except those that may wait according to the image.
+    /// Opens the unopened logs, except those that can wait until their first use ([`may_wait`]).
     pub(crate) fn open_urgent(
         &mut self,
         dirs: &[DirState],
@@ -80,12 +81,13 @@ impl Loaded {
                 take_offline(&dirs[*log_dir], error);
             }
         }
+
         self.logs.extend(opened.logs);
         self.has_lost |= opened.has_lost;
     }
 
-    /// The broker epoch at the last stop, if it was clean in every
-    /// directory and no records are missing since. Otherwise -1 (KIP-966).
+    /// The broker epoch at the last shutdown, if that was clean in every directory and no records have gone
+    /// missing since. Otherwise -1 (KIP-966).
     pub(crate) fn previous_broker_epoch(&self) -> i64 {
         if self.clean_epoch.is_some() && self.has_lost {
             tracing::error!(
@@ -95,18 +97,24 @@ impl Loaded {
         previous_epoch(self.clean_epoch, self.has_lost)
     }
 
-    /// A partition with two logs of the same topic, and their folders.
+    /// Finds a partition with two logs that may belong to the same topic, and returns their folders.
     pub(crate) fn duplicate(&self) -> Option<(TopicPartition, [PathBuf; 2])> {
-        self.logs.iter().find_map(|(name, logs)| {
-            let folders: Vec<_> = logs.iter().map(|found| (found.topic_id, found.log.dir())).collect();
-            let is_same = |a: Option<Uuid>, b: Option<Uuid>| a.is_none() || b.is_none() || a == b;
-            let pairs = folders
-                .iter()
-                .enumerate()
-                .flat_map(|(at, first)| folders[at + 1..].iter().map(move |second| (first, second)));
-            let same = pairs.into_iter().find(|(first, second)| is_same(first.0, second.0));
-            same.map(|(first, second)| (name.clone(), [first.1.to_owned(), second.1.to_owned()]))
-        })
+        for (name, logs) in &self.logs {
+            for (at, first) in logs.iter().enumerate() {
+                for second in &logs[at + 1..] {
+                    let may_be_same_topic = first.topic_id.is_none()
+                        || second.topic_id.is_none()
+                        || first.topic_id == second.topic_id;
+                    if may_be_same_topic {
+                        return Some((
+                            name.clone(),
+                            [first.log.dir().to_owned(), second.log.dir().to_owned()],
+                        ));
+                    }
+                }
+            }
+        }
+        None
     }
 }
 
@@ -120,7 +128,7 @@ pub(crate) struct ClosedLog {
 }
 
 impl ClosedLog {
-    /// The offset that the log had in a checkpoint at the start.
+    /// The log's offset in a checkpoint, as it was read at startup.
     pub(super) fn checkpoint(&self, kind: Checkpoint) -> Option<i64> {
         match kind {
             Checkpoint::RecoveryPoint => Some(self.args.recovery_point),
@@ -135,8 +143,8 @@ fn registration<'a>(image: &'a MetadataImage, name: &TopicPartition) -> Option<&
     image.topics.by_name(&name.topic)?.partition(name.partition)
 }
 
-/// Whether a log may stay closed until it is used. If there is another replica, the controller must hear of a loss before it
-/// elects one of them. And a coordinator reads its log at once.
+/// Whether a log may stay closed until its first use. A replicated log may not, because the controller must
+/// learn of any loss before it elects a leader. Nor may a coordinator's log, which is read at once.
 pub(super) fn may_wait(image: &MetadataImage, name: &TopicPartition, node_id: i32) -> bool {
     ![GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, SHARE_STATE_TOPIC].contains(&&*name.topic)
         && registration(image, name).is_some_and(|state| state.replicas[..] == [node_id])
@@ -167,12 +175,15 @@ impl Opened {
     }
 }
 
-/// Opens the replicas in the directories. A directory that fails goes offline. If the metadata comes before the registration
-/// (`is_metadata_early`), some logs may be left for [`Loaded::open_urgent`].
+/// Opens the logs in the directories, and takes a directory offline if that fails. `is_metadata_early` says
+/// whether metadata is available before the broker registers, in which case some logs may be left for
+/// [`Loaded::open_urgent`].
 pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_early: bool) -> Loaded {
     let mut folders = Folders::default();
     let mut epochs = Vec::new();
     let mut has_lost = false;
+
+    // List the folders, and read each directory's checkpoints and clean shutdown marker.
     for (log_dir, dir) in dirs.iter().enumerate() {
         let _wait = DiskWait::at(dir.dir.path());
         match dir.last_state().and_then(|last| Ok((last, dir.dir.partition_dirs()?))) {
@@ -187,22 +198,27 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_
             }
         }
     }
+
+    // The shutdown was clean only if every directory has a marker with the same broker epoch.
     let clean_epoch = epochs.into_iter().reduce(|a, b| if a == b { a } else { None }).flatten();
     let Folders { mut replicas, copies, strays } = folders;
-    // With one directory and no copies, a name has one folder, and no other disk must be kept from waiting for this one.
+
+    // Lazy opening needs a single directory without copies. Then each partition has one folder, and a slow
+    // open cannot hold up another disk.
     let may_leave = is_metadata_early && clean_epoch.is_some() && dirs.len() == 1 && copies.is_empty();
     let kept = if may_leave { OPENED_AT_ONCE.min(replicas.len()) } else { replicas.len() };
     let unopened = replicas.drain(kept..).map(|log| (log.name.clone(), log)).collect();
+
     let mut loaded = Loaded { unopened, copies, strays, clean_epoch, has_lost, ..Loaded::default() };
     loaded.open(dirs, &replicas, config);
     loaded
 }
 
-/// The broker epoch for the next registration. This is the epoch of the
-/// last stop, if that stop was clean and no records are missing since.
+/// The previous broker epoch to send with the next registration: that of the last shutdown if it was clean
+/// and no records have gone missing since, and otherwise -1.
 pub(crate) fn previous_epoch(clean: Option<i64>, has_lost: bool) -> i64 {
     let has_lost = has_lost && !planted::is(planted::Bug::LossForgotten);
-    clean.filter(|_| !has_lost).unwrap_or(-1)
+    if has_lost { -1 } else { clean.unwrap_or(-1) }
 }
 
 fn take_offline(dir: &DirState, error: &dyn std::fmt::Display) {
@@ -211,11 +227,12 @@ fn take_offline(dir: &DirState, error: &dyn std::fmt::Display) {
     }
 }
 
-/// Whether the folder of a log is missing that had records at a clean stop.
+/// Whether a log that had records at the last clean shutdown has lost its folder.
 fn lacks_folders(last: &LastState, found: &[(PathBuf, PartitionDir)]) -> bool {
     if last.clean_shutdown.is_none() {
         return false;
     }
+
     let here: HashSet<_> = found
         .iter()
         .filter_map(|(_, kind)| match kind {
@@ -224,9 +241,9 @@ fn lacks_folders(last: &LastState, found: &[(PathBuf, PartitionDir)]) -> bool {
         })
         .collect();
     let missing: Vec<_> = last.with_records().filter(|name| !here.contains(name)).collect();
-    missing
-        .iter()
-        .for_each(|name| tracing::error!("{name}: its directory has gone missing since the last shutdown"));
+    for name in &missing {
+        tracing::error!("{name}: its directory has gone missing since the last shutdown");
+    }
     !missing.is_empty()
 }
 
@@ -279,6 +296,8 @@ fn open_all(closed: &[ClosedLog], config: &Arc<LogConfig>) -> Opened {
             "Recovering {unclean} logs after an unclean shutdown: checking all records above their recovery points"
         );
     }
+
+    // Each thread takes the next log from the list until none is left.
     let began = Instant::now();
     let work = || {
         while let Some(log) = closed.get(next.fetch_add(1, Ordering::Relaxed)) {
@@ -296,11 +315,15 @@ fn open_all(closed: &[ClosedLog], config: &Arc<LogConfig>) -> Opened {
             }
         }
     };
+
     let threads = closed.len().div_ceil(LOGS_PER_THREAD).min(net::process::processors());
     thread::scope(|scope| {
-        // If no more threads can be started, this thread does the work alone.
-        let more = |_: &usize| thread::Builder::new().spawn_scoped(scope, work).is_ok();
-        (1..threads).take_while(more).for_each(drop);
+        for _ in 1..threads {
+            // If no more threads can be started, the existing ones do all the work.
+            if thread::Builder::new().spawn_scoped(scope, work).is_err() {
+                break;
+            }
+        }
         work();
     });
     opened.into_inner().unwrap_or_else(|e| e.into_inner())
@@ -320,11 +343,13 @@ fn open(closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(FoundLog, bool),
     let _wait = DiskWait::at(path);
     let topic_id = read_partition_metadata(path)?;
     let (mut log, report) = Log::open(path, config.clone(), *args)?;
-    tell(name, log.log_end_offset(), &report);
+
+    log_damage(name, log.log_end_offset(), &report);
+
     let high_watermark = log.high_watermark();
     let end = log.log_end_offset();
     if report.proved_loss && report.missing_from.is_none() {
-        // The next checkpoints do not prove it any more.
+        // Persist the loss, because the next checkpoints will overwrite the evidence for it.
         log.remember_lost_tail().map_err(OpenError::from)?;
     }
 
@@ -352,7 +377,7 @@ impl FoundLog {
     }
 }
 
-fn tell(name: &TopicPartition, end: i64, report: &RecoveryReport) {
+fn log_damage(name: &TopicPartition, end: i64, report: &RecoveryReport) {
     if report.proved_loss {
         tracing::error!("{name}: the log ends at offset {end}, but it was longer when the node stopped");
     }
@@ -365,39 +390,41 @@ fn tell(name: &TopicPartition, end: i64, report: &RecoveryReport) {
     }
 }
 
-/// Whether other replicas have all committed records. The broker has registered as one that did not stop
-/// cleanly. So the controller has removed it from the replicas that may lead, unless it was the last one.
+/// Whether other replicas have all committed records. The broker has registered with an unclean shutdown, so
+/// the controller has removed it from the electable replicas, unless it was the last one.
 fn is_elsewhere(state: &PartitionRegistration, node_id: i32) -> bool {
     let is_among = |ids: &[i32]| ids.contains(&node_id);
     match (&state.isr[..], &state.elr[..], &state.last_known_elr[..]) {
         ([], [], last_known) => !last_known.is_empty() && !is_among(last_known),
-        // The last known replica counts only if there is no other.
+        // The last known ELR matters only if the ISR and the ELR are both empty.
         (isr, elr, _) => !is_among(isr) && !is_among(elr),
     }
 }
 
-/// Whether a replica may get a new, empty log if its log directory is missing. If the
-/// controller may still elect this replica, it must wait until another replica leads. When
-/// the controller then learns the new directory, it does not elect this replica any more.
+/// Whether a replica whose log directory is missing may get a new, empty log. While the controller could
+/// still elect it, it must wait until another replica leads. Once the controller learns of the new directory,
+/// it stops considering this replica electable.
 pub(super) fn may_begin_anew(state: &PartitionRegistration, node_id: i32) -> bool {
     let others_lead = !state.isr.is_empty() && !state.isr.contains(&node_id);
     others_lead || is_elsewhere(state, node_id)
 }
 
-/// What a new, empty log of this node lacks, and whether that must be remembered over a crash.
+/// The records that a new, empty log is missing, and whether that loss must be persisted.
 ///
-/// A partition that has changed since its creation may have had records here. A follower gets them again before it can be
-/// elected. Where no other replica leads, this one may be elected as it is, also after one more restart.
+/// If the partition has changed since its creation, this replica may have had records. A follower refetches
+/// them before it can be elected. But if no other replica leads, this one may be elected as it is, even after
+/// another restart.
 pub(crate) fn loss_of_new_log(state: &PartitionRegistration, node_id: i32) -> (Loss, bool) {
     if state.partition_epoch == 0 {
         return (Loss::None, false);
     }
+
     let is_candidate = state.may_elect(node_id) || state.last_known_elr.contains(&node_id);
     (Loss::Tail, is_candidate && [NO_LEADER, node_id].contains(&state.leader))
 }
 
 impl ReplicaManager {
-    /// Opens a log that the start has left closed, and adds it to those that it has found.
+    /// Opens a log that was left closed at startup, and adds it to the unclaimed logs.
     pub(super) fn find_late(&self, closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(), LoadError> {
         let (found, _) = open(closed, config)?;
         self.found.lock().insert(closed.name.clone(), vec![found]);

@@ -1,13 +1,13 @@
-//! Moves of replicas between log directories of the node (KIP-113). This module has the copy that is being made.
+//! Moves replicas between the log directories of a node (KIP-113).
 //!
-//! The copy has its own folder (`<topic>-<partition>.<id>-future`). It is filled from the replica's log. When it
-//! is complete, it replaces the log under the partition's lock. After an interruption, the task that continues
-//! the move opens the copy. After a crash this checks every byte, and nothing else must wait for that.
+//! The replica's log is copied into a folder of its own (`<topic>-<partition>.<id>-future`). Once the copy is
+//! complete, it replaces the log under the partition's lock. An interrupted copy is opened by the task that
+//! resumes the move, because after a crash that checks every byte, and nothing else should wait for it.
 //!
 //! Invariants:
 //! - The replica does not change until the copy is complete and synced.
 //! - While a copy is being made, nothing else replaces files of the log.
-//! - Lock order: the copy, the names in the new directory, then the partition.
+//! - The lock order is the copy, then the new directory's `naming`, then the partition.
 //!
 //! Source: Kafka's `Partition.maybeReplaceCurrentWithFutureReplica`, `LogManager.replaceCurrentWithFutureLog`.
 
@@ -35,7 +35,7 @@ use crate::replica::stall_detector::StallDetector;
 const FUTURE: &str = "future";
 /// The number of bytes that are copied at a time.
 const PIECE_BYTES: usize = 1 << 20;
-/// How long a thread that gives up a move waits for the thread that copies.
+/// How long a thread that aborts a move waits for the copying thread.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long one attempt to finish a move waits for a running sync of the log.
@@ -48,16 +48,16 @@ pub(crate) struct Move {
     pub(crate) to: usize,
     /// `None` when the move has ended.
     copy: Mutex<Option<Replacement>>,
-    /// The size and the end of the copy. They can be read without the lock.
+    /// The size and the log end offset of the copy, which can be read without the lock.
     size: AtomicU64,
     log_end_offset: AtomicI64,
-    /// The end of the copy, if it is closed and on the disk. Otherwise -1.
+    /// The copy's log end offset if it is closed and synced, and otherwise -1.
     closed_at: AtomicI64,
-    /// The move must not continue. The task that carries it out removes the copy.
+    /// Whether the move was aborted. The task that runs it removes the copy.
     is_given_up: AtomicBool,
-    /// The log start of the copy, before the copy replaces the replica's log. Otherwise -1.
+    /// The copy's log start offset for the checkpoint. -1 until it is about to replace the replica's log.
     log_start: AtomicI64,
-    /// Whether the controller may know the new directory.
+    /// Whether the new directory may have been reported to the controller.
     pub(crate) was_told: AtomicBool,
     /// Whether the controller has stored the new directory.
     pub(crate) is_assigned: AtomicBool,
@@ -65,7 +65,7 @@ pub(crate) struct Move {
 
 /// The copy of the replica's log.
 enum Replacement {
-    /// The state after the last stop or crash.
+    /// An interrupted copy that has not been opened yet.
     Closed(ClosedLog),
     Open(Box<FutureLog>),
 }
@@ -74,7 +74,7 @@ struct FutureLog {
     log: Log,
     /// The number of truncations of the replica when the copy was last compared with it.
     compared_at: Option<u64>,
-    /// The number of its repairs at that time.
+    /// The replica's number of repairs at that time.
     repairs: u32,
 }
 
@@ -85,7 +85,7 @@ pub(crate) enum Progress {
     Copied(usize),
     /// The copy has all records.
     CaughtUp,
-    /// The copy has replaced the replica's log, or the move was given up.
+    /// The copy has replaced the replica's log, or the move was aborted.
     Over,
 }
 
@@ -136,7 +136,7 @@ impl Move {
         (self.size.load(Ordering::Relaxed), self.log_end_offset.load(Ordering::Relaxed))
     }
 
-    /// Whether the move must not continue.
+    /// Whether the move was aborted.
     pub(crate) fn is_given_up(&self) -> bool {
         self.is_given_up.load(Ordering::Acquire)
     }
@@ -144,6 +144,7 @@ impl Move {
     /// Copies the next part of the log. This blocks on file operations.
     pub(crate) fn copy_piece(&self, stall_detector: &StallDetector) -> Result<Progress, MoveError> {
         self.open()?;
+
         let mut copy = self.copy.lock();
         let Some(Replacement::Open(future)) = copy.as_mut() else { return Ok(Progress::Over) };
         let progress = future.copy_piece(&self.partition, self.to, stall_detector);
@@ -152,12 +153,13 @@ impl Move {
         progress
     }
 
-    /// Opens an interrupted copy. This does not hold the lock, because the move may be given up meanwhile.
+    /// Opens an interrupted copy. The lock is released meanwhile, so that the move can be aborted.
     fn open(&self) -> Result<(), MoveError> {
         let closed = match &*self.copy.lock() {
             Some(Replacement::Closed(closed)) => closed.clone(),
             _ => return Ok(()),
         };
+
         self.closed_at.store(-1, Ordering::Release);
         let config = self.partition.settings().log.clone();
         let log = match Log::open(&closed.path, config.clone(), closed.args) {
@@ -169,6 +171,8 @@ impl Move {
                 begin_copy(&closed.path, &self.partition, config)?
             }
         };
+
+        // If the move was aborted meanwhile, remove the copy.
         let mut copy = self.copy.lock();
         if copy.is_some() {
             *copy = Some(Replacement::Open(Box::new(FutureLog { log, compared_at: None, repairs: 0 })));
@@ -178,7 +182,7 @@ impl Move {
         Ok(())
     }
 
-    /// Writes the copy to the disk, so that the next start can continue. This ends the move until then.
+    /// Syncs and closes the copy, so that the move can resume after the next startup.
     pub(crate) fn close(&self) -> Result<(), StorageError> {
         let mut copy = self.copy.lock();
         if let Some(Replacement::Open(future)) = copy.as_mut() {
@@ -218,6 +222,7 @@ impl FutureLog {
         to: usize,
         stall_detector: &StallDetector,
     ) -> Result<Progress, MoveError> {
+        // Locate the next records under the partition's lock.
         let (slice, truncations) = {
             // If the lock is not available, the directory has failed. This ends the move.
             let Ok(mut state) = partition.enter() else { return Ok(Progress::Copied(0)) };
@@ -228,46 +233,55 @@ impl FutureLog {
             let offset = self.log.log_end_offset();
             (partition.read(&state, offset, PIECE_BYTES, ReadBound::LogEnd, true)?, state.truncations)
         };
+
+        // Read them without the lock. If the log was truncated meanwhile, they may be invalid, so start over.
         let path = || PathBuf::from(partition.name.to_string());
         let records = slice.read().map_err(|e| ReadError::Io(StorageError::of("read", path())(e)))?;
         if partition.enter().is_ok_and(|state| state.truncations != truncations) {
             return Ok(Progress::Copied(0));
         }
+
         let _work = stall_detector.work(to);
         append_copied(&mut self.log, &records, clock::now_ms())?;
         Ok(Progress::Copied(records.len()))
     }
 
-    /// Removes records at both ends of the copy that the replica no longer has.
+    /// Brings the copy in line with the replica, by removing records at either end that the replica has since
+    /// lost.
     fn fit(&mut self, partition: &Partition, state: &PartitionState) -> Result<(), MoveError> {
         let current = &state.log;
+
+        // After a repair, start over, because leader epochs do not show which records were refetched.
         if std::mem::replace(&mut self.repairs, state.repairs) != state.repairs {
-            // Leader epochs do not show which records were fetched again.
             self.log
                 .truncate_fully_and_start_at(current.log_start_offset())?
                 .remove()
                 .map_err(of(&self.log))?;
         }
+
+        // After a truncation, find where the logs diverge by comparing leader epochs, as a follower does.
         if self.compared_at != Some(state.truncations) {
             while let Some(latest) = self.log.latest_epoch() {
                 let end = self.log.log_end_offset();
-                let parts = match current.end_offset_for_epoch(latest) {
+                let diverges_at = match current.end_offset_for_epoch(latest) {
                     Some((epoch, epoch_end)) if epoch == latest && epoch_end >= end => break,
                     Some((epoch, epoch_end)) => {
                         where_logs_part(self.log.end_offset_for_epoch(epoch), end, epoch, epoch_end)
                     }
                     None => self.log.log_start_offset(),
                 };
-                if parts >= end {
+                if diverges_at >= end {
                     break;
                 }
                 self.log
-                    .truncate_to(parts.max(self.log.log_start_offset()))?
+                    .truncate_to(diverges_at.max(self.log.log_start_offset()))?
                     .remove()
                     .map_err(of(&self.log))?;
             }
             self.compared_at = Some(state.truncations);
         }
+
+        // Keep the copy within the replica's offsets.
         let start = current.log_start_offset();
         if self.log.log_end_offset() > current.log_end_offset() {
             self.log.truncate_to(current.log_end_offset())?.remove().map_err(of(&self.log))?;
@@ -300,12 +314,12 @@ impl ReplicaManager {
         self.moves.lock().get(&(partition.topic_id, partition.name.partition)).cloned()
     }
 
-    /// Chooses the directory for a replica that this node may get later. The topic does not have
-    /// to exist. So the number of choices is limited. Beyond the limit, the choice is ignored.
+    /// Records the preferred directory for a replica that this node may get later. The topic need not exist
+    /// yet, so the number of entries is limited, and further ones are ignored.
     pub(crate) fn prefer_dir(&self, topic: &str, partition: i32, log_dir: usize) {
-        const MOST: usize = 100_000;
+        const MAX_ENTRIES: usize = 100_000;
         let mut preferred = self.preferred_dirs.lock();
-        if preferred.len() < MOST {
+        if preferred.len() < MAX_ENTRIES {
             preferred.insert(TopicPartition::new(topic, partition), log_dir);
         }
     }
@@ -315,8 +329,8 @@ impl ReplicaManager {
         self.moves.lock().values().cloned().collect()
     }
 
-    /// Starts the move of a replica to another directory, which must work. If the replica
-    /// is moving elsewhere, that move is given up. This blocks on file operations.
+    /// Starts moving a replica to another directory, which must be online. A move to a different directory is
+    /// aborted. This blocks on file operations.
     pub(crate) fn begin_move(&self, partition: &Arc<Partition>, to: usize) -> Result<(), MoveError> {
         if let Some(ongoing) = self.move_of(partition) {
             if ongoing.to == to {
@@ -324,14 +338,17 @@ impl ReplicaManager {
             }
             self.give_up(&ongoing);
         }
+
         if partition.log_dir() == to {
             return Ok(());
         }
+
         let path = self.dirs[to].dir.path().join(marked_dir_name(&partition.name, random_uuid(), FUTURE));
         let work = self.stall_detector().work(to);
         self.checkpoints.forget(to, &self.dirs[to].dir, &[&partition.name].into())?;
         let log = begin_copy(&path, partition, partition.settings().log.clone())?;
         drop(work);
+
         self.start_move(
             partition,
             to,
@@ -344,11 +361,13 @@ impl ReplicaManager {
         tracing::info!("{}: moving to {}", partition.name, self.dirs[to].absolute_path());
         let path = copy.path().to_path_buf();
         let started = Move::new(partition.clone(), to, copy);
+
         match self.moves.lock().entry((partition.topic_id, partition.name.partition)) {
             Entry::Vacant(place) => drop(place.insert(started.clone())),
             // Another thread has started a move first.
             Entry::Occupied(_) => return self.doom_folder(&partition.name, to, path, 0),
         }
+
         // The receiver is gone only while the node stops. The next start finds the copy.
         let _ = self.task_senders.moves.send(started);
     }
@@ -369,7 +388,7 @@ impl ReplicaManager {
         strays.into_iter().for_each(|found| self.doom_folder(&found.name, found.log_dir, found.path, 0));
     }
 
-    /// Renames a folder so that it counts as deleted. It is removed later.
+    /// Renames a folder to mark it as deleted, and schedules its removal.
     pub(super) fn doom_folder(&self, name: &TopicPartition, log_dir: usize, path: PathBuf, delay_ms: i64) {
         let dir = &self.dirs[log_dir];
         if dir.is_offline() {
@@ -381,17 +400,21 @@ impl ReplicaManager {
         }
     }
 
-    /// Ends a move without success. The replica stays in its directory, and the controller is told.
+    /// Aborts a move. The replica stays in its directory, which is reported to the controller again if
+    /// necessary.
     pub(crate) fn give_up(&self, ended: &Move) {
         let partition = &ended.partition;
         ended.is_given_up.store(true, Ordering::Release);
-        // If a thread hangs in the new directory, it keeps the lock. The copy then stays until the next start.
+
+        // A thread that is hung in the new directory holds this lock. The copy then stays until the next startup.
         let copy = ended.copy.try_lock_for(ABORT_TIMEOUT).and_then(|mut copy| copy.take());
         self.forget_move(ended);
+
         if let Some(copy) = copy {
             tracing::info!("{}: stays in {}", partition.name, self.dirs[partition.log_dir()].absolute_path());
             self.doom_folder(&partition.name, ended.to, copy.path().to_path_buf(), 0);
         }
+
         if ended.was_told.swap(false, Ordering::AcqRel) && !partition.is_deleted() && !partition.is_offline()
         {
             self.assign(partition, self.dirs[partition.log_dir()].id);
@@ -400,9 +423,10 @@ impl ReplicaManager {
 
     /// Reports the directory of a replica to the controller.
     fn assign(&self, partition: &Partition, dir: Uuid) {
-        let (topic_id, partition) = (partition.topic_id, partition.name.partition);
-        // The receiver is gone only while the node stops. The next start reports the directory.
-        let _ = self.task_senders.assignments.send(DirAssignment { topic_id, partition, dir });
+        let assignment =
+            DirAssignment { topic_id: partition.topic_id, partition: partition.name.partition, dir };
+        // The receiver is dropped only at shutdown, and the next startup reports the directory.
+        let _ = self.task_senders.assignments.send(assignment);
     }
 
     pub(super) fn forget_move(&self, ended: &Move) {
@@ -413,21 +437,25 @@ impl ReplicaManager {
         }
     }
 
-    /// Replaces the replica's log by the copy, unless other code is
-    /// replacing files of the log. This blocks on file operations.
+    /// Replaces the replica's log with the copy. Returns `Progress::Copied(0)` if that is not possible yet
+    /// and must be retried. This blocks on file operations.
     pub(crate) fn finish_move(&self, ending: &Move) -> Result<Progress, MoveError> {
         let partition = &ending.partition;
         let mut copy = ending.copy.lock();
         let Some(Replacement::Open(future)) = copy.as_mut() else { return Ok(Progress::Over) };
+
         if self.deletions.lock().has_work_in(ending.to) {
             // The folder of a deleted replica may have the name that the copy needs.
             return Ok(Progress::Copied(0));
         }
-        // Most of the sync happens before this thread takes the lock, because clients wait for the lock.
+
+        // Do most of the syncing before taking the partition's lock, which clients wait for.
         future.log.flush(future.log.log_end_offset())?;
         if !self.keep_start_of_copy(ending, &future.log) {
             return Ok(Progress::Copied(0));
         }
+
+        // Lock out everything else that could create this folder, or touch the log's files.
         let naming = self.dirs[ending.to].naming.as_ref().map(Mutex::lock);
         if let Some(clash) = self.dirs[ending.to].name_clash(&partition.name)? {
             return Err(MoveError::NameClash(clash));
@@ -441,6 +469,8 @@ impl ReplicaManager {
         if partition.is_deleted() || ending.is_given_up() || state.hole().is_some() {
             return Ok(Progress::Copied(0));
         }
+
+        // Copy the last records. Nothing can be appended now.
         let to = ending.to;
         partition.write_elsewhere(&mut state, to, |state| future.fit(partition, state))?;
         while future.log.log_end_offset() < state.log.log_end_offset() {
@@ -452,20 +482,27 @@ impl ReplicaManager {
             partition.write_elsewhere(&mut state, to, append)?;
         }
         if Some(future.log.log_start_offset()) != ending.checkpoint(Checkpoint::LogStart) {
-            // Records were deleted meanwhile. The new directory must know this first.
+            // Records were deleted meanwhile, and the new directory's checkpoint must show that first.
             return Ok(Progress::Copied(0));
         }
+
+        // Swap the logs.
         let Some(Replacement::Open(future)) = copy.take() else { return Ok(Progress::Over) };
-        let (from, old_path) = (partition.log_dir(), state.log.dir().to_path_buf());
+        let from = partition.log_dir();
+        let old_path = state.log.dir().to_path_buf();
         let take_place = |state: &mut PartitionState| self.take_place(ending, state, future.log);
         let taken = partition.write_elsewhere(&mut state, to, take_place);
         drop(naming);
         taken.map_err(|error| MoveError::HalfDone(error.to_string()))?;
         self.forget_move(ending);
+
         if partition.is_offline() {
-            // The new directory was given up meanwhile. The old folder may belong to a new topic of the same name now.
+            // The new directory went offline meanwhile. The old folder may belong to a new topic of the same
+            // name by now.
             return Ok(Progress::Over);
         }
+
+        // Delete the old log.
         let delay_ms = state.settings.log.file_delete_delay_ms;
         partition.write_elsewhere(&mut state, from, |_| {
             self.doom_folder(&partition.name, from, old_path, delay_ms);
@@ -473,14 +510,15 @@ impl ReplicaManager {
         self.dirs[from].remove_replica();
         self.dirs[to].add_replica();
         drop(state);
+
         self.write_checkpoints();
         partition.waiters.wake_all();
         tracing::info!("{}: moved to {}", partition.name, self.dirs[ending.to].absolute_path());
         Ok(Progress::Over)
     }
 
-    /// Writes the log start of the copy to the disk of the new directory. Returns whether it is there.
-    /// Otherwise deleted records could come back if the node dies just after the copy has replaced the log.
+    /// Persists the copy's log start offset in the new directory, and returns whether that succeeded. Without
+    /// it, a crash just after the swap could bring deleted records back.
     fn keep_start_of_copy(&self, ending: &Move, copy: &Log) -> bool {
         let start = copy.log_start_offset();
         ending.log_start.store(start, Ordering::Release);
@@ -488,8 +526,7 @@ impl ReplicaManager {
             || self.keep_log_starts(&BTreeSet::from([ending.to])).is_empty()
     }
 
-    /// Gives the replica's name to the copy, and replaces the log. The
-    /// log must be opened again, because its files have a new path.
+    /// Renames the copy's folder to the replica's name, and makes it the replica's log.
     fn take_place(
         &self,
         ending: &Move,
@@ -497,12 +534,15 @@ impl ReplicaManager {
         mut future: Log,
     ) -> Result<(), MoveError> {
         let partition = &ending.partition;
-        // The last epoch may have no record to copy.
+
+        // The last leader epoch may have no records, and then was not copied with them.
         if let Some(last) = state.log.leader_epochs().last()
             && future.latest_epoch().is_none_or(|epoch| epoch < last.epoch)
         {
             future.assign_leader_epoch(last.epoch, last.start_offset)?;
         }
+
+        // The log must be closed and reopened, because the rename changes the paths of its files.
         future.close()?;
         let args = OpenArgs {
             log_start_offset: future.log_start_offset(),
@@ -515,10 +555,12 @@ impl ReplicaManager {
         };
         let path = future.dir().to_path_buf();
         drop(future);
+
         let dir = &self.dirs[ending.to].dir;
         let place = dir.partition_path(&partition.name);
         std::fs::rename(&path, &place).map_err(StorageError::of("rename", &path))?;
         dir.sync()?;
+
         let (log, _) = Log::open(&place, state.settings.log.clone(), args)?;
         partition.replace_log(state, log)?;
         partition.moved_to(ending.to);

@@ -1,9 +1,8 @@
-//! Creates new logs for new replicas.
+//! Creates the logs of new replicas.
 //!
-//! Each new log needs two syncs (`partition.metadata` and its folder). All logs use the
-//! same journal of the file system. If several logs are created at the same time, they
-//! share the writes of the journal. One after the other, each log waits for its own write.
-//! Hundreds of logs share two syncs of the whole file system.
+//! Each new log needs two fsyncs, for `partition.metadata` and for its folder. Logs are created in parallel,
+//! so that these share the writes to the file system's journal instead of each waiting for its own. Hundreds
+//! of logs at once share two syncs of the whole file system.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -27,7 +26,8 @@ use crate::replica::partition::FoundLog;
 
 /// The number of threads that create logs.
 const CREATE_THREADS: usize = 16;
-/// From this many logs on, the file system is synced as a whole. That also waits for the data of all other logs.
+/// From this many logs on, the whole file system is synced instead. That also waits for the data of all other
+/// logs.
 const SYNC_TOGETHER: usize = 500;
 
 /// A log that must be created.
@@ -38,8 +38,8 @@ struct NewLog<'a> {
 }
 
 impl ReplicaManager {
-    /// Creates the logs of new replicas, several at the same time, and adds them to the logs that were found on the
-    /// disk. If one fails, it is left out. It is tried again when its replica is added, and the error is reported then.
+    /// Creates the logs of new replicas in parallel, and adds them to the unclaimed logs. A log that fails is
+    /// skipped: it is retried when its replica is added, which also reports the error.
     pub(super) fn make_logs(
         &self,
         new: &[&LocalPartition],
@@ -49,6 +49,8 @@ impl ReplicaManager {
         if self.dirs.len() < 2 && new.len() < 2 {
             return;
         }
+
+        // Choose a directory for each replica that has no log yet.
         let mut used: Vec<usize> = self.dirs.iter().map(|dir| dir.replicas()).collect();
         let mut orders: Vec<Vec<NewLog<'_>>> = self.dirs.iter().map(|_| Vec::new()).collect();
         for mine in new {
@@ -62,6 +64,7 @@ impl ReplicaManager {
             used[log_dir] += 1;
             orders[log_dir].push(NewLog { mine, name, config: settings.log.clone() });
         }
+
         for (log_dir, orders) in orders.iter().enumerate() {
             if !orders.is_empty() && !turn.is_over() {
                 self.make_logs_in(log_dir, orders, turn);
@@ -73,10 +76,11 @@ impl ReplicaManager {
         let names: HashSet<_> = orders.iter().map(|order| &order.name).collect();
         let visit = self.begin_visit(log_dir, names.iter().copied(), turn);
         let work = self.stall_detector().work(log_dir);
-        // After an error, each log tries it again.
+        // If this fails, `make_log` repeats it for each log.
         let _ = self.checkpoints.forget(log_dir, &self.dirs[log_dir].dir, &names);
         drop((work, names));
-        // With several directories, the applier must not wait long for one of them.
+
+        // With several directories the applier must not wait long for any one, which rules out a full sync.
         let is_together = orders.len() >= SYNC_TOGETHER && self.dirs.len() == 1 && LogDir::SYNCS_IN_ONE_CALL;
         let next = AtomicUsize::new(0);
         let make = || {
@@ -98,42 +102,47 @@ impl ReplicaManager {
                 visit.iter().for_each(Visiting::goes_on);
             }
         };
+
         thread::scope(|scope| {
-            // If no more threads can be started, this thread does the work alone.
-            let more = |_: &usize| thread::Builder::new().spawn_scoped(scope, make).is_ok();
-            // Threads that wait for no sync would only wait for the lock of the directory.
-            let makers = if is_together { 2 } else { CREATE_THREADS.min(orders.len()) };
-            (1..makers).take_while(more).for_each(drop);
+            // Without individual fsyncs, more threads would only contend for the directory's lock in the kernel.
+            let threads = if is_together { 2 } else { CREATE_THREADS.min(orders.len()) };
+            for _ in 1..threads {
+                // If no more threads can be started, the existing ones do all the work.
+                if thread::Builder::new().spawn_scoped(scope, make).is_err() {
+                    break;
+                }
+            }
             make();
         });
+
         if is_together {
             self.write_topic_ids(orders);
         }
     }
 
-    /// Writes the topic ids of the logs that were made. After an error, each replica tries again when it is added.
+    /// Writes the topic ids of the new logs. After an error, each replica retries when it is added.
     fn write_topic_ids(&self, orders: &[NewLog<'_>]) {
         let dir = &self.dirs[0].dir;
         let made: Vec<_> =
             orders.iter().filter(|order| self.found.lock().contains_key(&order.name)).collect();
         let folders: Vec<_> =
             made.iter().map(|order| (dir.partition_path(&order.name), order.mine.topic_id)).collect();
-        // This does not count as work that may hang: a disk that works may need long for the data of others.
+
+        // The stall detector does not track this, because even a healthy disk may take long to sync other data.
         if let Err(error) = dir.write_topic_ids(&folders) {
             self.io_failed(0, &error);
             return;
         }
+
         let mut found = self.found.lock();
         for order in made {
-            found
-                .get_mut(&order.name)
-                .into_iter()
-                .flatten()
-                .for_each(|log| log.topic_id = Some(order.mine.topic_id));
+            for log in found.get_mut(&order.name).into_iter().flatten() {
+                log.topic_id = Some(order.mine.topic_id);
+            }
         }
     }
 
-    /// Creates a new log in the best directory that works.
+    /// Creates a new log in the best online directory. If that directory fails, it tries the next.
     pub(super) fn create_log(
         &self,
         mine: &LocalPartition,
@@ -154,7 +163,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Follows `cordoned.log.dirs`. Returns whether that changes anything.
+    /// Applies `cordoned.log.dirs` to all directories. Returns whether any has changed.
     pub(crate) fn cordon(&self, cordoned: &[String]) -> bool {
         self.dirs.iter().filter(|dir| dir.cordon(cordoned)).count() > 0
     }
@@ -166,7 +175,8 @@ impl ReplicaManager {
         ids
     }
 
-    /// The working directory that the metadata names for a replica without a log. `None` if any directory will do.
+    /// The online directory that the metadata assigns to a replica without a log. `None` if any directory
+    /// will do.
     ///
     /// # Errors
     /// The replica must not get a new log, because its old one is in a directory that is offline or missing.
@@ -200,8 +210,9 @@ impl ReplicaManager {
         Ok(None)
     }
 
-    /// Chooses the directory for a new log: the assigned directory, or the working one with the fewest
-    /// replicas, and a cordoned or nearly full one only if there is no other.
+    /// Chooses the directory for a new log: the assigned one, else the preferred one, else the online one
+    /// with the fewest replicas. A cordoned, nearly full or stalled directory is chosen only as a last
+    /// resort.
     fn dir_for(
         &self,
         mine: &LocalPartition,
@@ -241,26 +252,33 @@ impl ReplicaManager {
         if let Some(faults) = self.stall_detector().faults.get() {
             faults.before_write().map_err(StorageError::of("create", name.to_string()))?;
         }
+
         let naming = self.dirs[log_dir].naming.as_ref().map(Mutex::lock);
         if let Some(clash) = self.dirs[log_dir].name_clash(name)? {
             return Err(ReplicaError::NameClash(clash));
         }
+
         let dir = &self.dirs[log_dir].dir;
         let path = dir.partition_path(name);
         if path.exists() {
             // This is the folder of an older topic with the same name. Its deletion was interrupted.
             dir.mark_dir(&path, name, random_uuid(), STRAY)?;
         }
+
         self.checkpoints.forget(log_dir, dir, &HashSet::from([name]))?;
         let (mut log, _) =
             Log::open(&path, config.clone(), OpenArgs::new_log(clock::now_ms())).inspect_err(|_| {
-                // An empty folder does no harm when the log is created again. A folder with files then becomes a stray.
+                // Remove the folder if it is empty. One with files becomes a stray at the next attempt.
                 let _ = std::fs::remove_dir(&path);
             })?;
         drop(naming);
+
         let topic_id = writes_topic_id.then_some(mine.topic_id);
-        topic_id.map_or(Ok(()), |id| write_partition_metadata(&path, id))?;
+        if let Some(id) = topic_id {
+            write_partition_metadata(&path, id)?;
+        }
         self.preferred_dirs.lock().remove(name);
+
         let (loss, must_remember) = loss_of_new_log(&mine.state, self.node_id);
         if loss != Loss::None && is_awaited(&mine.state, self.node_id) {
             tracing::warn!(

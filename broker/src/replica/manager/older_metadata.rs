@@ -1,14 +1,17 @@
 //! Logs that are newer than the metadata, because ZooKeeper or the controllers were restored from a backup.
 //!
-//! The administrator announces a restore with [`SIGNAL_FILE`]. A log with a later leader epoch than the metadata reveals one
-//! too. The replica then takes no role until the partition's epoch is in the range of the restore ([`metadata::restore`]),
-//! and asks for that with AlterPartition. The controller elects the first replica that asks, which compares its log with the
-//! others before it serves ([`crate::replica::recovery`]).
+//! The administrator announces a restore with [`SIGNAL_FILE`]. A log with a later leader epoch than the
+//! metadata also reveals one. The replica then takes no role until the partition's leader epoch is in the
+//! restore's range ([`metadata::restore`]), which it requests with AlterPartition. The controller elects the
+//! first replica that asks, and that replica compares its log with the others before it serves
+//! ([`crate::replica::recovery`]).
 //!
-//! Invariant: records written after the restore have higher epochs than all older ones. So a replica that returns late is an
-//! ordinary follower, and truncates where its log differs. It keeps a copy of those records.
+//! Invariant: records written after the restore have higher epochs than all older ones. So a replica that
+//! returns late is an ordinary follower, which truncates where its log diverges and keeps a copy of those
+//! records.
 //!
-//! The logs also have producer ids that the controller would grant again ([`crate::cluster::producer_ids`]).
+//! The logs may also contain producer ids that the controller would assign again
+//! ([`crate::cluster::producer_ids`]).
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -28,15 +31,16 @@ use crate::replica::partition::{FoundLog, IsrProposal, Partition};
 /// The number of producer ids in a block of the controller.
 const PRODUCER_ID_BLOCK_SIZE: i64 = 1_000;
 
-/// The administrator creates this file in a log directory. It has the number of the restore.
+/// The file that the administrator creates in a log directory. It contains the number of the restore.
 const SIGNAL_FILE: &str = "metadata-restored";
 
 /// A restore that the administrator has announced.
 pub(super) struct Announcement {
     restore: Restore,
-    /// The same, or a later one if the logs show that the number was used before.
+    /// The restore whose range of producer ids to use: `restore`, or a later one if the logs show that its
+    /// number was used before.
     of_producer_ids: Restore,
-    /// Whether the broker has started, and has not removed the file yet.
+    /// Whether the startup has finished, but the signal file has not been removed yet.
     is_ending: AtomicBool,
 }
 
@@ -50,8 +54,9 @@ impl Announcement {
         };
         let restore = signal_files(dirs).map(read).max()?;
         tracing::warn!("Found the file {SIGNAL_FILE}: replicas compare their logs before one of them leads");
+
         let epochs = loaded.logs.values().flatten().filter_map(|found| found.log.latest_epoch());
-        // A damaged epoch may have no range above it.
+        // Ignore a corrupt epoch that is so high that no range lies above it.
         let later = epochs.map(Restore::after_epoch).filter(|later| later.first_epoch() < i32::MAX);
         Some(Self {
             restore,
@@ -72,15 +77,21 @@ impl ReplicaManager {
         // A replica that a reassignment is adding has nothing to compare, and must not be elected.
         let is_added = log.latest_epoch().is_none() && state.adding_replicas.contains(&self.node_id);
         let announced = self.announcement.as_ref().filter(|_| !is_added);
+
         let old_epoch = log.latest_epoch().filter(|epoch| announced.is_some() || *epoch > state.leader_epoch);
         old_epoch.map(Restore::after_epoch).max(announced.map(|announced| announced.restore))
     }
 
     /// The leader epoch that the partition must reach before this replica takes its first role.
     pub(super) fn awaited_epoch(&self, partition: &Partition, state: &PartitionRegistration) -> Option<i32> {
-        let own = partition.enter().ok().filter(|own| own.leader_epoch < 0)?;
-        let restore = self.restore_since(&own.log, state)?;
-        Some(restore.first_epoch()).filter(|epoch| *epoch > state.leader_epoch)
+        // Only a replica that has never had a role waits.
+        let own = partition.enter().ok()?;
+        if own.leader_epoch >= 0 {
+            return None;
+        }
+
+        let epoch = self.restore_since(&own.log, state)?.first_epoch();
+        (epoch > state.leader_epoch).then_some(epoch)
     }
 
     /// Asks the controller for the awaited epoch.
@@ -93,7 +104,8 @@ impl ReplicaManager {
         self.raise_epoch_above(partition, leader_epoch);
     }
 
-    /// Reports a leader epoch that the partition may have had. The controller acts only if its own is lower.
+    /// Reports a leader epoch that the partition may have had. The controller raises its own epoch if that is
+    /// lower.
     pub(crate) fn raise_epoch_above(&self, partition: Arc<Partition>, leader_epoch: i32) {
         self.propose_isr(IsrProposal {
             partition,
@@ -103,7 +115,7 @@ impl ReplicaManager {
         });
     }
 
-    /// Notes that the broker has started, and so knows its replicas. This blocks.
+    /// Called when the startup has finished, and the broker knows all its replicas. This blocks.
     pub(crate) fn end_restore(&self) {
         if let Some(announced) = &self.announcement {
             announced.is_ending.store(true, Ordering::SeqCst);
@@ -118,6 +130,7 @@ impl ReplicaManager {
         if !is_ending.load(Ordering::SeqCst) || self.all().iter().any(waits) {
             return;
         }
+
         is_ending.store(false, Ordering::SeqCst);
         for path in signal_files(&self.dirs) {
             if let Err(error) = std::fs::remove_file(&path)
@@ -128,7 +141,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Notes the producers of a log that was found on the disk, and whether the metadata may be older than the log.
+    /// Marks a log that was found on disk as incomplete if the metadata may be older than it, and records its
+    /// producer ids.
     pub(super) fn compare_with_metadata(&self, found: &mut FoundLog, state: &PartitionRegistration) {
         // A log without epochs may belong to a topic that was created after the restore.
         let is_new = found.log.latest_epoch().is_none() && state.partition_epoch == 0;
@@ -136,15 +150,16 @@ impl ReplicaManager {
         if restore.is_some_and(|restore| !is_new || state.leader_epoch < restore.first_epoch())
             && !found.loss.is_known()
         {
-            // Nobody knows whether this replica was in sync.
+            // The restored metadata cannot tell whether this replica was in sync.
             found.loss = Loss::Tail;
         }
+
         for (id, _) in found.log.producers().producers() {
             self.note_producer_id(id);
         }
     }
 
-    /// Notes a producer id that must not be granted again.
+    /// Records a producer id that must not be assigned again.
     pub(crate) fn note_producer_id(&self, id: i64) {
         let last_of_block = (id - id % PRODUCER_ID_BLOCK_SIZE).saturating_add(PRODUCER_ID_BLOCK_SIZE - 1);
         self.used_producer_ids.send_if_modified(|used| used.insert(last_of_block));

@@ -1,8 +1,9 @@
-//! A replica that lost its log directory, while the controller waits for exactly this replica to lead.
+//! Replaces the lost log of a replica that the controller is waiting to elect.
 //!
-//! This happens when all replicas died, and this one was the last leader. The other replicas still have every committed
-//! record: a record is committed only when it is in `min.insync.replicas` logs. So this replica gets a new log when enough
-//! other brokers live. It is elected, hears which replica has the most records, and gives the leadership to it
+//! This happens when all replicas crashed, this one was the last leader, and its log directory is gone. The
+//! other replicas still have every committed record between them, because a record is committed only once it
+//! is in `min.insync.replicas` logs. So this replica gets a new log once enough other brokers are alive. It
+//! is then elected, finds the replica with the most records, and hands the leadership over
 //! ([`crate::replica::recovery`]).
 
 use metadata::partition::{NO_LEADER, PartitionRegistration};
@@ -18,8 +19,8 @@ pub(super) fn is_awaited(state: &PartitionRegistration, node_id: i32) -> bool {
     state.leader == NO_LEADER && *last == [node_id]
 }
 
-/// The number of other replicas of which at least one has every committed record. `None` if this replica may
-/// have the only copy.
+/// How many other replicas are needed to be sure that one of them has every committed record. `None` if this
+/// replica may have had the only copy.
 fn enough_others(replicas: usize, min_isr: usize) -> Option<usize> {
     let min_isr = min_isr.min(replicas);
     (min_isr > 1).then(|| replicas - min_isr + 1)
@@ -28,12 +29,15 @@ fn enough_others(replicas: usize, min_isr: usize) -> Option<usize> {
 impl ReplicaManager {
     /// Whether a replica whose log directory is missing may get a new log, because other live brokers have its records.
     pub(super) fn is_replaceable(&self, state: &PartitionRegistration, min_isr: usize) -> bool {
+        if !is_awaited(state, self.node_id) {
+            return false;
+        }
+        let Some(enough) = enough_others(state.replicas.len(), min_isr) else { return false };
+
         let image = self.home.metadata.image();
         let is_alive = |id: &&i32| image.cluster.broker(**id).is_some_and(|broker| !broker.fenced);
         let others = state.replicas.iter().filter(|id| **id != self.node_id);
-        is_awaited(state, self.node_id)
-            && enough_others(state.replicas.len(), min_isr)
-                .is_some_and(|enough| others.filter(is_alive).count() >= enough)
+        others.filter(is_alive).count() >= enough
     }
 
     /// Whether a replica without a directory can get a new log now. Other brokers may have started since the last attempt.

@@ -25,7 +25,8 @@ use uuid::Uuid;
 
 use crate::replica::manager::{ReplicaManager, Turn};
 
-/// How long a change of the metadata waits for a directory. Only the first change after the disk began to hang waits.
+/// How long a metadata change waits for a directory. Only the first change after the disk has hung pays for
+/// this.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Receives the result of a probe.
@@ -108,7 +109,7 @@ impl ReplicaManager {
         self.is_skipped(log_dir) && !self.dirs[log_dir].is_offline()
     }
 
-    /// Whether a thread that hangs may still create or rename a folder with this name.
+    /// Whether a hung thread may still create or rename a folder with this name.
     pub(super) fn is_reserved(&self, name: &TopicPartition) -> bool {
         self.stall_probe.lock().reserved.contains_key(name)
     }
@@ -118,25 +119,34 @@ impl ReplicaManager {
         if self.dirs.len() < 2 {
             return;
         }
+
+        // `None` stands for a replica that needs a new log.
         let dir_of = |mine: &LocalPartition| self.hosted(mine).map(|partition| partition.log_dir());
         let used: BTreeSet<_> = changes.leads.iter().chain(&changes.follows).map(dir_of).collect();
         // A change that creates or deletes logs also syncs their directories.
         let syncs = used.contains(&None) || !changes.deletes.is_empty();
-        let mut touches = std::mem::take(&mut self.stall_probe.lock().dirs);
-        touches.retain(|(at, touch)| !self.has_ended(*at, touch, Duration::ZERO));
-        let is_new = |at: &usize| touches.iter().all(|(held, _)| held != at);
+
+        // Keep skipping the directories whose earlier probes have still not returned.
+        let mut pending = std::mem::take(&mut self.stall_probe.lock().dirs);
+        pending.retain(|(at, probe)| !self.has_ended(*at, probe, Duration::ZERO));
+
+        // Probe the other affected directories in parallel, with one deadline for all of them.
+        let is_new = |at: &usize| pending.iter().all(|(skipped, _)| skipped != at);
         let wanted = (0..self.dirs.len()).filter(|at| syncs || used.contains(&Some(*at))).filter(is_new);
         let mut begun: Vec<_> = wanted.filter_map(|at| Some((at, self.begin_touch(at, syncs)?))).collect();
         let deadline = Instant::now() + PROBE_TIMEOUT;
-        begun.retain(|(at, touch)| {
-            !self.has_ended(*at, touch, deadline.saturating_duration_since(Instant::now()))
+        begun.retain(|(at, probe)| {
+            !self.has_ended(*at, probe, deadline.saturating_duration_since(Instant::now()))
         });
         begun.iter().for_each(|(at, _)| self.tell_held_back(*at));
-        touches.append(&mut begun);
+        pending.append(&mut begun);
+
+        // Release the folder names of directories that have recovered or gone offline.
         let mut stall_probe = self.stall_probe.lock();
-        let waits = |at: usize| touches.iter().any(|(held, _)| *held == at) && !self.dirs[at].is_offline();
+        let waits =
+            |at: usize| pending.iter().any(|(skipped, _)| *skipped == at) && !self.dirs[at].is_offline();
         stall_probe.reserved.retain(|_, at| waits(*at));
-        stall_probe.dirs = touches;
+        stall_probe.dirs = pending;
     }
 
     /// Registers an operation of the applier in a directory. It may create or rename the folders with these names.
@@ -149,7 +159,9 @@ impl ReplicaManager {
         if self.dirs.len() < 2 {
             return None;
         }
-        let ((sender, end), names) = (mpsc::channel(), names.into_iter().cloned().collect());
+
+        let (sender, end) = mpsc::channel();
+        let names = names.into_iter().cloned().collect();
         self.stall_probe.lock().visit =
             Some(Visit { log_dir, turn: turn.mine, since: Instant::now(), names, end });
         Some(Visiting { manager: self, turn: turn.mine, _end: sender })
@@ -171,6 +183,7 @@ impl ReplicaManager {
     async fn visit_hangs(&self) {
         loop {
             tokio::time::sleep(PROBE_TIMEOUT / 4).await;
+
             let mut stall_probe = self.stall_probe.lock();
             let current = self.turn.load(Ordering::Acquire);
             let hangs = |visit: &mut Visit| visit.turn == current && visit.since.elapsed() >= PROBE_TIMEOUT;
@@ -194,19 +207,23 @@ impl ReplicaManager {
         );
     }
 
-    /// Starts a probe. `None` if no thread can be started: the applier then uses the directory without one.
+    /// Starts a probe. Returns `None` if no thread can be started, in which case the directory is used
+    /// unprobed.
     fn begin_touch(&self, log_dir: usize, syncs: bool) -> Option<ProbeResult> {
-        let (stall_detector, path) =
-            (self.home.stall_detector.clone(), self.dirs[log_dir].dir.path().to_owned());
+        let stall_detector = self.home.stall_detector.clone();
+        let path = self.dirs[log_dir].dir.path().to_owned();
         let (done, result) = mpsc::channel();
+
         let work = move || {
-            // Takes the directory offline if the probe hangs for long.
+            // Registering the probe gets the directory taken offline if it hangs for long.
             let _work = stall_detector.work(log_dir);
             let touched = touch(&path, syncs);
-            // A thread that hangs in a stalled directory holds a partition lock, which the applier may need.
+
+            // Also wait out a stall: the hung thread holds a partition lock that the applier may need.
             while stall_detector.hangs(log_dir, PROBE_TIMEOUT) {}
             let _ = done.send(touched);
         };
+
         std::thread::Builder::new().spawn(work).ok().map(|_| result)
     }
 
@@ -219,8 +236,8 @@ impl ReplicaManager {
     }
 }
 
-/// The probe: the smallest possible write to a directory. Only a failed sync is an error, because the kernel reports that
-/// just once. Applying the change runs into any other error again.
+/// The probe: the smallest possible write to a directory. Only a failed fsync is reported, because the kernel
+/// reports that just once. Any other error will occur again when the change is applied.
 fn touch(path: &Path, syncs: bool) -> Result<(), StorageError> {
     let Ok(dir) = File::open(path) else { return Ok(()) };
     let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };

@@ -1,4 +1,4 @@
-//! The stray folders that could be taken back ([`super::strays`]).
+//! The stray folders that could be restored as replicas ([`super::strays`]).
 
 use std::collections::HashMap;
 use std::fs;

@@ -1,7 +1,7 @@
 //! Stray folders: logs that the metadata does not assign to this broker. They are renamed, and never deleted.
 //!
-//! The metadata may have been wrong, as after a start without the metadata log. So a stray is taken back when its topic id is
-//! assigned to this broker again, unless a newer log has records.
+//! The metadata may have been wrong, for example after a startup without the metadata log. So a stray is
+//! restored when its topic id is assigned to this broker again, unless a newer log has records.
 
 use std::collections::HashSet;
 use std::fs;
@@ -20,7 +20,7 @@ use crate::replica::log::Loss;
 use crate::replica::partition::FoundLog;
 
 impl ReplicaManager {
-    /// Makes strays of the logs that no replica has claimed.
+    /// Marks the logs that no replica has claimed as strays.
     pub(crate) fn mark_strays(&self) {
         self.remove_stray_copies();
         let found: Vec<_> = self.found.lock().drain().collect();
@@ -35,6 +35,7 @@ impl ReplicaManager {
             "Found stray log dir {}: the topic is gone, has another id, or is in another directory",
             path.display()
         );
+
         let dir = &self.dirs[log_dir].dir;
         match dir.save_log_start(path, name).and_then(|()| dir.mark_dir(path, name, random_uuid(), STRAY)) {
             Ok(renamed) => {
@@ -46,7 +47,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Returns the log of a new replica: its stray folder if that can be taken back, and otherwise `current`.
+    /// Returns the log for a new replica: its stray folder if that can be restored, and otherwise `current`.
     pub(super) fn current_or_stray(
         &self,
         mine: &LocalPartition,
@@ -73,7 +74,8 @@ impl ReplicaManager {
         self.take_back(&stray, mine, settings).map(Some)
     }
 
-    /// The replica continues in another log, so its strays will miss tombstones. Without a topic id, they are never taken back.
+    /// Removes the topic id from a compacted replica's strays, so that they are never restored. The replica
+    /// continues in another log, so they will miss tombstones.
     fn disown_strays(&self, mine: &LocalPartition) {
         let strays = self.strays.lock().of(mine);
         self.strays.lock().remove(mine);
@@ -97,14 +99,15 @@ impl ReplicaManager {
         }
         let stray = strays.pop()?;
 
-        // If the partition went on elsewhere, the stray must be able to catch up as an ordinary follower. A compacted one cannot:
-        // the leader keeps tombstones and transaction markers only for assigned replicas.
+        // If the partition has continued on other brokers, the stray must be able to catch up as an ordinary
+        // follower. A compacted one cannot, because the leader keeps tombstones and transaction markers only
+        // for assigned replicas.
         let state = &mine.state;
         let others_lead = !state.isr.is_empty() && !state.isr.contains(&self.node_id);
-        let went_on =
-            state.adding_replicas.contains(&self.node_id) || others_lead && !self.is_metadata_restored;
+        let has_continued =
+            state.adding_replicas.contains(&self.node_id) || (others_lead && !self.is_metadata_restored);
         let can_catch_up = !settings.log.cleanup_compact && stray.latest_epoch <= Some(state.leader_epoch);
-        (!went_on || can_catch_up).then_some(stray)
+        (!has_continued || can_catch_up).then_some(stray)
     }
 
     fn take_back(

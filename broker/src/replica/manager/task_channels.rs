@@ -15,17 +15,17 @@ use crate::replica::partition::{IsrProposal, Partition};
 /// Further flushes are dropped, because a later flush covers their data.
 const FLUSH_QUEUE: usize = 1024;
 
-/// A request to sync a segment after the log has begun a new one.
+/// A request to sync a segment after the log has rolled.
 pub(crate) struct FlushRequest {
     pub(crate) partition: Arc<Partition>,
     pub(crate) up_to: i64,
 }
 
-/// A request to remove what is deleted.
+/// A request to remove deleted files.
 pub(crate) enum Removal {
-    /// Remove this file or folder after so many ms.
+    /// Remove this file or folder after this many ms.
     After(PathBuf, i64),
-    /// Remove all that waits, and tell of it.
+    /// Remove everything that is scheduled, and signal when that is done.
     AllNow(oneshot::Sender<()>),
 }
 

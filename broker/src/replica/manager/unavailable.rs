@@ -19,11 +19,11 @@ pub(super) struct Unavailable {
 enum Reason {
     /// There were too many open files or too little memory. Another attempt may succeed.
     Shortage,
-    /// Its log directory is missing. It may get a new log when other brokers live.
+    /// Its log directory is missing. It may get a new log once other brokers are alive.
     NoDir,
-    /// Another topic has its folder.
+    /// Another topic's folder has the same name, except for case.
     NameClash,
-    /// As `NameClash`, but some folders have gone since. Another attempt may succeed.
+    /// A name clash after which some folders were removed, so another attempt may succeed.
     NameMayBeFree,
     Other,
 }

@@ -1,7 +1,8 @@
 //! Logs that were found on the disk, and that no replica has claimed yet.
 //!
-//! In KRaft mode this ends before clients come. In ZooKeeper mode it lasts until the controller names the replica, either
-//! with a role or to delete it. Until then, the logs keep their offsets in the checkpoints, and a clean stop closes them.
+//! In KRaft mode, all are resolved before the broker serves clients. In ZooKeeper mode, a log stays unclaimed
+//! until the controller gives its replica a role or deletes it. Meanwhile it keeps its offsets in the
+//! checkpoints, and a clean shutdown closes it.
 
 use metadata::zookeeper::migration::is_derived_topic_id;
 use storage::dirs::Checkpoint;
@@ -15,36 +16,40 @@ use crate::replica::manager::deletions::Folder;
 use crate::replica::partition::recovery_point;
 
 impl ReplicaManager {
-    /// What this broker has of a replica.
+    /// The state of a replica's log on this broker.
     pub(crate) fn log_state(&self, topic_id: Uuid, name: &TopicPartition) -> LogState {
         if is_derived_topic_id(&name.topic, topic_id)
             && self.by_name.get(&*name.topic).is_some_and(|topic| topic.id != topic_id)
         {
             return LogState::OpenWithLostId;
         }
+
         if let Some(partition) = self.hosted_as(name) {
             return if partition.is_offline() { LogState::Offline } else { LogState::Usable };
         }
         if self.unavailable.lock().contains(topic_id, name.partition) {
             return LogState::Unavailable;
         }
+
         if self.has_offline_dir() && !self.found.lock().contains_key(name) {
             return LogState::PerhapsOffline;
         }
         LogState::Usable
     }
 
-    /// Queues the unclaimed logs of a replica for deletion. If the topic id is nil, any topic of this name is meant.
+    /// Queues the unclaimed logs of a replica for deletion. A nil topic id matches any topic with this name.
     pub(super) fn delete_unclaimed(&self, topic_id: Uuid, name: &TopicPartition) {
         let is_meant = |id: Option<Uuid>| topic_id.is_nil() || id.is_none_or(|id| id == topic_id);
         let delete =
             |log_dir, path| self.deletions.lock().add(log_dir, Folder::Unclaimed(name.clone(), path));
+
         let found = self.found.lock().remove(name).unwrap_or_default();
         let (doomed, kept): (Vec<_>, Vec<_>) = found.into_iter().partition(|log| is_meant(log.topic_id));
         doomed.into_iter().for_each(|log| delete(log.log_dir, log.log.dir().to_owned()));
         if !kept.is_empty() {
             self.found.lock().insert(name.clone(), kept);
         }
+
         if topic_id.is_nil() {
             let copy = self.copies.lock().remove(name);
             copy.into_iter().for_each(|log| delete(log.log_dir, log.path));
@@ -58,7 +63,7 @@ impl ReplicaManager {
         let offsets = here.filter(|(_, log)| log.log_dir == at).filter_map(|(name, found)| {
             let offset = match kind {
                 Checkpoint::HighWatermark => Some(found.high_watermark),
-                // The controller may elect the replica.
+                // Without metadata, assume that the replica is electable.
                 Checkpoint::RecoveryPoint => Some(recovery_point(&found.log, found.loss, true)),
                 Checkpoint::LogStart | Checkpoint::Cleaner => offset_of(&found.log, kind),
             };

@@ -1,11 +1,12 @@
 //! Logs that are opened lazily after startup, so that a node with very many of them serves at once.
 //!
-//! Each is the only replica of its partition, and was closed by a clean stop ([`may_wait`]). It is opened and checked by the
-//! first request for it, or else by a task that begins when the broker serves. Until then it has no [`Partition`], the applier
-//! leaves it out, and the checkpoints keep its offsets. So a stop, clean or not, finds it as the start did.
+//! Each is the only replica of its partition, and was closed by a clean shutdown ([`may_wait`]). It is opened
+//! and checked by the first request for it, or else by a background task that starts once the broker serves.
+//! Until then it has no [`Partition`], the applier skips it, and the checkpoints keep its offsets. So any
+//! shutdown or crash leaves it unchanged.
 //!
-//! Invariants: a request gets a replica only after the same checks as at the start. A replica that gets a second one, or
-//! is deleted, is opened before that change is applied.
+//! Invariants: a request gets a replica only after the same checks as at startup. A log is opened before its
+//! partition gains a second replica or is deleted.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
@@ -32,14 +33,14 @@ const DIR: usize = 0;
 
 /// The unopened logs of a node.
 pub(super) struct Unopened {
-    /// Locked while one of them is opened. So no log is opened twice, or with metadata that the applier has replaced.
+    /// Held while a log is being opened, so that no log is opened twice or with outdated metadata.
     state: Mutex<State>,
     len: AtomicUsize,
 }
 
 struct State {
     logs: BTreeMap<TopicPartition, ClosedLog>,
-    /// Has the image that the applier has begun to apply last.
+    /// Holds the latest image that the applier has started to apply. No log is opened while this is `None`.
     settings: Option<SettingsOfTopics>,
 }
 
@@ -62,15 +63,16 @@ impl Unopened {
 }
 
 impl ReplicaManager {
-    /// Whether some logs are not opened yet, and can be.
+    /// Whether there are unopened logs in an online directory.
     pub(crate) fn has_unopened(&self) -> bool {
         self.unopened.len() > 0 && !self.dirs[DIR].is_offline()
     }
 
-    /// The replica of an existing partition that a look-up has not found. Opens its log if that is the reason.
+    /// Called when a lookup finds no replica for an existing partition. Opens its log if it is still closed.
     #[cold]
     pub(super) fn first_use(&self, topic: &TopicImage, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
-        let is_closed = self.unopened.len() > 0 && is_assigned(topic, partition, self.node_id) && {
+        let mut is_closed = false;
+        if self.unopened.len() > 0 && is_assigned(topic, partition, self.node_id) {
             let name = TopicPartition::new(&topic.name, partition);
             let _inside = self.stall_detector().enter(DIR);
             let open = |mut state: MutexGuard<'_, State>| self.open_late(&mut state, &name);
@@ -78,8 +80,10 @@ impl ReplicaManager {
                 Some(state) => self.stall_detector().write_inside(DIR, || open(state)),
                 None => self.stall_detector().hand_over(DIR, || self.lock_unopened().is_some_and(open)),
             };
-            !is_open
-        };
+            is_closed = !is_open;
+        }
+
+        // Look again in any case, because another thread may have opened the log since the first lookup.
         match self.by_id.get(&topic.id).and_then(|hosted| hosted.partition(partition)) {
             Some(hosted) => Ok(hosted),
             None if is_closed => Err(ErrorCode::KAFKA_STORAGE_ERROR),
@@ -87,7 +91,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Opens the logs one after the other, until `goes_on` says no. Those that fail for a shortage stay. This blocks.
+    /// Opens the logs one at a time, as long as `goes_on` returns true. A log that fails for lack of file
+    /// descriptors or memory stays unopened. This blocks.
     pub(crate) fn open_unopened(&self, goes_on: impl Fn() -> bool) {
         let mut after = Bound::Unbounded;
         while self.has_unopened() && goes_on() {
@@ -95,13 +100,15 @@ impl ReplicaManager {
             let next = state.logs.range((after, Bound::Unbounded)).next();
             let Some(name) = next.map(|(name, _)| name.clone()) else { return };
             self.open_late(&mut state, &name);
-            // A request that waits for the lock comes first.
+
+            // Let a request that is waiting for the lock go first.
             MutexGuard::unlock_fair(state);
             after = Bound::Excluded(name);
         }
     }
 
-    /// Takes the unopened replicas out of the changes. They will get their roles from the new image. This blocks.
+    /// Removes the unopened replicas from the changes. They take their roles from the latest image when they
+    /// are opened. This blocks.
     pub(super) fn leave_out_unopened(&self, local: &mut LocalChanges, delta: &MetadataDelta) {
         if self.unopened.len() == 0 {
             return;
@@ -109,6 +116,8 @@ impl ReplicaManager {
         let Some(mut state) = self.lock_unopened() else { return };
         let name_of = |mine: &LocalPartition| TopicPartition::new(&mine.topic, mine.partition);
         let with_new_image = || Some(SettingsOfTopics::new(&self.settings, delta.after()));
+
+        // Open the logs that cannot wait any longer, because they gain a replica or are deleted.
         let urgent: Vec<_> = if state.settings.is_some() {
             let changed = local.leads.iter().chain(&local.follows);
             let shared = changed.filter(|mine| mine.state.replicas.len() > 1).map(name_of);
@@ -116,7 +125,8 @@ impl ReplicaManager {
                 .chain(local.deletes.iter().map(|gone| TopicPartition::new(&gone.topic, gone.partition)))
                 .collect()
         } else {
-            // The start has chosen the logs by an earlier image.
+            // This is the first delta. The startup chose the unopened logs from an earlier image, so check
+            // them all again.
             let urgent = state.logs.keys().filter(|name| !may_wait(delta.after(), name, self.node_id));
             let urgent = urgent.cloned().collect();
             state.settings = with_new_image();
@@ -125,6 +135,7 @@ impl ReplicaManager {
         for name in &urgent {
             self.open_late(&mut state, name);
         }
+
         state.settings = with_new_image().filter(|_| !state.logs.is_empty());
         for changed in [&mut local.leads, &mut local.follows] {
             changed.retain(|mine| !state.logs.contains_key(&name_of(mine)));
@@ -146,7 +157,7 @@ impl ReplicaManager {
         )
     }
 
-    /// Opens no more logs, because the node stops. Waits for the one that is being opened.
+    /// Stops opening logs at shutdown, and waits for the one that is being opened.
     pub(crate) fn stop_opening(&self) {
         if let Some(mut state) = self.lock_unopened() {
             state.settings = None;
@@ -157,12 +168,13 @@ impl ReplicaManager {
         lock::late(&self.unopened.state, || !self.dirs[DIR].is_offline())
     }
 
-    /// Opens a log if it is unopened. Returns false if it still is.
+    /// Opens a log if it is still unopened. Returns false if it could not be opened.
     fn open_late(&self, state: &mut State, name: &TopicPartition) -> bool {
         let Some(closed) = state.logs.get(name) else { return true };
         let Some(settings) = state.settings.as_mut().filter(|_| !self.dirs[DIR].is_offline()) else {
             return false;
         };
+
         let _work = self.stall_detector().work(DIR);
         match mine(&settings.image, name, self.node_id) {
             Some(mine) => {
@@ -176,6 +188,7 @@ impl ReplicaManager {
                 self.checkpoints.begin_anew();
             }
         }
+
         state.logs.remove(name);
         self.unopened.len.store(state.logs.len(), Ordering::Release);
         if state.logs.is_empty() {
@@ -197,8 +210,10 @@ impl ReplicaManager {
             // No request may find the replica before it has its role.
             partition.apply(&mine.state).map_err(ReplicaError::from)?;
         }
+
         self.host(partition);
-        // An error is reported, and the log is open all the same. No coordinator waits for this leadership.
+        // The result can be ignored: errors have been reported, the log is open anyway, and it is not a
+        // coordinator's log.
         let _ = self.apply_partition(mine, settings);
         Ok(())
     }

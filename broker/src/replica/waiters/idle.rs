@@ -1,6 +1,7 @@
-//! The idle partitions of a fetch session. No request visits them: each tells the session of its next change.
+//! The idle partitions of a fetch session. Requests skip them, and each notifies the session of its next
+//! change.
 //!
-//! A partition tells a session only once. So a session whose client has gone costs nothing after that.
+//! A partition notifies a session only once, so an abandoned session costs nothing after that.
 
 use std::mem;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use parking_lot::Mutex;
 use super::{Wait, Waiters, WaitsFor};
 use crate::wire::PartitionKey;
 
-/// What the idle partitions of one session tell it.
+/// The change notifications that the idle partitions of one session have sent.
 #[derive(Default)]
 pub(crate) struct IdlePartitions(Mutex<Changes>);
 
@@ -25,13 +26,13 @@ struct Changes {
 impl IdlePartitions {
     /// The partitions that have changed since the last call. They are not idle any more. The next change wakes `parked`.
     pub(crate) fn take_changed(&self, parked: Option<&Arc<Wait>>) -> Vec<PartitionKey> {
-        let mut told = self.0.lock();
-        told.parked = parked.cloned();
-        mem::take(&mut told.changed)
+        let mut changes = self.0.lock();
+        changes.parked = parked.cloned();
+        mem::take(&mut changes.changed)
     }
 }
 
-/// A session in the list of a partition.
+/// A session's entry in the waiters of a partition.
 pub(super) struct IdleIn {
     session: Arc<IdlePartitions>,
     key: PartitionKey,
@@ -45,7 +46,8 @@ pub(crate) struct IdleRegistration {
 }
 
 impl Waiters {
-    /// Makes the partition tell `session` of the next event. Call this under the partition's lock, so that none is missed.
+    /// Makes the partition notify `session` of the next event. Call this under the partition's lock, so that
+    /// no event is missed.
     pub(crate) fn add_idle(
         self: &Arc<Self>,
         session: &Arc<IdlePartitions>,
@@ -58,14 +60,16 @@ impl Waiters {
         IdleRegistration { waiters: self.clone(), entry }
     }
 
-    /// Tells the sessions that wait for `event`, or all of them. `wake` gets their parked requests.
+    /// Notifies and unregisters the sessions that wait for `event`, or all for `None`. Calls `wake` with
+    /// their parked requests.
     pub(super) fn tell_idle(&self, event: Option<WaitsFor>, mut wake: impl FnMut(&Arc<Wait>)) {
-        let is_told = |entry: &mut Arc<IdleIn>| event.is_none_or(|event| event == entry.waits_for);
-        for entry in self.idle.lock().extract_if(.., is_told) {
+        let is_waiting = |entry: &mut Arc<IdleIn>| event.is_none_or(|event| event == entry.waits_for);
+        for entry in self.idle.lock().extract_if(.., is_waiting) {
             self.count.fetch_sub(1, Ordering::SeqCst);
-            let mut told = entry.session.0.lock();
-            told.changed.push(entry.key.clone());
-            told.parked.iter().for_each(&mut wake);
+
+            let mut changes = entry.session.0.lock();
+            changes.changed.push(entry.key.clone());
+            changes.parked.iter().for_each(&mut wake);
         }
     }
 }
