@@ -1,5 +1,5 @@
-//! Sends new ISRs of led partitions to the controller
-//! (AlterPartition), and passes the results to the partitions.
+//! Sends the ISR changes of leaders to the controller in AlterPartition requests, and passes the results
+//! back.
 //!
 //! A proposal becomes invalid when its partition changes.
 //!
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use metadata::partition::LeaderRecoveryState;
 use protocol::ErrorCode;
 use protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
-use protocol::messages::alter_partition_response::PartitionData as PartitionAnswer;
+use protocol::messages::alter_partition_response::PartitionData as PartitionResponse;
 use protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, BrokerId};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -27,7 +27,7 @@ use crate::replica::partition::{CommittedIsr, IsrProposal};
 const CHECKS_PER_LAG: i64 = 4;
 
 /// Checks for lagging followers four times per `replica.lag.time.max.ms`, until cancelled. Kafka checks
-/// only twice. There, a write may wait up to half of this time longer for a follower that hangs.
+/// twice, so a hung follower can block writes for longer there.
 pub(crate) async fn watch_lag(ctx: Arc<Context>, cancel: CancellationToken) {
     loop {
         let period = millis(ctx.settings().replica_lag_time_max_ms / CHECKS_PER_LAG);
@@ -35,10 +35,12 @@ pub(crate) async fn watch_lag(ctx: Arc<Context>, cancel: CancellationToken) {
             () = cancel.cancelled() => return,
             () = tokio::time::sleep(period) => {}
         }
+
         let replicas = ctx.replicas.clone();
         let shrunk = blocking(move || {
             replicas.active().iter().filter_map(|partition| partition.shrink_isr()).collect::<Vec<_>>()
         });
+
         for proposal in shrunk.await {
             tracing::info!("{}: shrinking the ISR to {:?}", proposal.partition.name, proposal.isr);
             ctx.replicas.propose_isr(proposal);
@@ -62,6 +64,7 @@ impl<L: ReplicaLog> Queued for IsrProposal<L> {
                 let broker_epoch = if *id == node_id { epoch_of_broker } else { *epoch };
                 BrokerState::default().with_broker_id(BrokerId(*id)).with_broker_epoch(broker_epoch)
             });
+
             let data = PartitionData::default()
                 .with_partition_index(proposal.partition.name.partition)
                 .with_leader_epoch(proposal.leader_epoch)
@@ -71,6 +74,7 @@ impl<L: ReplicaLog> Queued for IsrProposal<L> {
                 .with_partition_epoch(proposal.partition_epoch);
             topics.entry(proposal.partition.topic_id).or_default().push(data);
         }
+
         let topic = |(id, partitions)| TopicData::default().with_topic_id(id).with_partitions(partitions);
         AlterPartitionRequest::default()
             .with_broker_id(BrokerId(node_id))
@@ -84,14 +88,17 @@ impl<L: ReplicaLog> Queued for IsrProposal<L> {
             // This also applies to STALE_BROKER_EPOCH: the next registration brings a new epoch.
             return Err(code.name().to_owned());
         }
-        let answers: BTreeMap<(Uuid, i32), &PartitionAnswer> = response
+
+        let results: BTreeMap<(Uuid, i32), &PartitionResponse> = response
             .topics
             .iter()
             .flat_map(|topic| topic.partitions.iter().map(|p| ((topic.topic_id, p.partition_index), p)))
             .collect();
+
+        // Keep the proposals that must be sent again.
         batch.retain(|proposal| {
             let key = (proposal.partition.topic_id, proposal.partition.name.partition);
-            answers.get(&key).is_none_or(|answer| !settle(proposal, answer))
+            results.get(&key).is_none_or(|result| !handle_result(proposal, result))
         });
         if batch.is_empty() { Ok(()) } else { Err("the response does not have all partitions".to_owned()) }
     }
@@ -102,17 +109,19 @@ impl<L: ReplicaLog> Queued for IsrProposal<L> {
 }
 
 /// Passes the controller's result to the partition. Returns false if the proposal must be sent again.
-fn settle<L: ReplicaLog>(proposal: &IsrProposal<L>, answer: &PartitionAnswer) -> bool {
-    let (partition, epoch) = (&proposal.partition, proposal.leader_epoch);
+fn handle_result<L: ReplicaLog>(proposal: &IsrProposal<L>, result: &PartitionResponse) -> bool {
+    let partition = &proposal.partition;
+    let epoch = proposal.leader_epoch;
     if partition.is_stalled() {
-        // The partition is not available for the result now. If it is offline, the proposal is dropped.
+        // Locking the partition could block. Retry later, or drop the proposal if the directory is offline.
         return partition.is_offline();
     }
-    match ErrorCode(answer.error_code) {
+
+    match ErrorCode(result.error_code) {
         ErrorCode::NONE => {
             let committed = CommittedIsr {
-                isr: answer.isr.iter().map(|id| id.0).collect(),
-                partition_epoch: answer.partition_epoch,
+                isr: result.isr.iter().map(|id| id.0).collect(),
+                partition_epoch: result.partition_epoch,
             };
             partition.isr_answered(epoch, proposal.partition_epoch, Some(committed));
             true
@@ -133,6 +142,7 @@ fn settle<L: ReplicaLog>(proposal: &IsrProposal<L>, answer: &PartitionAnswer) ->
             tracing::info!("{}: the controller refused the new ISR: {}", partition.name, code.name());
             true
         }
+        // Retry after any other error, unless the partition has changed meanwhile.
         _ => !proposal.is_current(),
     }
 }

@@ -1,12 +1,12 @@
-//! Replicas that follow: they copy the log of their leader.
+//! The replica fetchers, which copy the leaders' logs to the followers on this node.
 //!
 //! ```text
 //!   applier ── FollowOrder ──▶ run ──┬──▶ Fetcher of leader 2: one connection, one fetch session
 //!                                    └──▶ Fetcher of leader 3
 //! ```
 //!
-//! There is one fetcher for each leading broker and log directory. So a disk that hangs does not delay the others.
-//! A fetcher is a task in the runtime for data, and appends the records unchanged.
+//! There is one fetcher for each leading broker and log directory, so a hung disk does not delay the others.
+//! Each is a task on the data runtime, and appends the records unchanged.
 //!
 //! Source: Kafka's `ReplicaFetcherManager`, `AbstractFetcherThread`; KIP-227, KIP-595 (truncation on fetch).
 
@@ -33,7 +33,7 @@ pub(crate) type Key = (Uuid, i32);
 /// The identity of a fetcher: the leading broker and the log directory.
 type FetcherId = (i32, usize);
 
-/// Passes orders to the fetchers, and starts missing ones. Runs until cancelled.
+/// Routes orders to the fetchers, and starts fetchers as needed. Runs until cancelled.
 pub(crate) async fn run(ctx: Arc<Context>, mut orders: mpsc::UnboundedReceiver<FollowOrder>, tasks: Tasks) {
     let cancelled = tasks.cancelled();
     let mut fetchers: HashMap<FetcherId, mpsc::UnboundedSender<Input<Log>>> = HashMap::new();
@@ -43,15 +43,19 @@ pub(crate) async fn run(ctx: Arc<Context>, mut orders: mpsc::UnboundedReceiver<F
             () = cancelled.cancelled() => return,
             Some(order) = orders.recv() => order,
         };
+
         let key = (order.partition.topic_id, order.partition.name.partition);
         let log_dir = order.partition.log_dir();
         let next = order.leader.map(|(leader, _)| (leader, log_dir));
+
+        // Remove the partition from its previous fetcher, if that changes.
         if let Some(old) = leaders.remove(&key).filter(|old| Some(*old) != next)
             && let Some(fetcher) = fetchers.get(&old)
         {
-            // The fetcher is gone only while the node stops. The same applies below.
+            // A send fails only at shutdown, when the fetcher has stopped.
             let _ = fetcher.send(Input::Remove(key));
         }
+
         if let Some((leader, leader_epoch)) = order.leader {
             leaders.insert(key, (leader, log_dir));
             let fetcher = fetchers.entry((leader, log_dir)).or_insert_with(|| {

@@ -1,11 +1,12 @@
-//! The fetcher of one leading broker. It has one connection, one session, and usually one request in progress.
-//! The code is pure: the broker and the simulation both drive it.
+//! The state machine that fetches from one leading broker. It has one connection, one fetch session, and
+//! usually one request in flight. The code is pure, so that both the broker and the simulation can drive it.
 //!
-//! It sends a second request before the first response only for a partition that was just followed, or that was
-//! left out for a while. An example is a partition whose leader did not know yet that it leads. The leader then
-//! ends the wait of the first request. So the partition does not have to wait for the long poll of the others.
+//! It sends a second request before the first response only for a partition that was just added, or whose
+//! backoff has ended (for example because its leader did not yet know that it leads). The second request
+//! makes the leader respond to the first, so the partition need not wait for the long poll of the others.
 //!
-//! Before a request, it looks only at the partitions that are due: those in the last response, and those that something else has changed.
+//! Before each request it checks only the partitions that are *due*: those in the last response, and those
+//! that something else has changed.
 //!
 //! The request that opens a fetch session does not wait for records.
 
@@ -27,36 +28,38 @@ use crate::replica::partition::Partition;
 use crate::replica::waiters::{IdlePartitions, IdleRegistration, WaitsFor};
 use crate::wire::TopicKey;
 
-/// The first pause before a retry for a leader. It doubles up to `replica.fetch.backoff.ms`.
+/// The initial backoff for reconnecting to a leader. It doubles up to `replica.fetch.backoff.ms`.
 const RETRY_MIN_MS: i64 = 10;
-/// The same for a partition. A follower often hears of a new one just before its leader, and the first record waits for it.
+/// The initial backoff for a partition. It is short because a follower often learns of a new partition just
+/// before its leader does, and the first record's commit waits for the retry.
 const PARTITION_RETRY_MIN_MS: i64 = 1;
 /// The pause before a throttled partition is checked again.
 const THROTTLE_PAUSE_MS: i64 = 100;
-/// The pause before a partition is checked again whose directory does not respond, or whose sync takes long.
+/// The pause before a partition is checked again if its directory is stalled or its sync is slow.
 const STALL_PAUSE_MS: i64 = 100;
-/// The largest number of requests in progress.
+/// The maximum number of requests in flight.
 const IN_FLIGHT_MAX: usize = 2;
 
-/// What has happened.
+/// An event for the fetcher.
 pub(crate) enum Input<L> {
-    /// The replica follows the leader of this fetcher.
+    /// Start fetching this partition, in this leader epoch.
     Follow { partition: Arc<Partition<L>>, leader_epoch: i32 },
-    /// It does not any more.
+    /// Stop fetching this partition.
     Remove(Key),
-    /// There is a connection, with this version of Fetch.
+    /// The connection is open, and uses this version of Fetch.
     Connected(i16),
     /// The connection has failed, or could not be opened.
     Disconnected,
     /// The response to the oldest Fetch.
     Fetched(FetchResponse),
-    /// The first and the next offset of the leader's log. `None` if the leader has returned an error.
+    /// The leader's earliest and latest offsets. `None` if it returned an error.
     Offsets(Option<(i64, i64)>),
-    /// The checkpoints are written, but for those of these log directories.
+    /// The checkpoints were written, except in these log directories.
     LogStartsKept(BTreeSet<usize>),
 }
 
-/// What the driver does next. Only during a Fetch does it pass on anything but the outcome.
+/// What the driver must do next. Except for `Fetch`, it completes the action before it passes in any other
+/// input.
 pub(crate) enum Action {
     Connect,
     /// Closes the connection. The open requests get no response.
@@ -71,7 +74,7 @@ pub(crate) enum Action {
     },
     /// Writes the checkpoints of these log directories.
     KeepLogStarts(BTreeSet<usize>),
-    /// Waits a short time for these syncs. The next request leaves out the partitions that still need theirs.
+    /// Waits briefly for these syncs. The next request omits the partitions whose sync has not finished.
     AwaitSyncs(Arc<PendingAck>),
 }
 
@@ -82,7 +85,8 @@ enum Link {
     Connecting,
     Up {
         version: i16,
-        /// Nothing can overtake the request that opens the session. If it waited for records, so would each new partition.
+        /// False for the request that opens the session. No second request can interrupt it, so if it waited
+        /// for records, newly added partitions would wait too.
         may_wait: bool,
     },
     /// The connection must be closed.
@@ -94,7 +98,7 @@ struct Followed<L> {
     leader_epoch: i32,
     backoff: Backoff,
     paused_until_ms: i64,
-    /// Tells of a change that does not come from this fetcher, such as retention.
+    /// Notifies the fetcher of changes that it did not make itself, such as retention.
     idle: Option<IdleRegistration>,
     /// Set while the log needs a sync. Only one request waits for it, so a hung disk does not delay the other partitions.
     sync: Option<AckPlace>,
@@ -102,13 +106,14 @@ struct Followed<L> {
 
 /// What the next request says about a partition.
 enum NextFetch {
-    /// This position, until the partition is due again.
+    /// Fetch from this position until the partition is due again.
     At(Position),
-    /// This position. It may change without notice.
+    /// Fetch from this position, but check again before every request, because it may change without a
+    /// notification.
     AtForNow(Position),
-    /// Nothing before this time.
+    /// Omit the partition until this time.
     Paused(i64),
-    /// The replica does not follow any more.
+    /// The replica has stopped following this leader.
     Gone,
 }
 
@@ -122,15 +127,16 @@ pub(crate) struct Fetcher<L> {
     due: BTreeSet<Key>,
     idle: Arc<IdlePartitions>,
     session: FollowerSession,
-    /// Whether a partition was followed that no request has named yet.
+    /// Whether a partition was added since the last request.
     has_new: bool,
-    /// The earliest time when a partition that is left out now may be fetched again.
+    /// The earliest time at which a paused partition may be fetched again.
     resume_ms: Option<i64>,
-    /// The log directories whose disks do not have the current log starts yet.
+    /// The log directories whose checkpoints do not have the current log start offsets yet.
     trimmed: BTreeSet<usize>,
-    /// Whether they were tried since the last response. A slow disk gets them after the next one.
+    /// Whether writing those checkpoints was attempted since the last response. A slow disk is retried after
+    /// the next one.
     has_tried_trimmed: bool,
-    /// The partitions that need the leader's range of offsets before the next Fetch. The last one is asked first.
+    /// The partitions that need a ListOffsets request before the next Fetch, which are handled from the end.
     out_of_range: Vec<Key>,
 }
 
@@ -152,7 +158,7 @@ impl<L: ReplicaLog> Fetcher<L> {
         }
     }
 
-    /// Takes an input. [`Fetcher::poll`] says what follows.
+    /// Processes an input. Call [`Fetcher::poll`] afterwards for the resulting actions.
     pub(crate) fn step(&mut self, input: Input<L>, now_ms: i64, host: &impl Host<L>) {
         match input {
             Input::Follow { partition, leader_epoch } => {
@@ -183,10 +189,12 @@ impl<L: ReplicaLog> Fetcher<L> {
 
     /// The next thing to do. With `None`, the driver waits for an input or for [`Fetcher::next_deadline`].
     pub(crate) fn poll(&mut self, now_ms: i64, host: &impl Host<L>) -> Option<Action> {
-        // The next request tells the leader the new log starts.
+        // Persist new log start offsets first, because the next request reports them to the leader.
         if !self.trimmed.is_empty() && !std::mem::replace(&mut self.has_tried_trimmed, true) {
             return Some(Action::KeepLogStarts(std::mem::take(&mut self.trimmed)));
         }
+
+        // Connect or send a request. The cases that do not return early close the connection.
         let until_ms = match self.link {
             Link::Down(until_ms) if until_ms <= now_ms && !self.followed.is_empty() => {
                 self.link = Link::Connecting;
@@ -198,16 +206,18 @@ impl<L: ReplicaLog> Fetcher<L> {
                 if request.is_some() || !self.followed.is_empty() {
                     return request;
                 }
+                // Nothing is left to fetch from this leader.
                 now_ms
             }
             Link::Failed => now_ms + pause_ms(&mut self.backoff, host.random()),
         };
+
         self.link = Link::Down(until_ms);
         self.out_of_range.clear();
         Some(Action::Disconnect)
     }
 
-    /// When [`Fetcher::poll`] has something to do without an input.
+    /// The time at which [`Fetcher::poll`] may have an action even without a new input.
     pub(crate) fn next_deadline(&self) -> Option<i64> {
         match self.link {
             Link::Down(until_ms) if !self.followed.is_empty() => Some(until_ms),
@@ -233,6 +243,7 @@ impl<L: ReplicaLog> Fetcher<L> {
         if self.session.in_flight() > 0 && !(is_urgent && self.may_overtake()) {
             return None;
         }
+
         if let Some(syncs) = self.update_positions(now_ms, host) {
             self.resume_ms = Some(now_ms);
             return Some(Action::AwaitSyncs(syncs));
@@ -240,6 +251,7 @@ impl<L: ReplicaLog> Fetcher<L> {
         if self.session.is_empty() {
             return None;
         }
+
         self.link = Link::Up { version, may_wait: true };
         let mut terms = host.terms();
         if !may_wait {
@@ -248,9 +260,10 @@ impl<L: ReplicaLog> Fetcher<L> {
         Some(Action::Fetch(self.session.request(version, &terms)))
     }
 
-    /// Gives the session the positions of the partitions that are due. If some are paused, also notes when the first one continues.
-    /// Returns the syncs that the next request should wait for.
+    /// Updates the session with the positions of the partitions that are due, and records when the first
+    /// paused one resumes. Returns the syncs that the next request should wait for.
     fn update_positions(&mut self, now_ms: i64, host: &impl Host<L>) -> Option<Arc<PendingAck>> {
+        // Partitions that were changed by something other than this fetcher are due too.
         for (topic, index) in self.idle.take_changed(None) {
             if let TopicKey::Id(id) = topic
                 && let Some(followed) = self.followed.get_mut(&(id, index))
@@ -259,7 +272,9 @@ impl<L: ReplicaLog> Fetcher<L> {
                 self.due.insert((id, index));
             }
         }
-        (self.has_new, self.resume_ms) = (false, None);
+
+        self.has_new = false;
+        self.resume_ms = None;
         let mut syncs = None;
         self.due.retain(|key| {
             let look = self
@@ -294,12 +309,15 @@ impl<L: ReplicaLog> Fetcher<L> {
                 return;
             }
         }
+
         for topic in &response.responses {
             for data in &topic.partitions {
                 let key = (topic.topic_id, data.partition_index);
                 let Some(asked) = self.session.asked(&key) else { continue };
+
                 self.due.insert(key);
                 let Some(followed) = self.followed.get_mut(&key) else { continue };
+                // The request was sent for an earlier leader epoch, so its result is stale.
                 if asked.leader_epoch != followed.leader_epoch {
                     continue;
                 }
@@ -312,13 +330,15 @@ impl<L: ReplicaLog> Fetcher<L> {
                     FetcherStep::Pause => {
                         self.resume_ms = sooner(self.resume_ms, followed.pause(now_ms, host))
                     }
-                    // A session has each high watermark only once.
+                    // A session sends each high watermark only once, so a new session is needed to get it
+                    // again.
                     FetcherStep::Lost => self.link = Link::Failed,
                     FetcherStep::OutOfRange => self.out_of_range.push(key),
                     FetcherStep::Stop => drop(self.followed.remove(&key)),
                 }
             }
         }
+
         self.has_tried_trimmed = false;
         self.session.answered();
         if !matches!(self.link, Link::Failed) {
@@ -330,12 +350,14 @@ impl<L: ReplicaLog> Fetcher<L> {
     fn back_into_range(&mut self, range: Option<(i64, i64)>, now_ms: i64, host: &impl Host<L>) {
         let Some(key) = self.out_of_range.pop() else { return };
         let Some(followed) = self.followed.get_mut(&key) else { return };
+
         let step = followed.partition.try_enter().and_then(|mut state| {
             if !response::is_followed(&state, followed.leader_epoch) {
                 return Some(FetcherStep::Stop);
             }
             response::back_into_range(host, &followed.partition, &mut state, range?)
         });
+
         match step {
             None | Some(FetcherStep::Pause) => {
                 self.resume_ms = sooner(self.resume_ms, followed.pause(now_ms, host))
@@ -348,6 +370,7 @@ impl<L: ReplicaLog> Fetcher<L> {
 }
 
 impl<L: ReplicaLog> Followed<L> {
+    /// Determines what the next request says about this partition.
     fn look(
         &mut self,
         idle: &Arc<IdlePartitions>,
@@ -358,6 +381,7 @@ impl<L: ReplicaLog> Followed<L> {
         if self.paused_until_ms > now_ms {
             return NextFetch::Paused(self.paused_until_ms);
         }
+
         let partition = &self.partition;
         let Some(mut state) = partition.try_enter() else {
             // The directory does not respond, or has failed.
@@ -367,14 +391,18 @@ impl<L: ReplicaLog> Followed<L> {
                 NextFetch::Paused(now_ms + STALL_PAUSE_MS)
             };
         };
-        let (me, index) = (host.node_id(), partition.name.partition);
+
+        let me = host.node_id();
+        let index = partition.name.partition;
         let key = (TopicKey::Id(partition.topic_id), index);
         self.idle.get_or_insert_with(|| partition.waiters.add_idle(idle, key, WaitsFor::LogStarts));
         if !response::is_followed(&state, self.leader_epoch) || partition.is_offline() {
             return NextFetch::Gone;
         }
+
+        // Do not fetch before a required sync: the leader takes the fetch offset as an acknowledgement of all
+        // earlier records.
         if state.needs_sync() {
-            // The leader would take the fetch offset as an acknowledgement of the records below it.
             partition.request_sync(&mut state);
             if self.sync.is_none() {
                 self.sync = partition.await_sync(&state, state.log.log_end_offset(), syncs);
@@ -382,18 +410,19 @@ impl<L: ReplicaLog> Followed<L> {
             return NextFetch::Paused(now_ms + STALL_PAUSE_MS);
         }
         self.sync = None;
+
         let is_throttled = state.settings.follower_throttled.has(index, me) && !state.isr.contains(&me);
         if is_throttled && host.is_over_quota() {
             return NextFetch::Paused(now_ms + THROTTLE_PAUSE_MS);
         }
-        // The leader reports deleted records as deleted only if no crash can bring them back.
+
+        // Report the log start offset that is on disk, because the leader confirms a deletion only once no
+        // crash can bring the records back.
         let position =
             Position::of(&state, partition.log_start_on_disk(&state), host.is_short_of_space(partition));
-        match is_throttled || position.is_short_of_space || position.log_start < state.log.log_start_offset()
-        {
-            true => NextFetch::AtForNow(position),
-            false => NextFetch::At(position),
-        }
+        let may_change =
+            is_throttled || position.is_short_of_space || position.log_start < state.log.log_start_offset();
+        if may_change { NextFetch::AtForNow(position) } else { NextFetch::At(position) }
     }
 
     /// Pauses the partition. Returns the end of the pause.

@@ -12,28 +12,28 @@ use crate::replica::followed_leader::where_logs_part;
 use crate::replica::log::ReplicaLog;
 use crate::replica::partition::{LeaderOffsets, Locked, Partition, PartitionState, Repair, Truncation};
 
-/// What a fetcher needs of its broker. None of it waits.
+/// What a fetcher needs from its broker. None of these methods blocks.
 pub(crate) trait Host<L> {
     fn node_id(&self) -> i32;
     /// The limits for the next request.
     fn terms(&self) -> Terms;
     /// `replica.fetch.backoff.ms`.
     fn backoff_max_ms(&self) -> i64;
-    /// The time of the wall clock.
+    /// The wall clock time.
     fn wall_ms(&self) -> i64;
     fn random(&self) -> u32;
-    /// Whether throttled replicas have got more than their rate.
+    /// Whether `follower.replication.throttled.rate` is currently exceeded.
     fn is_over_quota(&self) -> bool;
-    /// A throttled replica has got these bytes.
+    /// Charges fetched bytes to the follower throttle.
     fn record_throttled(&self, bytes: usize);
-    /// Whether the replica must take no records, because its log directory has reached its reserve.
+    /// Whether the replica must not append records, because its log directory has reached its reserved space.
     fn is_short_of_space(&self, partition: &Partition<L>) -> bool;
-    /// The replica has grown by these bytes.
+    /// Charges appended bytes to the directory's free space.
     fn record_write(&self, partition: &Partition<L>, bytes: usize);
-    /// A segment is finished, and may be synced.
+    /// Requests a background sync after the log has rolled.
     fn flush_later(&self, partition: &Arc<Partition<L>>, up_to: i64);
     fn remove_later(&self, files: DoomedFiles, delay_ms: i64);
-    /// An IO error may take the directory offline.
+    /// Handles a failed append. An IO error may take the directory offline.
     fn append_failed(&self, partition: &Partition<L>, error: &AppendError) -> ErrorCode;
     fn truncation_failed(&self, partition: &Partition<L>, error: &StorageError);
 }
@@ -43,20 +43,21 @@ pub(crate) trait Host<L> {
 pub(super) enum FetcherStep {
     /// Fetch more records.
     Fetch,
-    /// Fetch more records, after the checkpoints have the log start, and show every truncation.
+    /// Write the checkpoints with the new log start offset and any truncation, and then fetch more records.
     KeepLogStart,
     /// Fetch again a little later.
     Pause,
-    /// The directory does not respond, so nothing was taken. The leader must repeat it in a new session.
+    /// The directory is stalled, so the response was dropped. The leader must send it again in a new session.
     Lost,
-    /// The leader does not have the offset. Ask for the offsets that it has.
+    /// The fetch offset is out of range. Ask the leader for its earliest and latest offsets.
     OutOfRange,
-    /// Stop fetching. The replica does not follow any more, or not in
-    /// this epoch, or the disk has failed. A new order starts it again.
+    /// Stop fetching until a new order arrives. The replica's role or leader epoch has changed, or its disk
+    /// has failed.
     Stop,
 }
 
-/// Appends the records or truncates the log. If neither is possible, the result shows the reason.
+/// Applies one partition of a response, by appending the records or truncating the log, and returns the next
+/// step.
 pub(super) fn take<L: ReplicaLog>(
     host: &impl Host<L>,
     partition: &Arc<Partition<L>>,
@@ -69,7 +70,8 @@ pub(super) fn take<L: ReplicaLog>(
         FollowerVerdict::Overtaken => FetcherStep::Fetch,
         FollowerVerdict::OffsetsOnly => append(host, partition, state, &data.clone().with_records(None)),
         FollowerVerdict::Truncate(to) => {
-            let (epoch, end_offset) = (data.diverging_epoch.epoch, data.diverging_epoch.end_offset);
+            let epoch = data.diverging_epoch.epoch;
+            let end_offset = data.diverging_epoch.end_offset;
             tracing::info!(
                 "{}: truncating to offset {to}; the leader ends epoch {epoch} at {end_offset}",
                 partition.name
@@ -82,17 +84,20 @@ pub(super) fn take<L: ReplicaLog>(
                     state.log.log_end_offset() - 1
                 );
             }
+
             truncate(host, partition, &mut state, Truncation::To(to))
         }
-        // The replica keeps fetching, so it still truncates its log to match a new leader.
+        // A paused replica appends nothing, but keeps fetching so that it still truncates to match a new
+        // leader.
         FollowerVerdict::Append if partition.is_paused() => FetcherStep::Pause,
         FollowerVerdict::Append => match state.hole() {
             Some(hole) => {
                 let records = data.records.as_deref().unwrap_or_default();
                 let chosen = state.choose_repair(host.node_id(), hole, leader_offsets(data), records);
                 let step = repair(host, partition, &mut state, chosen);
+
                 let ends_at_hole = state.hole().is_none() && state.log.log_end_offset() == hole;
-                // A session has each high watermark only once, so the response must still be applied.
+                // A session sends each high watermark only once, so the response must still be applied.
                 if ends_at_hole { append(host, partition, state, data) } else { step }
             }
             None => append(host, partition, state, data),
@@ -122,12 +127,12 @@ pub(super) fn log_refusal(name: &TopicPartition, request: &str, code: ErrorCode)
 /// The meaning of a leader's fetch response for the replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FollowerVerdict {
-    /// The replica does not follow any more, or not in this epoch.
+    /// The replica's role or leader epoch has changed since the request.
     NotFollowed,
-    /// The response belongs to an earlier request. The log was truncated since.
+    /// The log has been truncated since the request, so the response is stale.
     Overtaken,
-    /// The response belongs to an earlier request, and the log has new records since.
-    /// The high watermark still counts, because the leader sends it only once.
+    /// The log has grown since the request, so the records are stale. The high watermark must still be
+    /// applied, because the leader sends it only once.
     OffsetsOnly,
     /// The logs diverge at this offset.
     Truncate(i64),
@@ -137,17 +142,19 @@ enum FollowerVerdict {
     Refused(ErrorCode),
 }
 
-/// Finds the meaning of `data` for a replica. `asked` is its position in the request.
+/// Classifies one partition of a response. `asked` is the replica's position in the request.
 fn judge<L: ReplicaLog>(state: &PartitionState<L>, asked: Position, data: &PartitionData) -> FollowerVerdict {
     if !is_followed(state, asked.leader_epoch) {
         return FollowerVerdict::NotFollowed;
     }
+
     let log_end = state.hole().unwrap_or(state.log.log_end_offset());
     match ErrorCode(data.error_code) {
         ErrorCode::NONE if log_end < asked.offset => FollowerVerdict::Overtaken,
         ErrorCode::NONE if log_end > asked.offset => FollowerVerdict::OffsetsOnly,
         ErrorCode::NONE if data.diverging_epoch.epoch >= 0 => {
-            let (epoch, end_offset) = (data.diverging_epoch.epoch, data.diverging_epoch.end_offset);
+            let epoch = data.diverging_epoch.epoch;
+            let end_offset = data.diverging_epoch.end_offset;
             let own = state.log.end_offset_for_epoch(epoch);
             FollowerVerdict::Truncate(where_logs_part(own, log_end, epoch, end_offset))
         }
@@ -156,8 +163,8 @@ fn judge<L: ReplicaLog>(state: &PartitionState<L>, asked: Position, data: &Parti
     }
 }
 
-/// The leader does not have the end of this log. Either it has lost
-/// records, or it has deleted the records that come next (KIP-101).
+/// Handles OFFSET_OUT_OF_RANGE. The leader has either lost records that this log has, or deleted the records
+/// that this log needs next (KIP-101).
 pub(super) fn back_into_range<L: ReplicaLog>(
     host: &impl Host<L>,
     partition: &Arc<Partition<L>>,
@@ -173,6 +180,7 @@ pub(super) fn back_into_range<L: ReplicaLog>(
         }
         truncation => truncation,
     };
+
     tracing::warn!(
         "{}: offset {log_end} is out of the leader's range {earliest} to {latest}: {truncation:?}",
         partition.name
@@ -206,61 +214,74 @@ fn append<L: ReplicaLog>(
     mut state: Locked<'_, L>,
     data: &PartitionData,
 ) -> FetcherStep {
+    // After a truncation, no records may be appended until the checkpoints have been lowered.
     let must_wait = partition.unwritten_truncations() > 0;
     let records = data.records.as_deref().filter(|_| !must_wait).unwrap_or_default();
     let offered = up_to_epoch(records, state.leader_epoch);
 
-    // Without space, the replica still follows the leader's log start, which frees some, and lets transactions end.
-    let records = match host.is_short_of_space(partition) {
-        true => leading_batches(offered, BatchHeader::is_control),
-        false => offered,
+    // Without free space, the replica still follows the leader's log start offset, which frees some, and
+    // still appends transaction markers.
+    let records = if host.is_short_of_space(partition) {
+        leading_batches(offered, BatchHeader::is_control)
+    } else {
+        offered
     };
 
-    match partition.append_as_follower(&mut state, records, leader_offsets(data), host.wall_ms()) {
-        Ok(appended) => {
-            let is_throttled =
-                state.settings.follower_throttled.has(partition.name.partition, host.node_id());
-            let is_trimmed = state.log.log_start_offset() > partition.log_start_on_disk(&state);
-            drop(state);
-            host.record_write(partition, records.len());
-            if is_throttled && !records.is_empty() {
-                host.record_throttled(records.len());
+    let appended =
+        match partition.append_as_follower(&mut state, records, leader_offsets(data), host.wall_ms()) {
+            Ok(appended) => appended,
+            Err(error) => {
+                drop(state);
+                return after_failed_append(host, partition, &error);
             }
-            if let Some(rolled_at) = appended.and_then(|info| info.rolled_at) {
-                host.flush_later(partition, rolled_at);
-            }
-            if is_trimmed || must_wait {
-                FetcherStep::KeepLogStart
-            } else if records.is_empty() && data.records.as_ref().is_some_and(|sent| !sent.is_empty()) {
-                // The leader would send the same records again at once.
-                FetcherStep::Pause
-            } else {
-                FetcherStep::Fetch
-            }
-        }
-        Err(error) => {
-            drop(state);
-            match host.append_failed(partition, &error) {
-                _ if partition.is_offline() || partition.is_deleted() => FetcherStep::Stop,
-                ErrorCode::KAFKA_STORAGE_ERROR => FetcherStep::Pause,
-                _ => {
-                    tracing::error!(
-                        "{}: cannot append the records fetched from the leader: {error}",
-                        partition.name
-                    );
-                    FetcherStep::Pause
-                }
-            }
-        }
+        };
+    let is_throttled = state.settings.follower_throttled.has(partition.name.partition, host.node_id());
+    let is_trimmed = state.log.log_start_offset() > partition.log_start_on_disk(&state);
+    drop(state);
+
+    host.record_write(partition, records.len());
+    if is_throttled && !records.is_empty() {
+        host.record_throttled(records.len());
+    }
+    if let Some(rolled_at) = appended.and_then(|info| info.rolled_at) {
+        host.flush_later(partition, rolled_at);
+    }
+
+    if is_trimmed || must_wait {
+        FetcherStep::KeepLogStart
+    } else if records.is_empty() && data.records.as_ref().is_some_and(|sent| !sent.is_empty()) {
+        // Nothing was accepted, and the leader would send the same records again at once.
+        FetcherStep::Pause
+    } else {
+        FetcherStep::Fetch
     }
 }
 
-/// The whole batches up to this epoch. The follower gets later batches from the leader of the later epoch.
+/// Reports a failed append, and returns the next step.
+fn after_failed_append<L: ReplicaLog>(
+    host: &impl Host<L>,
+    partition: &Partition<L>,
+    error: &AppendError,
+) -> FetcherStep {
+    let code = host.append_failed(partition, error);
+    if partition.is_offline() || partition.is_deleted() {
+        return FetcherStep::Stop;
+    }
+
+    // The host has already logged a storage error.
+    if code != ErrorCode::KAFKA_STORAGE_ERROR {
+        tracing::error!("{}: cannot append the records fetched from the leader: {error}", partition.name);
+    }
+    FetcherStep::Pause
+}
+
+/// The leading complete batches up to this epoch. Later batches are fetched once the follower knows of their
+/// epoch.
 fn up_to_epoch(records: &[u8], leader_epoch: i32) -> &[u8] {
     leading_batches(records, |header| header.partition_leader_epoch <= leader_epoch)
 }
 
-/// The whole batches before the first one that is not wanted.
+/// The complete batches before the first one that is not wanted.
 fn leading_batches(records: &[u8], is_wanted: impl Fn(&BatchHeader) -> bool) -> &[u8] {
     let mut end = 0;
     for batch in protocol::batch::batches(records).flatten() {
@@ -297,7 +318,7 @@ fn repair<L: ReplicaLog>(
     after_truncation(host, partition, partition.repair(state, repair))
 }
 
-/// An IO error may take the directory offline.
+/// Returns the next step after a truncation. An IO error may take the directory offline.
 fn after_truncation<L: ReplicaLog>(
     host: &impl Host<L>,
     partition: &Partition<L>,
@@ -310,6 +331,7 @@ fn after_truncation<L: ReplicaLog>(
             FetcherStep::Fetch
         };
     };
+
     host.truncation_failed(partition, &error);
     if partition.is_offline() || partition.is_deleted() { FetcherStep::Stop } else { FetcherStep::Pause }
 }

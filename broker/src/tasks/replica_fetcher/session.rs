@@ -23,19 +23,21 @@ pub(super) struct Position {
     /// The epoch of the last batch. -1 if the log is empty.
     pub(super) last_epoch: i32,
     pub(super) log_start: i64,
-    /// The follower would discard the records, so it asks for as few as the leader allows.
+    /// Whether the follower would discard the records for lack of space. It then asks for as few as possible.
     pub(super) is_short_of_space: bool,
 }
 
 impl Position {
-    /// The current position of a replica whose disk has this log start. A log with a hole counts only up to the hole.
+    /// The current position of a replica whose log start offset on disk is `log_start`. A log with a hole is
+    /// reported as ending at the hole.
     pub(super) fn of<L: ReplicaLog>(
         state: &PartitionState<L>,
         log_start: i64,
         is_short_of_space: bool,
     ) -> Self {
         let (offset, last_epoch) = match state.hole() {
-            // If the first records are missing, the epoch of the next ones shows an empty leader that this log is not empty.
+            // If the hole is at the log start, report the epoch of the records after it. That shows an empty
+            // leader that this log is not empty.
             Some(hole) => (hole, state.log.epoch_for_offset(state.log.log_start_offset().max(hole - 1))),
             None => (state.log.log_end_offset(), state.log.latest_epoch()),
         };
@@ -79,9 +81,10 @@ pub(super) struct FollowerSession {
     id: i32,
     epoch: i32,
     positions: BTreeMap<Key, Position>,
-    /// The partitions whose position the leader does not know yet, or that it must forget.
+    /// The partitions that the next request must add, update or remove from the session.
     untold: BTreeSet<Key>,
-    /// For each request in progress, the positions that have changed since, as they were. Its response belongs to these.
+    /// For each request in flight, the earlier values of the positions that have changed since it was sent.
+    /// Its response refers to those.
     in_flight: VecDeque<BTreeMap<Key, Option<Position>>>,
 }
 
@@ -113,22 +116,24 @@ impl FollowerSession {
         }
     }
 
-    /// The position of a partition in the oldest request in progress.
+    /// The position of a partition in the oldest request in flight.
     pub(super) fn asked(&self, key: &Key) -> Option<Position> {
         let earlier = self.in_flight.front()?.get(key).copied();
         earlier.unwrap_or_else(|| self.positions.get(key).copied())
     }
 
-    /// The response to the oldest request is processed.
+    /// Forgets the oldest request in flight, once its response has been processed.
     pub(super) fn answered(&mut self) {
         self.in_flight.pop_front();
     }
 
-    /// Creates the next request. Versions up to 12 have topic names, and are not supported here.
+    /// Builds the next request. Versions up to 12, which use topic names, are not supported.
     pub(super) fn request(&mut self, version: i16, terms: &Terms) -> FetchRequest {
+        // A full fetch lists every partition, and an incremental one only those that have changed.
         let is_full = self.id == 0;
         let untold = mem::take(&mut self.untold);
         let named = if is_full { self.positions.keys().copied().collect() } else { untold };
+
         let mut topics: BTreeMap<Uuid, Vec<FetchPartition>> = BTreeMap::new();
         let mut forgotten: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
         for key @ (topic, index) in &named {
@@ -150,6 +155,7 @@ impl FollowerSession {
             topics.entry(*topic).or_default().push(partition);
         }
         self.in_flight.push_back(BTreeMap::new());
+
         let topic = |(id, partitions)| FetchTopic::default().with_topic_id(id).with_partitions(partitions);
         let gone = |(id, partitions)| ForgottenTopic::default().with_topic_id(id).with_partitions(partitions);
         let mut request = FetchRequest::default()
@@ -167,13 +173,16 @@ impl FollowerSession {
         } else {
             request.replica_id = BrokerId(terms.broker_id);
         }
+
+        // The session epoch wraps around to 1, because 0 requests a new session.
         if !is_full {
             self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
         }
         request
     }
 
-    /// Notes the session id from the response to the first request. 0 means that there is no session.
+    /// Records the session id from the response to a full fetch. 0 means that the leader has not created a
+    /// session.
     pub(super) fn opened(&mut self, id: i32) {
         if self.id == 0 && id != 0 {
             self.id = id;
@@ -181,7 +190,7 @@ impl FollowerSession {
         }
     }
 
-    /// The leader does not know the session. The next request begins a new one.
+    /// Discards the session, so that the next request is a full fetch.
     pub(super) fn reset(&mut self) {
         *self = Self::default();
     }
@@ -244,6 +253,7 @@ mod tests {
             session.opened(0);
         }
     }
+
     #[test]
     fn an_answer_is_about_its_own_request() {
         let mut session = FollowerSession::default();

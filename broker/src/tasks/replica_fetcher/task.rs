@@ -1,4 +1,4 @@
-//! The task around a [`Fetcher`]: it keeps the connection to the leader, waits and sends.
+//! The task that drives a [`Fetcher`]: it owns the connection to the leader, and does the IO and the waiting.
 
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
@@ -34,30 +34,38 @@ const EARLIEST: i64 = -2;
 
 type Answered = Result<FetchResponse, ClientError>;
 
-/// A request in progress.
+/// A request in flight, with its response if that has arrived.
 struct InFlight {
     answer: Pin<Box<dyn Future<Output = Answered> + Send>>,
     answered: Option<Answered>,
 }
 
-/// Copies the logs that the broker `leader` leads. It never ends.
+/// Replicates the partitions that broker `leader` leads. Never returns.
 pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut orders: mpsc::UnboundedReceiver<Input<Log>>) {
     let ctx = &*ctx;
     let mut fetcher = Fetcher::new(leader, ctx);
-    let (mut link, mut in_flight) = (None::<(Connection, i16)>, VecDeque::new());
+    let mut link: Option<(Connection, i16)> = None;
+    let mut in_flight = VecDeque::new();
     loop {
+        // Apply all pending orders first, so that one request covers them.
         let now_ms = steady_ms();
-        while orders.try_recv().map(|order| fetcher.step(order, now_ms, ctx)).is_ok() {}
+        while let Ok(order) = orders.try_recv() {
+            fetcher.step(order, now_ms, ctx);
+        }
+
+        // Carry out the next action. If there is none, wait for a response, an order or a deadline.
         let input = match (fetcher.poll(now_ms, ctx), &link) {
             (Some(Action::Connect), _) => {
                 connect(ctx, leader).await.map(|opened| Input::Connected(link.insert(opened).1))
             }
             (Some(Action::Disconnect), _) => {
-                (link, in_flight) = (None, VecDeque::new());
+                link = None;
+                in_flight = VecDeque::new();
                 continue;
             }
             (Some(Action::Fetch(request)), Some((connection, version))) => {
-                let (connection, version) = (connection.clone(), *version);
+                let connection = connection.clone();
+                let version = *version;
                 let answer = Box::pin(async move { connection.request_in(version, &request).await });
                 in_flight.push_back(InFlight { answer, answered: None });
                 continue;
@@ -84,6 +92,7 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut orders: mpsc::Unboun
                 () = sleep(fetcher.next_deadline().map(|at| at - now_ms)) => continue,
             },
         };
+
         let input = input.unwrap_or_else(|error| {
             tracing::debug!("leader {leader}: {error}");
             Input::Disconnected
@@ -98,6 +107,7 @@ async fn connect(ctx: &Context, leader: i32) -> Result<(Connection, i16), Client
     let listener = &ctx.config.inter_broker_listener;
     let broker = image.cluster.broker(leader);
     let endpoint = broker.and_then(|broker| broker.listener(listener)).ok_or(ClientError::Disconnected)?;
+
     let limits = ClientLimits {
         client_id: format!("broker-{}-fetcher-0", ctx.config.node_id),
         request_timeout: millis(i64::from(ctx.settings().replica_socket_timeout_ms)),
@@ -106,11 +116,12 @@ async fn connect(ctx: &Context, leader: i32) -> Result<(Connection, i16), Client
     };
     let peer = format!("The partition leader, broker {leader},");
     let connection = Connection::open_to_peer(peer, &endpoint.host, endpoint.port, Arc::new(limits)).await?;
+
     let version = connection.versions().best(ApiKey::FETCH, FETCH_VERSIONS);
     Ok((connection, version.ok_or(ClientError::UnsupportedVersion { key: ApiKey::FETCH })?))
 }
 
-/// The first and the next offset of the leader's log. `None` if the leader returns an error.
+/// Asks the leader for its earliest and latest offsets. `None` if it returns an error.
 async fn range(
     ctx: &Context,
     connection: &Connection,
@@ -128,16 +139,18 @@ async fn range(
         let request = ListOffsetsRequest::default()
             .with_replica_id(BrokerId(ctx.config.node_id))
             .with_topics(vec![topic]);
+
         let (_, response) = connection.request(LIST_OFFSETS_VERSIONS, |_| request).await?;
         let found = response.topics.iter().flat_map(|topic| &topic.partitions).next();
         *offset =
             found.filter(|found| succeeded(name, "ListOffsets", found.error_code)).map(|found| found.offset);
     }
+
     let [latest, earliest] = offsets;
     Ok(earliest.zip(latest))
 }
 
-/// Whether the leader answered without an error. Logs the error otherwise.
+/// Whether the leader responded without an error. Logs the error otherwise.
 fn succeeded(name: &TopicPartition, request: &str, error_code: i16) -> bool {
     if error_code != 0 {
         log_refusal(name, request, ErrorCode(error_code));
@@ -199,7 +212,8 @@ impl Host<Log> for Context {
     }
 }
 
-/// The response to the first request. Never completes if there is no request. The other requests are sent meanwhile.
+/// Waits for the response to the oldest request, and drives the later requests meanwhile. Never completes if
+/// there is none.
 async fn front(in_flight: &mut VecDeque<InFlight>) -> Answered {
     poll_fn(|cx| {
         for request in in_flight.iter_mut().filter(|request| request.answered.is_none()) {
@@ -207,6 +221,7 @@ async fn front(in_flight: &mut VecDeque<InFlight>) -> Answered {
                 request.answered = Some(answered);
             }
         }
+
         let first = in_flight.front_mut().and_then(|first| first.answered.take());
         first.map_or(Poll::Pending, Poll::Ready)
     })
