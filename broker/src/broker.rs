@@ -286,7 +286,7 @@ impl Broker {
             let epoch = begun.lifecycle.get().map(|lifecycle| lifecycle.epoch());
             tokio::task::block_in_place(|| match epoch {
                 Some(epoch) if metadata.applied_offset() >= 0 => close_logs(&replicas, epoch),
-                Some(epoch) => renew_marks(&replicas, epoch),
+                Some(epoch) => update_shutdown_markers(&replicas, epoch),
                 None => {}
             });
             begun.watching.stop(STOP_GRACE).await;
@@ -678,7 +678,7 @@ async fn catch_up(
     if let Some(change) = backlog.into_change() {
         tokio::task::block_in_place(|| {
             // Until now, the logs have not changed since the last shutdown.
-            remove_marks(&ctx.replicas);
+            remove_shutdown_markers(&ctx.replicas);
             applier::apply(ctx, &change);
         });
     }
@@ -703,7 +703,7 @@ fn start_background(
             let delta = tokio::select! {
                             () = cancelled.cancelled() => return,
                             delta = source.next() => delta,
-            _ = retry.tick(), if applier_ctx.replicas.lacks_logs() => Some(applier::all(&applier_ctx)),
+            _ = retry.tick(), if applier_ctx.replicas.needs_retry() => Some(applier::all(&applier_ctx)),
                         };
             let Some(delta) = delta else { return };
             applier::apply_aside(&applier_ctx, &delta).await;
@@ -808,7 +808,7 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
 }
 
 /// Removes the clean shutdown markers, before any log is modified.
-fn remove_marks(replicas: &ReplicaManager) {
+fn remove_shutdown_markers(replicas: &ReplicaManager) {
     in_each_dir(replicas, LogDir::remove_clean_shutdown);
     if replicas.has_lost_records {
         // Lower the recovery points now. Otherwise new records at the lost offsets would be considered
@@ -818,7 +818,7 @@ fn remove_marks(replicas: &ReplicaManager) {
 }
 
 /// Updates the broker epoch in the clean shutdown markers that still exist.
-fn renew_marks(replicas: &ReplicaManager, broker_epoch: i64) {
+fn update_shutdown_markers(replicas: &ReplicaManager, broker_epoch: i64) {
     in_each_dir(replicas, |dir| match dir.clean_shutdown()? {
         Some(_) => dir.write_clean_shutdown(broker_epoch),
         None => Ok(()),

@@ -78,7 +78,7 @@ impl TopicLog for InternalTopic {
         if state.is_leader() && offset <= partition.high_watermark() {
             state.log.advance_log_start(offset);
             drop(state);
-            partition.waiters.tell_followers();
+            partition.waiters.complete_follower_fetches();
         }
     }
 

@@ -167,11 +167,11 @@ impl MetadataCache {
     /// as lost, which needs a metadata version with directories. In ZooKeeper mode, its broker registers anew.
     pub(crate) fn can_hand_over(&self) -> bool {
         let version = self.image.load().features.metadata_version();
-        self.is_told() || version.is_directory_assignment_supported()
+        self.is_zookeeper_mode() || version.is_directory_assignment_supported()
     }
 
     /// Whether the controller tells this broker of its replicas, as in ZooKeeper mode.
-    pub(crate) fn is_told(&self) -> bool {
+    pub(crate) fn is_zookeeper_mode(&self) -> bool {
         self.controller.is_some()
     }
 

@@ -104,7 +104,7 @@ impl Service for BrokerService {
         if !grown.is_empty() {
             let mut waits = Vec::new();
             for partition in grown.drain(..) {
-                partition.waiters.tell_consumers();
+                partition.waiters.wake_consumers();
                 partition.waiters.list_follower_fetches(&mut waits);
             }
             waiters::wake_in_turn(waits);

@@ -33,7 +33,7 @@ use crate::replica::leader::FollowerFetch;
 pub use crate::replica::log::{Loss, ReplicaLog};
 use crate::replica::manager::load;
 use crate::replica::partition::{
-    FoundLog, Home, IsrProposal, Partition, ReadBound, Reader, RecoveryStep, Role,
+    FoundLog, IsrProposal, NodeShared, Partition, ReadBound, Reader, RecoveryStep, Role,
 };
 use crate::replica::stall_detector::StallDetector;
 
@@ -144,7 +144,7 @@ impl Broker {
         let found = FoundLog { topic_id: Some(topic_id), log_dir: 0, log, high_watermark, loss };
         let settings = self.settings_source.topic(image, topic);
         let (metadata, stall_detector) = (self.metadata.clone(), Arc::new(StallDetector::new(1)));
-        let home = Home {
+        let home = NodeShared {
             node_id: self.config.node_id,
             metadata,
             stall_detector,
@@ -224,12 +224,12 @@ impl<L: ReadableLog> Replica<L> {
     /// The disk failed.
     pub fn apply(&self, registration: &PartitionRegistration) -> Result<Option<Option<(i32, i32)>>, String> {
         let applied = self.0.apply(registration).map_err(|error| error.to_string())?;
-        Ok(applied.whom_to_follow(registration))
+        Ok(applied.leader_to_follow(registration))
     }
 
     /// Whether the replica must be reported as lost, because the controller may elect it although it lacks records.
     pub fn is_trusted_too_much(&self, registration: &PartitionRegistration) -> bool {
-        self.0.is_trusted_too_much(registration)
+        self.0.is_electable_despite_loss(registration)
     }
 
     /// Appends a batch of a client.
@@ -257,7 +257,7 @@ impl<L: ReadableLog> Replica<L> {
         let target = delete_records::target(&state, offset, self.0.high_watermark())?;
         state.log.advance_log_start(target);
         drop(state);
-        self.0.waiters.tell_followers();
+        self.0.waiters.complete_follower_fetches();
         Ok(target)
     }
 
@@ -270,7 +270,7 @@ impl<L: ReadableLog> Replica<L> {
     /// Takes the replica out of service for good.
     pub fn delete(&self) {
         self.0.mark_deleted();
-        self.0.end_waits();
+        self.0.complete_delayed_requests();
     }
 
     /// Responds to a consumer, which knows this leader epoch or -1.
@@ -312,7 +312,7 @@ impl<L: ReadableLog> Replica<L> {
     ) -> Result<Option<Proposal<L>>, ErrorCode> {
         let mut state = self.0.lock();
         if let Some(follower) = follower {
-            state.hear(reader, follower.broker_epoch);
+            state.record_follower_end(reader, follower.broker_epoch);
         }
         state.check_reader(reader)?;
         let diverging = state.diverging(reader)?;

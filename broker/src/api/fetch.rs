@@ -175,7 +175,7 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
 
     // If every partition is in a stalled directory, an empty response would claim that there are no
     // records, although the disk may only be slow.
-    let all_stalled = is_due && !fetch.session.has_idle && results.iter().all(|result| result.is_left_out);
+    let all_stalled = is_due && !fetch.session.has_idle && results.iter().all(|result| result.is_stalled);
     let stalled = results.first().filter(|_| all_stalled).map(|result| result.key.clone());
 
     // Respond from this thread, unless records must be loaded from disk or converted first.
@@ -393,7 +393,7 @@ impl Fetch {
         let session = self.session.session.as_ref()?.lock();
 
         // Look only at the offsets. `replica.fetch.min.bytes` decides how long records wait.
-        let has_new_offsets = results.iter().filter(|result| !result.is_left_out).any(|result| {
+        let has_new_offsets = results.iter().filter(|result| !result.is_stalled).any(|result| {
             session.is_news(&result.key, FoundInPartition { is_noteworthy: false, ..found(result) })
         });
         has_new_offsets.then(|| session.high_watermark_delay.linger())
@@ -449,7 +449,7 @@ impl Fetch {
             return self.encode(&answer, out);
         }
 
-        self.keep_news(&mut results);
+        self.update_session(&mut results);
         let session_id = self.session.session_id;
         let answer = FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms: 0, results };
         answer.results.iter().for_each(|result| count(&self.ctx, result));
@@ -473,12 +473,12 @@ impl Fetch {
 impl Fetch {
     /// Records in the session what the response tells the client, and removes unchanged partitions from an
     /// incremental response.
-    fn keep_news(&self, results: &mut Vec<ReadResult>) {
+    fn update_session(&self, results: &mut Vec<ReadResult>) {
         let Some(mut session) = self.session.session.as_ref().map(|session| session.lock()) else { return };
 
         let mut quiet = Vec::new();
         results.retain(|result| {
-            let is_news = !result.is_left_out && session.keep(&result.key, found(result), &mut quiet);
+            let is_news = !result.is_stalled && session.keep(&result.key, found(result), &mut quiet);
             is_news || !self.session.incremental
         });
 
@@ -491,7 +491,7 @@ impl Fetch {
         // Marking partitions as idle locks them, which is not allowed while the session is locked.
         drop(session);
         if !quiet.is_empty() {
-            idle::set_aside(&self.ctx, &self.session, &self.limits, &quiet);
+            idle::mark_idle(&self.ctx, &self.session, &self.limits, &quiet);
         }
     }
 
@@ -505,7 +505,7 @@ impl Fetch {
         let is_sent = |result: &&ReadResult| {
             session
                 .as_ref()
-                .is_none_or(|known| !result.is_left_out && known.is_news(&result.key, found(result)))
+                .is_none_or(|known| !result.is_stalled && known.is_news(&result.key, found(result)))
         };
         let bytes: usize = results.iter().filter(is_sent).map(|result| result.len() + PARTITION_BYTES).sum();
         drop(session);

@@ -165,7 +165,7 @@ pub fn encode_fetch(
             slice: partition.records.clone(),
             owner: None,
             behind: false,
-            is_left_out: false,
+            is_stalled: false,
             cold: None,
         }
     });

@@ -65,7 +65,7 @@ pub(crate) async fn handle(
             if !missing.is_empty() {
                 if auto_topics.create_for_request(client.asker(), &missing).await {
                     image = metadata.image();
-                } else if metadata.is_told() {
+                } else if metadata.is_zookeeper_mode() {
                     missing_error = ErrorCode::LEADER_NOT_AVAILABLE;
                 }
             }

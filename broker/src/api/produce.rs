@@ -360,7 +360,7 @@ impl Appending<'_> {
             Err(error) => {
                 drop(state);
                 result.error = ctx.replicas.append_failed(partition, &error);
-                result.log_start_offset = log_start_beside(result.error, partition);
+                result.log_start_offset = log_start_for_error(result.error, partition);
                 return;
             }
         };
@@ -379,7 +379,7 @@ impl Appending<'_> {
         drop(state);
 
         // Delayed fetches are woken later by the connection, once for a run of appends to this partition.
-        let has_waiters = wakes_followers || partition.waiters.has_untold();
+        let has_waiters = wakes_followers || partition.waiters.has_deferred_wakeup();
         if has_waiters && !self.produced.grown.last().is_some_and(|last| Arc::ptr_eq(last, partition)) {
             self.produced.grown.push(partition.clone());
         }
@@ -418,7 +418,7 @@ fn find(ctx: &Context, topic: &ProducedTopic, index: i32) -> Result<Arc<Partitio
 }
 
 /// The log start offset in an error response. As in Kafka, it is -1 for common errors.
-fn log_start_beside(error: ErrorCode, partition: &Partition) -> i64 {
+fn log_start_for_error(error: ErrorCode, partition: &Partition) -> i64 {
     match error {
         ErrorCode::CORRUPT_MESSAGE
         | ErrorCode::MESSAGE_TOO_LARGE
@@ -452,7 +452,7 @@ impl PartitionResult {
     /// Records a validation error. As in Kafka, it has a message only if individual records were rejected.
     fn refuse(&mut self, refused: &ValidateError, partition: &Partition) {
         self.error = refused.code();
-        self.log_start_offset = log_start_beside(self.error, partition);
+        self.log_start_offset = log_start_for_error(self.error, partition);
         let errors = refused.record_errors();
         self.message = (!errors.is_empty()).then(|| refused.to_string());
         self.record_errors = errors.iter().map(|e| (e.batch_index, e.message(&partition.name))).collect();

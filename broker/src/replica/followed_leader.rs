@@ -15,7 +15,7 @@ pub(crate) struct FollowOrder {
 ///
 /// `log_end` is the follower's log end offset, and `own` is its latest epoch that is not above `epoch`, with
 /// that epoch's end offset.
-pub(crate) fn where_logs_part(own: Option<(i32, i64)>, log_end: i64, epoch: i32, end_offset: i64) -> i64 {
+pub(crate) fn divergence_offset(own: Option<(i32, i64)>, log_end: i64, epoch: i32, end_offset: i64) -> i64 {
     let diverges_at = match own {
         Some((own, end)) if own == epoch => end.min(end_offset),
         // This log does not have `epoch`. The next request asks the leader for the epoch before it.

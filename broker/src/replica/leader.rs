@@ -156,7 +156,7 @@ impl Leadership {
     }
 
     /// Whether all these replicas have fetched in this epoch.
-    pub(crate) fn has_heard(&self, replicas: &[i32]) -> bool {
+    pub(crate) fn have_all_fetched(&self, replicas: &[i32]) -> bool {
         self.followers.iter().all(|(id, f)| f.log_end_offset != UNKNOWN_OFFSET || !replicas.contains(id))
     }
 

@@ -59,7 +59,7 @@ use crate::metrics::Traffic;
 pub(crate) use crate::replica::dir_state::DirState;
 use crate::replica::dir_state::NameClash;
 use crate::replica::followed_leader::FollowOrder;
-use crate::replica::partition::{FoundLog, Home, Partition, ReplicaSet};
+use crate::replica::partition::{FoundLog, NodeShared, Partition, ReplicaSet};
 use crate::replica::reserve::Reserve;
 use crate::replica::stall_detector::StallDetector;
 
@@ -103,7 +103,7 @@ pub(crate) struct ReplicaManager {
     unavailable: Mutex<Unavailable>,
     stall_probe: Mutex<StallProbe>,
     deletions: Mutex<Deletions>,
-    home: Home,
+    home: NodeShared,
     pub(super) settings: Arc<SettingsSource>,
     checkpoints: Checkpoints,
     pub(super) task_senders: TaskSenders,
@@ -124,7 +124,7 @@ pub(crate) struct ReplicaManager {
     /// The number of directories that have failed.
     dir_failures: watch::Sender<usize>,
     /// Whether the error about too many open files or too little memory has been logged.
-    is_shortage_told: AtomicBool,
+    is_shortage_logged: AtomicBool,
     /// The number of the applier's current turn. See [`Turn`].
     turn: AtomicU64,
     /// Changes of leadership that are not reported yet.
@@ -157,7 +157,7 @@ impl ReplicaManager {
         let checkpoints = Checkpoints::new(dirs.len());
         let deletions = Mutex::new(Deletions::new(dirs.len()));
         let announcement = Announcement::read(&dirs, &loaded);
-        let home = Home {
+        let home = NodeShared {
             node_id,
             metadata,
             stall_detector: Arc::new(StallDetector::new(dirs.len())),
@@ -195,7 +195,7 @@ impl ReplicaManager {
             elsewhere: Traffic::default(),
             used_producer_ids: watch::Sender::default(),
             dir_failures: watch::Sender::new(0),
-            is_shortage_told: AtomicBool::new(false),
+            is_shortage_logged: AtomicBool::new(false),
         }
     }
 

@@ -90,7 +90,7 @@ pub(crate) struct PartitionState<L = Log> {
     pub(crate) truncations: u64,
     /// The last leader epoch in which this replica, as a follower, confirmed that its log matches the
     /// leader's.
-    pub(crate) agreed_in: i32,
+    pub(crate) last_matched_epoch: i32,
     /// The time of the last sync, for `flush.ms`.
     pub(crate) flushed_at_ms: i64,
     sync: SyncState,
@@ -103,7 +103,7 @@ pub(crate) struct PartitionState<L = Log> {
     /// How often a truncation has removed a hole ([`repair`]).
     pub(crate) repairs: u32,
     /// A new high watermark to pass to the [`Partition::on_commit`] callback once the lock is released.
-    untold_commit: Option<i64>,
+    unreported_commit: Option<i64>,
     activity: Activity,
 }
 
@@ -119,7 +119,7 @@ pub(crate) struct FoundLog<L = Log> {
 
 /// The shared state of all replicas on a node.
 #[derive(Clone)]
-pub(crate) struct Home {
+pub(crate) struct NodeShared {
     pub(crate) node_id: i32,
     pub(crate) metadata: Arc<MetadataCache>,
     /// Shows whether the log directories respond.
@@ -144,7 +144,7 @@ pub(crate) struct Partition<L = Log> {
     pub(crate) files: Mutex<()>,
     /// Locked during a sync of the log. The kernel reports a failed write to only one of two concurrent syncs.
     pub(crate) syncing: Mutex<()>,
-    home: Home,
+    home: NodeShared,
     state: Mutex<PartitionState<L>>,
     /// A copy of the settings in `state`, which can be read without the lock.
     settings: ArcSwap<TopicSettings>,
@@ -197,7 +197,7 @@ impl<L: ReplicaLog> Partition<L> {
         name: TopicPartition,
         topic_id: Uuid,
         found: FoundLog<L>,
-        home: Home,
+        home: NodeShared,
         settings: Arc<TopicSettings>,
     ) -> Self {
         let FoundLog { log_dir, log, high_watermark, loss, .. } = found;
@@ -235,14 +235,14 @@ impl<L: ReplicaLog> Partition<L> {
                 replicas: Brokers::new(),
                 settings,
                 truncations: 0,
-                agreed_in: -1,
+                last_matched_epoch: -1,
                 flushed_at_ms,
                 sync: SyncState::default(),
                 expiring_end: 0,
                 loss,
                 has_rejoined: false,
                 repairs: 0,
-                untold_commit: None,
+                unreported_commit: None,
                 activity: Activity::Used,
             }),
             waiters: Arc::new(Waiters::default()),
@@ -304,7 +304,7 @@ impl<L: ReplicaLog> Partition<L> {
     ///
     /// If its directory is stalled, the replica keeps its role, so the caller must call
     /// [`Partition::lose_role`] before it removes the files. Delayed requests are completed later, once the
-    /// deletion is visible in the metadata cache ([`Partition::end_waits`]).
+    /// deletion is visible in the metadata cache ([`Partition::complete_delayed_requests`]).
     pub(crate) fn mark_deleted(&self) {
         self.is_marked_deleted.store(true, Ordering::Release);
         if let Some(mut state) = self.try_enter() {
@@ -313,7 +313,7 @@ impl<L: ReplicaLog> Partition<L> {
     }
 
     /// Completes all delayed requests of a deleted replica.
-    pub(crate) fn end_waits(&self) {
+    pub(crate) fn complete_delayed_requests(&self) {
         self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         self.waiters.wake_all();
     }
@@ -398,7 +398,7 @@ impl<L: ReplicaLog> Partition<L> {
 
         // A follower that is back in the ISR has refetched any records that it lost at the end of its log.
         state.has_rejoined = has_caught_up || (state.has_rejoined && state.may_be_elected);
-        state.settle_loss()?;
+        state.clear_loss_if_rejoined()?;
 
         let applied = if registration.leader == self.home.node_id {
             self.lead(state, registration, new_epoch)?
@@ -412,7 +412,7 @@ impl<L: ReplicaLog> Partition<L> {
         }
 
         // A smaller ISR may allow the high watermark to advance.
-        self.commit_what_can_be(state);
+        self.try_commit(state);
         if new_epoch != NewEpoch::None || applied != Applied::Unchanged {
             self.waiters.wake_all();
         }
@@ -451,7 +451,9 @@ impl<L: ReplicaLog> Partition<L> {
         match &mut state.role {
             // A handover is under way: this replica has added its successor to the ISR.
             Role::Recovering(_) if state.isr.len() > 1 => Ok(Applied::Unchanged),
-            Role::Recovering(recovery) if new_epoch != NewEpoch::Leader && recovery.goes_on(registration) => {
+            Role::Recovering(recovery)
+                if new_epoch != NewEpoch::Leader && recovery.continues(registration) =>
+            {
                 Ok(Applied::Unchanged)
             }
             Role::Leader(leadership) if new_epoch != NewEpoch::Leader => {
@@ -461,7 +463,12 @@ impl<L: ReplicaLog> Partition<L> {
                 Ok(Applied::Unchanged)
             }
             // The replica was just elected, or the controller has confirmed the end of its recovery.
-            _ => match Recovery::needed(registration, state.loss, self.home.metadata.is_told(), now_ms) {
+            _ => match Recovery::needed(
+                registration,
+                state.loss,
+                self.home.metadata.is_zookeeper_mode(),
+                now_ms,
+            ) {
                 Some(recovery) => {
                     self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
                     state.role = Role::Recovering(recovery);
@@ -609,7 +616,7 @@ impl<L: ReplicaLog> Partition<L> {
         self.high_watermark.store(committed, Ordering::Release);
         state.log.set_high_watermark(committed);
         self.acks.committed(committed);
-        state.untold_commit = Some(committed);
+        state.unreported_commit = Some(committed);
         true
     }
 
@@ -626,12 +633,12 @@ impl<L: ReplicaLog> Partition<L> {
         }
 
         // An idle leader has nothing to commit, so the replica need not be marked as active.
-        self.commit_what_can_be(state.unnoticed());
+        self.try_commit(state.without_activating());
     }
 
     /// Tries to advance the high watermark over records that were appended earlier, and wakes delayed fetches
     /// if it moves.
-    fn commit_what_can_be(&self, state: &mut PartitionState<L>) {
+    fn try_commit(&self, state: &mut PartitionState<L>) {
         // A change of role or of `flush.messages` may have made a sync necessary.
         self.request_sync(state);
 
@@ -787,7 +794,7 @@ pub(crate) enum Applied {
 impl Applied {
     /// The leader that the replica must now follow, with its epoch. `Some(None)` means that it must stop
     /// fetching, and `None` means no change.
-    pub(crate) fn whom_to_follow(self, registration: &PartitionRegistration) -> Option<Option<(i32, i32)>> {
+    pub(crate) fn leader_to_follow(self, registration: &PartitionRegistration) -> Option<Option<(i32, i32)>> {
         match self {
             Self::Leads | Self::Recovers => Some(None),
             _ if registration.leader < 0 => Some(None),
@@ -833,7 +840,7 @@ pub(crate) mod tests {
         let name = TopicPartition::new("t", 0);
         let metadata = Arc::new(MetadataCache::new(1, "", ""));
         let found = FoundLog { topic_id: None, log_dir: 0, log, high_watermark: 0, loss: Loss::None };
-        let home = Home {
+        let home = NodeShared {
             node_id: 1,
             metadata,
             stall_detector: Arc::new(StallDetector::new(2)),

@@ -38,7 +38,7 @@ pub(crate) struct LogEnd {
 
 /// The leader's own log, which may lack records.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Own<'a, L> {
+pub(crate) struct OwnLog<'a, L> {
     pub(crate) log: &'a L,
     /// The offset of the first record that is known to be missing.
     pub(crate) lost_from: Option<i64>,
@@ -47,7 +47,7 @@ pub(crate) struct Own<'a, L> {
     pub(crate) was_last_in_sync: bool,
 }
 
-impl<L: ReplicaLog> Own<'_, L> {
+impl<L: ReplicaLog> OwnLog<'_, L> {
     pub(crate) fn missing(&self) -> MissingRecords {
         match self.lost_from {
             None => MissingRecords::Nothing,
@@ -92,7 +92,7 @@ pub(crate) enum Comparison {
 
 impl LogEnd {
     /// Compares the log of a follower that ends here with the leader's log.
-    pub(crate) fn compare<L: ReplicaLog>(self, own: &Own<'_, L>) -> Comparison {
+    pub(crate) fn compare<L: ReplicaLog>(self, own: &OwnLog<'_, L>) -> Comparison {
         let own_end = own.log.log_end_offset();
         let latest = own.log.latest_epoch();
 
@@ -285,7 +285,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let log = log(&dir.path().join("t-0"));
         let has_more = |was_last_in_sync, lost_from| {
-            let own = Own { log: &log, lost_from, was_last_in_sync };
+            let own = OwnLog { log: &log, lost_from, was_last_in_sync };
             LogEnd { epoch: 4, offset: 25 }.compare(&own) == HasMore
         };
         assert!(has_more(false, None));
@@ -303,7 +303,7 @@ mod tests {
         let args = OpenArgs { clean_shutdown: false, ..OpenArgs::new_log(0) };
         let (log, _) = Log::open(&dir, LogConfig::default(), args).unwrap();
         assert_eq!(log.latest_epoch(), Some(3));
-        let own = Own { log: &log, lost_from: None, was_last_in_sync: false };
+        let own = OwnLog { log: &log, lost_from: None, was_last_in_sync: false };
         let has_more = |epoch| LogEnd { epoch, offset: 25 }.compare(&own) == HasMore;
         assert!(!has_more(4), "the leader of epoch 5 did not have these records");
         assert!(has_more(5), "this replica wrote these records itself, and has lost them");
@@ -322,7 +322,7 @@ mod tests {
         let args = OpenArgs { clean_shutdown: false, log_start_offset: 20, ..OpenArgs::new_log(0) };
         let (log, _) = Log::open(&dir, LogConfig::default(), args).unwrap();
         assert_eq!((log.latest_epoch(), log.log_end_offset()), (Some(3), 20));
-        let own = Own { log: &log, lost_from: None, was_last_in_sync: true };
+        let own = OwnLog { log: &log, lost_from: None, was_last_in_sync: true };
         let has_more = |epoch, offset| LogEnd { epoch, offset }.compare(&own) == HasMore;
         assert!(!has_more(1, 30), "the leader of epoch 3 did not have these records");
         assert!(!has_more(3, 20));
@@ -334,7 +334,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let log = log_with_hole(&dir.path().join("t-0"));
         let compare = |epoch, offset, lost_from| {
-            LogEnd { epoch, offset }.compare(&Own { log: &log, lost_from, was_last_in_sync: false })
+            LogEnd { epoch, offset }.compare(&OwnLog { log: &log, lost_from, was_last_in_sync: false })
         };
         assert_eq!(compare(3, 20, None), HasNoMore);
         assert_eq!(compare(3, 20, Some(20)), HasNoMore);

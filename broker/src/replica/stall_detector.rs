@@ -62,7 +62,7 @@ pub(crate) struct StallDetector {
     quiet_checks: AtomicU32,
     check_now: Notify,
     /// Signalled when a directory recovers or goes offline.
-    answers: watch::Sender<()>,
+    changes: watch::Sender<()>,
     /// A clock that advances only with the checks, and so excludes time during which the whole process was
     /// frozen.
     awake_us: AtomicU64,
@@ -96,7 +96,7 @@ pub(crate) struct Work<'a> {
 
 impl Work<'_> {
     /// Records progress, which restarts the operation's timeout.
-    pub(crate) fn goes_on(&self) {
+    pub(crate) fn record_progress(&self) {
         let awake_us = self.stall_detector.awake_us.load(Ordering::Relaxed);
         if let Some(Operation { since, .. }) = self.stall_detector.works.lock().under_way.get_mut(&self.id) {
             *since = awake_us;
@@ -147,7 +147,7 @@ impl StallDetector {
             activity: AtomicU8::new(ASLEEP),
             quiet_checks: AtomicU32::new(0),
             check_now: Notify::new(),
-            answers: watch::Sender::new(()),
+            changes: watch::Sender::new(()),
             awake_us: AtomicU64::new(0),
             works: Mutex::default(),
             serving: serving_threads(),
@@ -161,7 +161,7 @@ impl StallDetector {
         let progress = &self.dirs[dir];
         let generation = progress.generation.load(Ordering::Relaxed);
         progress.inside[generation].fetch_add(1, Ordering::SeqCst);
-        self.is_active();
+        self.record_activity();
         DirGuard { stall_detector: self, progress, generation }
     }
 
@@ -193,7 +193,7 @@ impl StallDetector {
     }
 
     /// Records activity, and resumes the checks if they are paused.
-    fn is_active(&self) {
+    fn record_activity(&self) {
         if self.activity.load(Ordering::SeqCst) != BUSY
             && self.activity.swap(BUSY, Ordering::SeqCst) == ASLEEP
         {
@@ -218,7 +218,7 @@ impl StallDetector {
         works.under_way.insert(id, Operation { dir, since: self.awake_us.load(Ordering::Relaxed), is_sync });
         drop(works);
 
-        self.is_active();
+        self.record_activity();
         Work { stall_detector: self, id }
     }
 
@@ -279,21 +279,21 @@ impl StallDetector {
 
     /// Waits until `is_over` returns true. It is called again whenever a directory recovers or goes offline.
     pub(crate) async fn wait_until(&self, is_over: impl Fn() -> bool) {
-        let mut answers = self.answers.subscribe();
+        let mut changes = self.changes.subscribe();
         while !is_over() {
             // The sender lives as long as `self`.
-            let _ = answers.changed().await;
+            let _ = changes.changed().await;
         }
     }
 
     /// Wakes all tasks that wait for a directory, so that they check it again.
     pub(crate) fn changed(&self) {
-        self.answers.send_replace(());
+        self.changes.send_replace(());
     }
 
     /// Waits until the next check is due.
     pub(crate) async fn next_check(&self) {
-        if self.falls_asleep() {
+        if self.pause_if_idle() {
             self.check_now.notified().await;
         }
 
@@ -304,7 +304,7 @@ impl StallDetector {
     }
 
     /// Pauses the checks if no directory is in use. Returns whether they are paused.
-    fn falls_asleep(&self) -> bool {
+    fn pause_if_idle(&self) -> bool {
         if self.activity.load(Ordering::SeqCst) == ASLEEP {
             return true;
         }
@@ -321,7 +321,7 @@ impl StallDetector {
     }
 
     /// Checks every directory. `since` is the time since the last check.
-    pub(crate) fn look(&self, since: Duration) -> Vec<DirHealth> {
+    pub(crate) fn check(&self, since: Duration) -> Vec<DirHealth> {
         match self.activity.swap(QUIET, Ordering::SeqCst) {
             BUSY => self.quiet_checks.store(0, Ordering::Relaxed),
             _ => drop(self.quiet_checks.fetch_add(1, Ordering::Relaxed)),
@@ -334,7 +334,7 @@ impl StallDetector {
         let sync_hangs =
             |dir| self.longest(|operation| operation.is_sync && operation.dir == dir) >= HUNG_AFTER;
         let states: Vec<DirHealth> =
-            self.dirs.iter().enumerate().map(|(dir, progress)| progress.look(us, sync_hangs(dir))).collect();
+            self.dirs.iter().enumerate().map(|(dir, progress)| progress.check(us, sync_hangs(dir))).collect();
 
         let stalled = states.iter().filter(|look| matches!(look, DirHealth::Stalled(_))).count();
         self.stalled.store(stalled, Ordering::Relaxed);
@@ -352,7 +352,7 @@ impl DirProgress {
         self.inside() >= MAX_THREADS_PER_DIR
     }
 
-    fn look(&self, us: u64, sync_hangs: bool) -> DirHealth {
+    fn check(&self, us: u64, sync_hangs: bool) -> DirHealth {
         // Switch generations once the older one is empty. Any thread left in it has been there for a whole
         // interval.
         let generation = self.generation.load(Ordering::Relaxed);
@@ -384,22 +384,22 @@ mod tests {
         let stall_detector = StallDetector::new(2);
         let stays = stall_detector.enter(1);
         assert_eq!(
-            stall_detector.look(CHECK_INTERVAL),
+            stall_detector.check(CHECK_INTERVAL),
             [DirHealth::Responsive, DirHealth::Responsive],
             "the thread may have entered just now"
         );
         assert_eq!(
-            stall_detector.look(CHECK_INTERVAL),
+            stall_detector.check(CHECK_INTERVAL),
             [DirHealth::Responsive, DirHealth::Stalled(CHECK_INTERVAL)]
         );
         assert!(stall_detector.is_stalled(1) && !stall_detector.is_stalled(0));
         drop(stall_detector.enter(1));
         assert_eq!(
-            stall_detector.look(CHECK_INTERVAL),
+            stall_detector.check(CHECK_INTERVAL),
             [DirHealth::Responsive, DirHealth::Stalled(2 * CHECK_INTERVAL)]
         );
         drop(stays);
-        assert_eq!(stall_detector.look(CHECK_INTERVAL), [DirHealth::Responsive, DirHealth::Recovered]);
+        assert_eq!(stall_detector.check(CHECK_INTERVAL), [DirHealth::Responsive, DirHealth::Recovered]);
         assert!(!stall_detector.any_stalled());
     }
 
@@ -408,7 +408,7 @@ mod tests {
         let stall_detector = StallDetector::new(1);
         let mut inside = stall_detector.enter(0);
         for _ in 0..10 {
-            assert_eq!(stall_detector.look(CHECK_INTERVAL), [DirHealth::Responsive]);
+            assert_eq!(stall_detector.check(CHECK_INTERVAL), [DirHealth::Responsive]);
             inside = std::mem::replace(&mut inside, stall_detector.enter(0));
             drop(std::mem::replace(&mut inside, stall_detector.enter(0)));
         }
@@ -425,11 +425,11 @@ mod tests {
         stall_detector.hand_over(1, || ());
         assert!(stall_detector.is_stalled(1) && !stall_detector.is_stalled(0));
         assert!(
-            matches!(stall_detector.look(CHECK_INTERVAL)[1], DirHealth::Stalled(_)),
+            matches!(stall_detector.check(CHECK_INTERVAL)[1], DirHealth::Stalled(_)),
             "the threads are still inside"
         );
         drop(crowd);
-        assert_eq!(stall_detector.look(CHECK_INTERVAL), [DirHealth::Responsive, DirHealth::Recovered]);
+        assert_eq!(stall_detector.check(CHECK_INTERVAL), [DirHealth::Responsive, DirHealth::Recovered]);
     }
 
     #[test]
@@ -438,7 +438,7 @@ mod tests {
         let work = stall_detector.work(1);
         for states in 1..5 {
             assert_eq!(
-                stall_detector.look(CHECK_INTERVAL),
+                stall_detector.check(CHECK_INTERVAL),
                 [DirHealth::Responsive, DirHealth::Responsive],
                 "a long operation does not stall the directory"
             );
@@ -447,11 +447,11 @@ mod tests {
                 [Duration::ZERO, CHECK_INTERVAL * states]
             );
         }
-        stall_detector.look(Duration::from_secs(100));
+        stall_detector.check(Duration::from_secs(100));
         assert_eq!(stall_detector.hangs_for(1), CHECK_INTERVAL * 6, "the process was frozen");
-        work.goes_on();
+        work.record_progress();
         assert_eq!(stall_detector.hangs_for(1), Duration::ZERO);
-        stall_detector.look(CHECK_INTERVAL);
+        stall_detector.check(CHECK_INTERVAL);
         assert_eq!(stall_detector.hangs_for(1), CHECK_INTERVAL);
         drop(work);
         assert_eq!(stall_detector.hangs_for(1), Duration::ZERO);
@@ -460,16 +460,16 @@ mod tests {
     #[test]
     fn nobody_looks_when_nobody_goes_in() {
         let stall_detector = StallDetector::new(1);
-        assert!(stall_detector.falls_asleep());
+        assert!(stall_detector.pause_if_idle());
         let stays = stall_detector.enter(0);
         let look_on = || {
-            stall_detector.look(CHECK_INTERVAL);
-            !stall_detector.falls_asleep()
+            stall_detector.check(CHECK_INTERVAL);
+            !stall_detector.pause_if_idle()
         };
         assert!((0..3 * QUIET_CHECKS).all(|_| look_on()), "a thread is inside");
         drop(stays);
         assert!((0..2 * QUIET_CHECKS).any(|_| !look_on()));
         drop(stall_detector.enter(0));
-        assert!(!stall_detector.falls_asleep());
+        assert!(!stall_detector.pause_if_idle());
     }
 }

@@ -161,7 +161,7 @@ impl EarlyResponse for Wait {
 pub(crate) struct Waiters {
     count: AtomicUsize,
     /// Bytes that have become readable, but that waiting consumers have not been woken for yet.
-    untold: AtomicI64,
+    deferred_bytes: AtomicI64,
     fetches: Mutex<Vec<Arc<Wait>>>,
     /// Fetches of followers. They read up to the log end.
     follower_fetches: Mutex<Vec<Arc<Wait>>>,
@@ -193,7 +193,7 @@ impl Waiters {
 
     /// The log has new records. Wakes the followers, and the consumers that can read more.
     pub(crate) fn appended(&self) {
-        self.tell_consumers();
+        self.wake_consumers();
         let mut waits = Vec::new();
         self.list_follower_fetches(&mut waits);
         wake_in_turn(waits);
@@ -203,7 +203,7 @@ impl Waiters {
     pub(crate) fn list_follower_fetches(&self, waits: &mut Vec<Arc<Wait>>) {
         if self.count.load(Ordering::SeqCst) > 0 {
             self.follower_fetches.lock().iter().for_each(|wait| put(waits, wait));
-            self.tell_idle(Some(WaitsFor::Appends), |wait| put(waits, wait));
+            self.notify_idle(Some(WaitsFor::Appends), |wait| put(waits, wait));
         }
     }
 
@@ -211,19 +211,19 @@ impl Waiters {
     /// same thread, so it would hang if that thread went on to write to a hung directory.
     pub(crate) fn readable_soon(&self, bytes: i64) {
         if self.count.load(Ordering::SeqCst) > 0 {
-            self.untold.fetch_add(bytes.min(i64::from(i32::MAX)), Ordering::Relaxed);
+            self.deferred_bytes.fetch_add(bytes.min(i64::from(i32::MAX)), Ordering::Relaxed);
         }
     }
 
     /// Whether a wake-up from [`Waiters::readable_soon`] is pending.
-    pub(crate) fn has_untold(&self) -> bool {
-        self.untold.load(Ordering::Relaxed) > 0
+    pub(crate) fn has_deferred_wakeup(&self) -> bool {
+        self.deferred_bytes.load(Ordering::Relaxed) > 0
     }
 
     /// Delivers the wake-up that [`Waiters::readable_soon`] has deferred.
-    pub(crate) fn tell_consumers(&self) {
-        if self.has_untold() {
-            self.readable(self.untold.swap(0, Ordering::Relaxed));
+    pub(crate) fn wake_consumers(&self) {
+        if self.has_deferred_wakeup() {
+            self.readable(self.deferred_bytes.swap(0, Ordering::Relaxed));
         }
     }
 
@@ -234,7 +234,7 @@ impl Waiters {
             for wait in self.fetches.lock().iter() {
                 wait.arrived(bytes);
             }
-            self.tell_idle(Some(WaitsFor::Commits), |wait| wait.notify.notify_one());
+            self.notify_idle(Some(WaitsFor::Commits), |wait| wait.notify.notify_one());
         }
     }
 
@@ -246,9 +246,9 @@ impl Waiters {
     }
 
     /// Like [`Waiters::wake_all`], but also makes followers' fetches respond at once, even without records.
-    pub(crate) fn tell_followers(&self) {
+    pub(crate) fn complete_follower_fetches(&self) {
         self.follower_fetches.lock().iter().for_each(|wait| wait.end());
-        self.tell_idle(Some(WaitsFor::Appends), |wait| wait.end());
+        self.notify_idle(Some(WaitsFor::Appends), |wait| wait.end());
         self.wake_all();
     }
 
@@ -257,7 +257,7 @@ impl Waiters {
         for list in [&self.fetches, &self.follower_fetches, &self.deletions] {
             list.lock().iter().for_each(|wait| wait.notify.notify_one());
         }
-        self.tell_idle(None, |wait| wait.notify.notify_one());
+        self.notify_idle(None, |wait| wait.notify.notify_one());
         crate::hooks::changes::tell();
     }
 }

@@ -17,7 +17,7 @@ use crate::replica::partition::{Partition, ReadBound};
 use crate::replica::waiters::Wait;
 use crate::tasks::replica_fetcher::fetcher::{Action, Fetcher, Input};
 use crate::tasks::replica_fetcher::response::Host;
-use crate::tasks::replica_fetcher::session::Terms;
+use crate::tasks::replica_fetcher::session::FetchSettings;
 use crate::wire::{PartitionKey, TopicKey};
 
 const VERSION: i16 = 17;
@@ -140,8 +140,8 @@ impl<L: ReadableLog> Host<L> for Turn<'_> {
         self.broker.config.node_id
     }
 
-    fn terms(&self) -> Terms {
-        Terms::new(self.broker.config.node_id, self.epoch, &self.broker.settings)
+    fn terms(&self) -> FetchSettings {
+        FetchSettings::new(self.broker.config.node_id, self.epoch, &self.broker.settings)
     }
 
     fn backoff_max_ms(&self) -> i64 {

@@ -200,7 +200,7 @@ impl BrokerService {
             if !partition.settings().log.cleanup_compact {
                 return Err("the topic's cleanup.policy does not include compact");
             }
-            partition.waiters.tell_followers();
+            partition.waiters.complete_follower_fetches();
             cleaner::roll_and_clean(ctx, cancel, &partition).ok_or(UNAVAILABLE)
         };
         cancellable(compact).await
@@ -235,7 +235,7 @@ fn age_log(replicas: &ReplicaManager, partition: &Partition) -> (usize, usize) {
     let files = partition.files.try_lock_for(JOB_TIMEOUT);
     // The timers leave out a directory that is slow. This work has no later turn, so it waits.
     let Ok(mut state) = partition.enter() else { return (0, 0) };
-    let producers = state.unnoticed().log.expire_producers(clock::now_ms());
+    let producers = state.without_activating().log.expire_producers(clock::now_ms());
     (maintenance::apply_retention_locked(replicas, partition, files, state), producers)
 }
 
@@ -247,7 +247,7 @@ fn age_led_logs(replicas: &ReplicaManager, report: &Report) {
         if segments > 0
             && let Ok(log_start) = partition.enter().map(|state| state.log.log_start_offset())
         {
-            partition.waiters.tell_followers();
+            partition.waiters.complete_follower_fetches();
             let mut report = report.lock();
             report.segments += segments;
             report.log_starts.insert((partition.topic_id, partition.name.partition), log_start);

@@ -99,7 +99,7 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
         ctx.replicas.active().iter().for_each(|partition| partition.commit());
     }
     for change in changes.iter().filter(|change| change.is_deleted) {
-        change.partition.end_waits();
+        change.partition.complete_delayed_requests();
     }
     if !delta.changes.topics_deleted.is_empty() {
         ctx.groups.topics_deleted(delta);

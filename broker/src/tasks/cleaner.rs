@@ -152,7 +152,7 @@ impl Cleaner {
         let ctx = &self.ctx;
         while !self.has_too_many_workers() {
             let due = async {
-                ctx.replicas.compacted.filled().await;
+                ctx.replicas.compacted.wait_for_member().await;
                 tokio::time::sleep(millis(ctx.settings().log_cleaner_backoff_ms)).await;
             };
             if self.cancel.run_until_cancelled(due).await.is_none() {
@@ -244,7 +244,7 @@ impl Cleaner {
         let work = replicas.stall_detector().work(partition.log_dir());
         // This is called after every batch, and during pauses.
         let is_over = || {
-            work.goes_on();
+            work.record_progress();
             self.cancel.is_cancelled() || partition.is_deleted() || is_moving(replicas, partition)
         };
         let space = SpaceGuard::new(&replicas.dirs()[partition.log_dir()], &partition.name);
@@ -368,7 +368,7 @@ fn cleanable(ctx: &Context, partition: &Partition) -> Option<(Cleanable, View)> 
         return None;
     }
     let mut state = partition.try_enter()?;
-    let found = state.unnoticed().log.cleanable(clock::now_ms()).transpose()?;
+    let found = state.without_activating().log.cleanable(clock::now_ms()).transpose()?;
     let view = View {
         is_leader: state.is_leader(),
         is_all_in_sync: !state.replicas.is_empty() && state.replicas.iter().all(|id| state.isr.contains(id)),

@@ -123,12 +123,12 @@ fn handle_result<L: ReplicaLog>(proposal: &IsrProposal<L>, result: &PartitionRes
                 isr: result.isr.iter().map(|id| id.0).collect(),
                 partition_epoch: result.partition_epoch,
             };
-            partition.isr_answered(epoch, proposal.partition_epoch, Some(committed));
+            partition.handle_isr_response(epoch, proposal.partition_epoch, Some(committed));
             true
         }
         // The controller refused the change. The committed ISR stays, and the follower can try to join again.
         ErrorCode::OPERATION_NOT_ATTEMPTED | ErrorCode::INELIGIBLE_REPLICA => {
-            partition.isr_answered(epoch, proposal.partition_epoch, None);
+            partition.handle_isr_response(epoch, proposal.partition_epoch, None);
             true
         }
         // The partition has changed since the proposal. The metadata with

@@ -131,7 +131,7 @@ async fn hangs_in_vain(ctx: &Context, moving: &Move) {
 async fn assign(ctx: &Context, moving: &Move) -> Result<(), String> {
     let (topic_id, partition) = (moving.partition.topic_id, moving.partition.name.partition);
     let dir = ctx.replicas.dirs()[moving.to].id;
-    moving.was_told.store(true, Ordering::Release);
+    moving.was_reported.store(true, Ordering::Release);
     let told = controller_requests::send_now(ctx, vec![DirAssignment { topic_id, partition, dir }]).await;
     told.map_err(|error| format!("cannot notify the controller: {error}"))?;
     moving.is_assigned.store(true, Ordering::Release);

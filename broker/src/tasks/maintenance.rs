@@ -135,7 +135,7 @@ pub(crate) async fn open_logs(replicas: Arc<ReplicaManager>, cancel: Cancellatio
 /// logs often. If no topic has the setting, it waits until one has.
 pub(crate) async fn flush_by_time(ctx: Arc<Context>, cancel: CancellationToken) {
     let due = || async {
-        ctx.replicas.flushed_by_time.filled().await;
+        ctx.replicas.flushed_by_time.wait_for_member().await;
         tokio::time::sleep(FLUSH_CHECK).await;
     };
     while cancel.run_until_cancelled(due()).await.is_some() {
@@ -226,7 +226,7 @@ fn flush_if_due(replicas: &ReplicaManager, partition: &Arc<Partition>) {
 fn forget_producers(replicas: &ReplicaManager) {
     for partition in replicas.all().iter().filter(|p| !p.is_offline()) {
         let Some(mut state) = partition.try_enter() else { continue };
-        state.unnoticed().log.expire_producers(clock::now_ms());
+        state.without_activating().log.expire_producers(clock::now_ms());
     }
 }
 
@@ -258,7 +258,7 @@ pub(crate) fn apply_retention_locked(
     }
     let (delay_ms, log_start) = (state.settings.log.file_delete_delay_ms, state.log.log_start_offset());
     let (is_idle, first_segment) = (state.is_idle(), state.log.first_segment_base_offset());
-    let log = &mut state.unnoticed().log;
+    let log = &mut state.without_activating().log;
     let mut removed = log.release_idle().and_then(|()| match files {
         Some(_) => {
             // Below the reserve, no append rolls an active segment whose records are all deleted.
@@ -274,7 +274,7 @@ pub(crate) fn apply_retention_locked(
         removed = removed.and_then(|doomed| log.release().map(|()| doomed));
     }
     if state.log.first_segment_base_offset() != first_segment || removed.is_err() {
-        state.notice();
+        state.mark_active();
     }
     if state.log.log_start_offset() != log_start {
         partition.waiters.wake_all();

@@ -44,7 +44,7 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
             () = stall_detector.next_check(), if !spares.may_be_missed() => {}
         }
         let since = std::mem::replace(&mut last, Instant::now()).elapsed();
-        let states = stall_detector.look(since);
+        let states = stall_detector.check(since);
         for (at, look) in states.iter().enumerate() {
             match look {
                 DirHealth::Responsive => {}

@@ -49,7 +49,7 @@ pub(crate) async fn handle(
         Deletion::Done(_) => None,
     };
     let log_dirs = deletions.iter().filter_map(log_dir).collect();
-    let late = block_in_place(|| replicas.keep_log_starts(&log_dirs));
+    let late = block_in_place(|| replicas.persist_log_starts(&log_dirs));
     for deletion in &mut deletions {
         if log_dir(deletion).is_some_and(|at| late.contains(&at)) {
             // A crash could bring the records back. The client tries again.
@@ -143,7 +143,7 @@ fn delete(
     let target = target(&state, offset, partition.high_watermark())?;
     state.log.advance_log_start(target);
     drop(state);
-    partition.waiters.tell_followers();
+    partition.waiters.complete_follower_fetches();
     Ok((partition, target))
 }
 

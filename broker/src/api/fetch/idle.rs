@@ -14,7 +14,7 @@ use crate::replica::partition::{Partition, PartitionState, Role};
 use crate::replica::waiters::{IdleRegistration, WaitsFor};
 
 /// Marks those of the unchanged partitions that are idle, so that later requests of the session skip them.
-pub(super) fn set_aside(ctx: &Context, fetch: &FetchContext, limits: &Limits, quiet: &[Quiet]) {
+pub(super) fn mark_idle(ctx: &Context, fetch: &FetchContext, limits: &Limits, quiet: &[Quiet]) {
     let places = quiet.iter().filter_map(|quiet| {
         let request = &quiet.request;
         let partition = ctx.replicas.find(&request.key.0, request.key.1).ok()?;
@@ -61,7 +61,7 @@ pub(crate) fn place<L: ReplicaLog>(
                 && leadership.set_idle(follower.id, follower_log, &session.last_fetch_ms)
         }
         // A follower's first fetch may make it the preferred read replica of this consumer.
-        (Role::Leader(leadership), None) => limits.rack.is_none() || leadership.has_heard(&state.isr),
+        (Role::Leader(leadership), None) => limits.rack.is_none() || leadership.have_all_fetched(&state.isr),
         _ => true,
     };
     if !is_idle {

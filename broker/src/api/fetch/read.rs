@@ -64,7 +64,7 @@ pub(crate) struct ReadResult {
     /// the ISR.
     pub(crate) behind: bool,
     /// The partition's directory does not respond, so nothing is known about the partition now.
-    pub(crate) is_left_out: bool,
+    pub(crate) is_stalled: bool,
     /// Data that is not in the page cache and must be loaded before the read, with its log directory.
     pub(crate) cold: Option<(usize, ColdPart)>,
 }
@@ -108,7 +108,7 @@ impl ReadResult {
             slice: None,
             owner: None,
             behind: false,
-            is_left_out: false,
+            is_stalled: false,
             cold: None,
         }
     }
@@ -245,7 +245,7 @@ fn admit(
 ) -> Result<Reader, ErrorCode> {
     let reader = reader(request, limits);
     if let Some(follower) = limits.follower {
-        state.hear(&reader, follower.broker_epoch);
+        state.record_follower_end(&reader, follower.broker_epoch);
     }
     state.check_reader(&reader)?;
     Ok(reader)
@@ -263,7 +263,7 @@ fn read_one(
     }
     let Some(mut state) = partition.try_enter() else {
         let key = request.key.clone();
-        return Ok(ReadResult { is_left_out: true, ..ReadResult::failed(key, ErrorCode::NONE) });
+        return Ok(ReadResult { is_stalled: true, ..ReadResult::failed(key, ErrorCode::NONE) });
     };
 
     // This counter may be updated only under the partition's lock.

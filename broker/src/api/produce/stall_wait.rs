@@ -24,7 +24,7 @@ pub(super) fn wait(
     let Received { header, frame, request, listener } = received;
     let named = request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (&t.topic, p.index)));
     let found = named.filter_map(|(topic, index)| find(ctx, topic, index).ok());
-    let stalled: Vec<_> = found.filter(|partition| is_closed(partition)).collect();
+    let stalled: Vec<_> = found.filter(|partition| must_wait(partition)).collect();
     if stalled.is_empty() {
         return None;
     }
@@ -48,7 +48,7 @@ pub(super) fn wait(
     Some(RequestOutcome::Exclusive(Box::pin(async move {
         ctx.replicas
             .stall_detector()
-            .wait_until(|| !stalled.iter().any(|partition| is_closed(partition)))
+            .wait_until(|| !stalled.iter().any(|partition| must_wait(partition)))
             .await;
 
         let mut out = Outbox::new();
@@ -81,6 +81,6 @@ pub(super) fn wait(
 }
 
 /// Whether the request should wait for the partition's directory.
-fn is_closed(partition: &Partition) -> bool {
+fn must_wait(partition: &Partition) -> bool {
     partition.is_stalled() && !partition.is_offline()
 }

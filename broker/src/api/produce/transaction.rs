@@ -41,19 +41,19 @@ pub(super) fn check(
     let Received { header, frame, request, .. } = received;
     let transactional_id = request.transactional_id(frame)?.to_owned();
     let protocol = Protocol::of_produce(header.api_version);
-    let mut finding =
+    let mut verification =
         Verification { ctx, protocol, transactional_id, transaction: None, unknown: Vec::new() };
     let mut each = Vec::new();
     for (topic, data) in request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (&t.topic, p))) {
         each.push(match codes.get(each.len()) {
             Some(code) if *code != ErrorCode::NONE => Permit::Forbidden(*code),
             _ => {
-                let permit = finding.permit(topic, data, frame, each.len());
+                let permit = verification.permit(topic, data, frame, each.len());
                 permit.unwrap_or_else(|error| Permit::Refused(error, None))
             }
         });
     }
-    let Verification { transaction, unknown, .. } = finding;
+    let Verification { transaction, unknown, .. } = verification;
     let Some(transaction) = transaction.filter(|_| !unknown.is_empty()) else {
         produced.permits = Some(Permits { each, asked: None });
         return None;

@@ -96,7 +96,7 @@ impl ReplicaManager {
             let partitions = topic.partitions.read().clone();
             for partition in partitions.iter().flatten() {
                 partition.set_settings(&settings.of(&topic.name));
-                self.sort_in(partition);
+                self.update_sets(partition);
             }
         }
     }
@@ -139,7 +139,7 @@ impl ReplicaManager {
         self.follow(&partition, applied, &mine.state);
 
         // A follower that has lost records must not stay electable.
-        if partition.is_trusted_too_much(&mine.state) {
+        if partition.is_electable_despite_loss(&mine.state) {
             self.report_lost(&partition);
         }
 
@@ -157,7 +157,7 @@ impl ReplicaManager {
 
     /// Tells the fetchers to follow the new leader, or to stop.
     fn follow(&self, partition: &Arc<Partition>, applied: Applied, state: &PartitionRegistration) {
-        let Some(leader) = applied.whom_to_follow(state) else { return };
+        let Some(leader) = applied.leader_to_follow(state) else { return };
         // The receiver is gone only while the node stops.
         let _ = self.task_senders.follow_orders.send(FollowOrder { partition: partition.clone(), leader });
     }
@@ -276,7 +276,7 @@ impl ReplicaManager {
     /// Whether the metadata should be applied again. That is so if changes are waiting for a stalled
     /// directory, or if a missing log may be created now: a shortage may have ended, a clashing folder may be
     /// gone, or other brokers may have started.
-    pub(crate) fn lacks_logs(&self) -> bool {
+    pub(crate) fn needs_retry(&self) -> bool {
         let is_worth_a_retry = self.unavailable.lock().is_worth_a_retry();
         let is_behind = self.stall_probe.lock().has_work();
         let is_deleting = self.deletions.lock().has_work();

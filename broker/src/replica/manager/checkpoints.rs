@@ -34,7 +34,7 @@ type Offsets = HashMap<TopicPartition, i64>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stalled {
     /// Skip it. Its files will be written again soon.
-    PassOver,
+    Skip,
     /// Wait until it responds or goes offline, because this is the final write.
     WaitFor,
 }
@@ -87,7 +87,7 @@ impl Checkpoints {
     }
 
     /// Makes the next write of each file visit all replicas. Called when a log has left its directory.
-    pub(super) fn begin_anew(&self) {
+    pub(super) fn invalidate(&self) {
         self.generation.fetch_add(1, Ordering::AcqRel);
     }
 
@@ -117,7 +117,7 @@ impl Checkpoints {
 
     /// If the replica may become idle, records its offsets for the next writes and then runs `rest`. Gives up
     /// rather than wait for a lock that may be stuck on a disk.
-    pub(super) fn if_at_rest<T>(
+    pub(super) fn if_may_become_idle<T>(
         &self,
         partition: &Partition,
         rest: impl FnOnce(&mut PartitionState) -> T,
@@ -126,8 +126,8 @@ impl Checkpoints {
         // The same lock order as in a write: the files, and then the partition.
         let mut files = self.written[at].try_lock()?;
         let mut state = partition.try_enter()?;
-        let state = state.unnoticed();
-        if partition.is_deleted() || partition.log_dir() != at || !partition.is_at_rest(state) {
+        let state = state.without_activating();
+        if partition.is_deleted() || partition.log_dir() != at || !partition.may_become_idle(state) {
             return None;
         }
 
@@ -150,8 +150,8 @@ impl Checkpoints {
         kind: Checkpoint,
         stalled: Stalled,
     ) -> bool {
-        let is_passed_over = stalled == Stalled::PassOver && replicas.stall_detector().is_stalled(at);
-        if replicas.dirs()[at].is_offline() || is_passed_over {
+        let is_skipped = stalled == Stalled::Skip && replicas.stall_detector().is_stalled(at);
+        if replicas.dirs()[at].is_offline() || is_skipped {
             return false;
         }
 
@@ -180,7 +180,7 @@ impl ReplicaManager {
     /// Writes one kind of checkpoint in every online directory.
     pub(crate) fn write_checkpoint(&self, kind: Checkpoint) {
         for at in 0..self.dirs.len() {
-            self.checkpoints.write(self, at, kind, Stalled::PassOver);
+            self.checkpoints.write(self, at, kind, Stalled::Skip);
         }
     }
 
@@ -188,19 +188,19 @@ impl ReplicaManager {
     /// before anyone learns that records were deleted, because a crash could otherwise bring them back.
     ///
     /// Returns the directories that could not be written, because they are stalled or offline.
-    pub(crate) fn keep_log_starts(&self, log_dirs: &BTreeSet<usize>) -> BTreeSet<usize> {
-        log_dirs.iter().copied().filter(|at| !self.keep_log_starts_in(*at)).collect()
+    pub(crate) fn persist_log_starts(&self, log_dirs: &BTreeSet<usize>) -> BTreeSet<usize> {
+        log_dirs.iter().copied().filter(|at| !self.persist_log_starts_in(*at)).collect()
     }
 
     /// Persists the log start offsets in one directory. After a truncation, it writes all of
     /// [`NEVER_TOO_HIGH`].
-    fn keep_log_starts_in(&self, at: usize) -> bool {
+    fn persist_log_starts_in(&self, at: usize) -> bool {
         let here = self.active().into_iter().filter(|partition| partition.log_dir() == at);
         let counted = here.map(|partition| (partition.unwritten_truncations(), partition));
         let truncated: Vec<_> = counted.filter(|(count, _)| *count > 0).collect();
         let kinds = if truncated.is_empty() { &[Checkpoint::LogStart][..] } else { &NEVER_TOO_HIGH };
 
-        let is_kept = kinds.iter().all(|kind| self.checkpoints.write(self, at, *kind, Stalled::PassOver));
+        let is_kept = kinds.iter().all(|kind| self.checkpoints.write(self, at, *kind, Stalled::Skip));
         if is_kept {
             truncated.iter().for_each(|(count, partition)| partition.truncations_written(*count));
         }
@@ -209,7 +209,7 @@ impl ReplicaManager {
 
     /// Writes all checkpoints, after a replica has moved to another directory.
     pub(crate) fn write_checkpoints(&self) {
-        self.checkpoints.begin_anew();
+        self.checkpoints.invalidate();
         for kind in Checkpoint::ALL {
             self.write_checkpoint(kind);
         }
@@ -217,7 +217,7 @@ impl ReplicaManager {
 
     /// Writes all checkpoints for the last time. After this, every directory that is not offline has all of them.
     pub(crate) fn write_last_checkpoints(&self) {
-        self.checkpoints.begin_anew();
+        self.checkpoints.invalidate();
         for kind in Checkpoint::ALL {
             for at in 0..self.dirs.len() {
                 self.checkpoints.write(self, at, kind, Stalled::WaitFor);
@@ -314,7 +314,7 @@ impl Writer<'_> {
             return Some(Some(partition.high_watermark()));
         }
         let state = match self.stalled {
-            Stalled::PassOver => partition.try_enter()?,
+            Stalled::Skip => partition.try_enter()?,
             Stalled::WaitFor => partition.enter().ok()?,
         };
         Some(offset_in(partition, &state, self.kind))

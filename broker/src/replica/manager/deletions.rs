@@ -140,7 +140,7 @@ impl ReplicaManager {
             while !turn.is_over() {
                 let Some(folder) = self.deletions.lock().take(at) else { break };
                 self.rename(at, folder, turn);
-                self.unavailable.lock().folders_have_gone();
+                self.unavailable.lock().retry_name_clashes();
             }
 
             // One sync covers all the renames.
@@ -161,7 +161,7 @@ impl ReplicaManager {
                 let _visit = self.begin_visit(queued_in, [name], turn);
                 let _work = self.stall_detector().work(queued_in);
                 let delay_ms = self.settings.default_topic().log.file_delete_delay_ms;
-                return self.doom_folder(name, queued_in, path.clone(), delay_ms);
+                return self.mark_folder_deleted(name, queued_in, path.clone(), delay_ms);
             }
         };
 
@@ -193,7 +193,7 @@ impl ReplicaManager {
         let path = self.dirs[at].dir.partition_path(name);
         match folder {
             Folder::Displaced(_) => self.mark_stray(name, at, &path),
-            _ => self.doom_folder(name, at, path, partition.settings().log.file_delete_delay_ms),
+            _ => self.mark_folder_deleted(name, at, path, partition.settings().log.file_delete_delay_ms),
         }
         self.deletions.lock().unsynced.insert(at);
     }

@@ -41,7 +41,7 @@ impl ReplicaManager {
     pub(crate) fn find_idle(&self) {
         for partition in self.active().iter().filter(|partition| !partition.is_offline()) {
             if let Some(Err(error)) =
-                self.checkpoints.if_at_rest(partition, |state| partition.become_idle(state))
+                self.checkpoints.if_may_become_idle(partition, |state| partition.become_idle(state))
             {
                 self.storage_failed(partition, &error);
             }
@@ -114,7 +114,7 @@ impl ReplicaManager {
 
     /// Updates a replica's membership in the sets for compaction and `flush.ms`. A deleted replica leaves
     /// both.
-    pub(super) fn sort_in(&self, partition: &Arc<Partition>) {
+    pub(super) fn update_sets(&self, partition: &Arc<Partition>) {
         let replica = Arc::downgrade(partition);
         let settings = partition.settings();
         let is_here = !partition.is_deleted();
@@ -127,7 +127,7 @@ impl ReplicaManager {
     pub(crate) fn note_ages(&self, partition: &Partition) {
         let Some(ages) = self.ages.get() else { return };
         let Ok(mut state) = partition.enter() else { return };
-        let log = &mut state.unnoticed().log;
+        let log = &mut state.without_activating().log;
         let end = (log.size() > 0).then(|| (log.latest_epoch().unwrap_or(-1), log.log_end_offset()));
         if let Some(ages) = ages.of_log((partition.topic_id, partition.name.partition), self.node_id, end) {
             log.set_ages(ages);
@@ -141,8 +141,8 @@ impl ReplicaManager {
         }
 
         let partition = Arc::new(partition);
-        partition.begin_in(&self.active, &self.task_senders.syncs);
-        self.sort_in(&partition);
+        partition.track_activity(&self.active, &self.task_senders.syncs);
+        self.update_sets(&partition);
 
         self.note_ages(&partition);
         self.insert(&partition);
@@ -185,8 +185,8 @@ impl ReplicaManager {
         let is_empty = topic.count.fetch_sub(1, Ordering::Relaxed) == 1;
         drop(partitions);
 
-        self.sort_in(&partition);
-        self.checkpoints.begin_anew();
+        self.update_sets(&partition);
+        self.checkpoints.invalidate();
         if is_empty {
             self.by_id.remove(&topic_id);
             // There may already be a new topic with the same name.

@@ -392,7 +392,7 @@ fn log_damage(name: &TopicPartition, end: i64, report: &RecoveryReport) {
 
 /// Whether other replicas have all committed records. The broker has registered with an unclean shutdown, so
 /// the controller has removed it from the electable replicas, unless it was the last one.
-fn is_elsewhere(state: &PartitionRegistration, node_id: i32) -> bool {
+fn others_have_records(state: &PartitionRegistration, node_id: i32) -> bool {
     let is_among = |ids: &[i32]| ids.contains(&node_id);
     match (&state.isr[..], &state.elr[..], &state.last_known_elr[..]) {
         ([], [], last_known) => !last_known.is_empty() && !is_among(last_known),
@@ -404,9 +404,9 @@ fn is_elsewhere(state: &PartitionRegistration, node_id: i32) -> bool {
 /// Whether a replica whose log directory is missing may get a new, empty log. While the controller could
 /// still elect it, it must wait until another replica leads. Once the controller learns of the new directory,
 /// it stops considering this replica electable.
-pub(super) fn may_begin_anew(state: &PartitionRegistration, node_id: i32) -> bool {
+pub(super) fn may_get_new_log(state: &PartitionRegistration, node_id: i32) -> bool {
     let others_lead = !state.isr.is_empty() && !state.isr.contains(&node_id);
-    others_lead || is_elsewhere(state, node_id)
+    others_lead || others_have_records(state, node_id)
 }
 
 /// The records that a new, empty log is missing, and whether that loss must be persisted.
@@ -452,7 +452,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_may_have_the_only_copy_does_not_begin_anew() {
-        let may = |isr: &[i32], elr: &[i32], known: &[i32]| may_begin_anew(&state(isr, elr, known), 1);
+        let may = |isr: &[i32], elr: &[i32], known: &[i32]| may_get_new_log(&state(isr, elr, known), 1);
         assert!(!may(&[1], &[], &[]));
         assert!(!may(&[1, 2], &[], &[]));
         assert!(!may(&[], &[1], &[1]), "it stopped cleanly");
@@ -479,16 +479,17 @@ mod tests {
 
     #[test]
     fn the_last_that_may_lead_has_the_only_copy() {
-        let is_elsewhere = |isr: &[i32], elr: &[i32], known: &[i32]| is_elsewhere(&state(isr, elr, known), 1);
-        assert!(is_elsewhere(&[2, 3], &[], &[]));
-        assert!(is_elsewhere(&[], &[3], &[]));
-        assert!(is_elsewhere(&[], &[], &[2]), "another replica was the last one");
+        let others_have_records =
+            |isr: &[i32], elr: &[i32], known: &[i32]| others_have_records(&state(isr, elr, known), 1);
+        assert!(others_have_records(&[2, 3], &[], &[]));
+        assert!(others_have_records(&[], &[3], &[]));
+        assert!(others_have_records(&[], &[], &[2]), "another replica was the last one");
         assert!(
-            is_elsewhere(&[], &[3], &[1]),
+            others_have_records(&[], &[3], &[1]),
             "it was the last known replica, but another one has all records"
         );
-        assert!(!is_elsewhere(&[], &[], &[1]));
-        assert!(!is_elsewhere(&[1], &[2], &[]), "it leads");
-        assert!(!is_elsewhere(&[], &[], &[]), "no replica is known to have the records");
+        assert!(!others_have_records(&[], &[], &[1]));
+        assert!(!others_have_records(&[1], &[2], &[]), "it leads");
+        assert!(!others_have_records(&[], &[], &[]), "no replica is known to have the records");
     }
 }

@@ -26,7 +26,7 @@ use uuid::Uuid;
 
 use crate::clock;
 use crate::replica::dir_state::NameClash;
-use crate::replica::followed_leader::where_logs_part;
+use crate::replica::followed_leader::divergence_offset;
 use crate::replica::manager::load::{ClosedLog, topic_id_of};
 use crate::replica::manager::{DELETE, DirAssignment, ReplicaManager, random_uuid};
 use crate::replica::partition::{Partition, PartitionState, ReadBound, append_copied};
@@ -58,7 +58,7 @@ pub(crate) struct Move {
     /// The copy's log start offset for the checkpoint. -1 until it is about to replace the replica's log.
     log_start: AtomicI64,
     /// Whether the new directory may have been reported to the controller.
-    pub(crate) was_told: AtomicBool,
+    pub(crate) was_reported: AtomicBool,
     /// Whether the controller has stored the new directory.
     pub(crate) is_assigned: AtomicBool,
 }
@@ -126,7 +126,7 @@ impl Move {
             closed_at: AtomicI64::new(closed_at),
             is_given_up: AtomicBool::new(false),
             log_start: AtomicI64::new(-1),
-            was_told: AtomicBool::new(false),
+            was_reported: AtomicBool::new(false),
             is_assigned: AtomicBool::new(false),
         })
     }
@@ -226,7 +226,7 @@ impl FutureLog {
         let (slice, truncations) = {
             // If the lock is not available, the directory has failed. This ends the move.
             let Ok(mut state) = partition.enter() else { return Ok(Progress::Copied(0)) };
-            partition.write_elsewhere(&mut state, to, |state| self.fit(partition, state))?;
+            partition.write_elsewhere(&mut state, to, |state| self.reconcile(partition, state))?;
             if self.log.log_end_offset() >= state.log.log_end_offset() {
                 return Ok(Progress::CaughtUp);
             }
@@ -248,7 +248,7 @@ impl FutureLog {
 
     /// Brings the copy in line with the replica, by removing records at either end that the replica has since
     /// lost.
-    fn fit(&mut self, partition: &Partition, state: &PartitionState) -> Result<(), MoveError> {
+    fn reconcile(&mut self, partition: &Partition, state: &PartitionState) -> Result<(), MoveError> {
         let current = &state.log;
 
         // After a repair, start over, because leader epochs do not show which records were refetched.
@@ -266,7 +266,7 @@ impl FutureLog {
                 let diverges_at = match current.end_offset_for_epoch(latest) {
                     Some((epoch, epoch_end)) if epoch == latest && epoch_end >= end => break,
                     Some((epoch, epoch_end)) => {
-                        where_logs_part(self.log.end_offset_for_epoch(epoch), end, epoch, epoch_end)
+                        divergence_offset(self.log.end_offset_for_epoch(epoch), end, epoch, epoch_end)
                     }
                     None => self.log.log_start_offset(),
                 };
@@ -365,7 +365,7 @@ impl ReplicaManager {
         match self.moves.lock().entry((partition.topic_id, partition.name.partition)) {
             Entry::Vacant(place) => drop(place.insert(started.clone())),
             // Another thread has started a move first.
-            Entry::Occupied(_) => return self.doom_folder(&partition.name, to, path, 0),
+            Entry::Occupied(_) => return self.mark_folder_deleted(&partition.name, to, path, 0),
         }
 
         // The receiver is gone only while the node stops. The next start finds the copy.
@@ -378,18 +378,26 @@ impl ReplicaManager {
         if topic_id_of(&found) == Some(partition.topic_id) && found.log_dir != partition.log_dir() {
             self.start_move(partition, found.log_dir, Replacement::Closed(found));
         } else {
-            self.doom_folder(&found.name, found.log_dir, found.path, 0);
+            self.mark_folder_deleted(&found.name, found.log_dir, found.path, 0);
         }
     }
 
     /// Removes copies that belong to no replica.
     pub(super) fn remove_stray_copies(&self) {
         let strays: Vec<_> = self.copies.lock().drain().map(|(_, found)| found).collect();
-        strays.into_iter().for_each(|found| self.doom_folder(&found.name, found.log_dir, found.path, 0));
+        strays
+            .into_iter()
+            .for_each(|found| self.mark_folder_deleted(&found.name, found.log_dir, found.path, 0));
     }
 
     /// Renames a folder to mark it as deleted, and schedules its removal.
-    pub(super) fn doom_folder(&self, name: &TopicPartition, log_dir: usize, path: PathBuf, delay_ms: i64) {
+    pub(super) fn mark_folder_deleted(
+        &self,
+        name: &TopicPartition,
+        log_dir: usize,
+        path: PathBuf,
+        delay_ms: i64,
+    ) {
         let dir = &self.dirs[log_dir];
         if dir.is_offline() {
             return;
@@ -412,10 +420,12 @@ impl ReplicaManager {
 
         if let Some(copy) = copy {
             tracing::info!("{}: stays in {}", partition.name, self.dirs[partition.log_dir()].absolute_path());
-            self.doom_folder(&partition.name, ended.to, copy.path().to_path_buf(), 0);
+            self.mark_folder_deleted(&partition.name, ended.to, copy.path().to_path_buf(), 0);
         }
 
-        if ended.was_told.swap(false, Ordering::AcqRel) && !partition.is_deleted() && !partition.is_offline()
+        if ended.was_reported.swap(false, Ordering::AcqRel)
+            && !partition.is_deleted()
+            && !partition.is_offline()
         {
             self.assign(partition, self.dirs[partition.log_dir()].id);
         }
@@ -451,7 +461,7 @@ impl ReplicaManager {
 
         // Do most of the syncing before taking the partition's lock, which clients wait for.
         future.log.flush(future.log.log_end_offset())?;
-        if !self.keep_start_of_copy(ending, &future.log) {
+        if !self.persist_start_of_copy(ending, &future.log) {
             return Ok(Progress::Copied(0));
         }
 
@@ -472,7 +482,7 @@ impl ReplicaManager {
 
         // Copy the last records. Nothing can be appended now.
         let to = ending.to;
-        partition.write_elsewhere(&mut state, to, |state| future.fit(partition, state))?;
+        partition.write_elsewhere(&mut state, to, |state| future.reconcile(partition, state))?;
         while future.log.log_end_offset() < state.log.log_end_offset() {
             let offset = future.log.log_end_offset();
             let slice = partition.read(&state, offset, PIECE_BYTES, ReadBound::LogEnd, true)?;
@@ -490,8 +500,8 @@ impl ReplicaManager {
         let Some(Replacement::Open(future)) = copy.take() else { return Ok(Progress::Over) };
         let from = partition.log_dir();
         let old_path = state.log.dir().to_path_buf();
-        let take_place = |state: &mut PartitionState| self.take_place(ending, state, future.log);
-        let taken = partition.write_elsewhere(&mut state, to, take_place);
+        let swap_in_copy = |state: &mut PartitionState| self.swap_in_copy(ending, state, future.log);
+        let taken = partition.write_elsewhere(&mut state, to, swap_in_copy);
         drop(naming);
         taken.map_err(|error| MoveError::HalfDone(error.to_string()))?;
         self.forget_move(ending);
@@ -505,7 +515,7 @@ impl ReplicaManager {
         // Delete the old log.
         let delay_ms = state.settings.log.file_delete_delay_ms;
         partition.write_elsewhere(&mut state, from, |_| {
-            self.doom_folder(&partition.name, from, old_path, delay_ms);
+            self.mark_folder_deleted(&partition.name, from, old_path, delay_ms);
         });
         self.dirs[from].remove_replica();
         self.dirs[to].add_replica();
@@ -519,15 +529,15 @@ impl ReplicaManager {
 
     /// Persists the copy's log start offset in the new directory, and returns whether that succeeded. Without
     /// it, a crash just after the swap could bring deleted records back.
-    fn keep_start_of_copy(&self, ending: &Move, copy: &Log) -> bool {
+    fn persist_start_of_copy(&self, ending: &Move, copy: &Log) -> bool {
         let start = copy.log_start_offset();
         ending.log_start.store(start, Ordering::Release);
         start <= copy.first_segment_base_offset()
-            || self.keep_log_starts(&BTreeSet::from([ending.to])).is_empty()
+            || self.persist_log_starts(&BTreeSet::from([ending.to])).is_empty()
     }
 
     /// Renames the copy's folder to the replica's name, and makes it the replica's log.
-    fn take_place(
+    fn swap_in_copy(
         &self,
         ending: &Move,
         state: &mut PartitionState,
@@ -631,8 +641,8 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let (manager, _inlets) = manager(root.path());
         let writing = manager.checkpoints.written[0].lock();
-        assert_eq!(manager.keep_log_starts(&BTreeSet::from([0, 1])), BTreeSet::from([0]));
+        assert_eq!(manager.persist_log_starts(&BTreeSet::from([0, 1])), BTreeSet::from([0]));
         drop(writing);
-        assert_eq!(manager.keep_log_starts(&BTreeSet::from([0, 1])), BTreeSet::new());
+        assert_eq!(manager.persist_log_starts(&BTreeSet::from([0, 1])), BTreeSet::new());
     }
 }

@@ -18,7 +18,7 @@ use storage::{Log, LogConfig, OpenArgs, OpenError, StorageError, TopicPartition}
 use crate::clock;
 use crate::config::TopicSettings;
 use crate::replica::log::Loss;
-use crate::replica::manager::load::{loss_of_new_log, may_begin_anew};
+use crate::replica::manager::load::{loss_of_new_log, may_get_new_log};
 use crate::replica::manager::replaceable::is_awaited;
 use crate::replica::manager::stall_probe::Visiting;
 use crate::replica::manager::{ReplicaError, ReplicaManager, STRAY, SettingsOfTopics, Turn, random_uuid};
@@ -99,7 +99,7 @@ impl ReplicaManager {
                         .push(made),
                     Err(_) => {}
                 }
-                visit.iter().for_each(Visiting::goes_on);
+                visit.iter().for_each(Visiting::record_progress);
             }
         };
 
@@ -186,10 +186,10 @@ impl ReplicaManager {
         settings: &TopicSettings,
     ) -> Result<Option<usize>, ReplicaError> {
         let name = TopicPartition::new(&mine.topic, mine.partition);
-        let may_begin_anew = may_begin_anew(&mine.state, self.node_id)
+        let may_get_new_log = may_get_new_log(&mine.state, self.node_id)
             || self.is_replaceable(&mine.state, settings.min_insync_replicas());
         if let Some(copy) = self.copies.lock().get(&name)
-            && !may_begin_anew
+            && !may_get_new_log
         {
             // The directory from which the replica was moving is missing, and the copy may lack committed records.
             return Err(ReplicaError::DirectoryMissing(format!("beside {}", copy.path.display())));
@@ -200,7 +200,7 @@ impl ReplicaManager {
             return Ok(Some(at));
         }
 
-        if !is_reserved(assigned) && !may_begin_anew {
+        if !is_reserved(assigned) && !may_get_new_log {
             return Err(ReplicaError::DirectoryMissing(protocol::base64_id(assigned)));
         }
         // As in Kafka, the replicas of a failed disk do not move to the others, which may have no room for them.

@@ -4,7 +4,7 @@
 //! including the fail-over of replicas on other disks. So if there are several directories, a separate thread first probes
 //! each one that a change affects. While a probe has not returned, the applier skips that directory: its replicas keep
 //! their roles, and new logs go elsewhere. The whole metadata is applied again until the directory responds or goes offline
-//! ([`ReplicaManager::lacks_logs`]).
+//! ([`ReplicaManager::needs_retry`]).
 //!
 //! A disk can also hang after the probe. So the applier registers each operation in a directory as a [`Visit`]: changing a
 //! role, creating logs, or renaming a folder. If one makes no progress, a new thread replaces the applier. It skips the
@@ -53,7 +53,7 @@ pub(super) struct Visiting<'a> {
 
 impl Visiting<'_> {
     /// Records progress, which restarts the operation's timeout.
-    pub(super) fn goes_on(&self) {
+    pub(super) fn record_progress(&self) {
         if let Some(visit) =
             self.manager.stall_probe.lock().visit.as_mut().filter(|visit| visit.turn == self.turn)
         {
@@ -138,7 +138,7 @@ impl ReplicaManager {
         begun.retain(|(at, probe)| {
             !self.has_ended(*at, probe, deadline.saturating_duration_since(Instant::now()))
         });
-        begun.iter().for_each(|(at, _)| self.tell_held_back(*at));
+        begun.iter().for_each(|(at, _)| self.log_skipped_dir(*at));
         pending.append(&mut begun);
 
         // Release the folder names of directories that have recovered or gone offline.
@@ -193,13 +193,13 @@ impl ReplicaManager {
                 stall_probe.dirs.push((log_dir, end));
                 stall_probe.reserved.extend(names.into_iter().map(|name| (name, log_dir)));
                 drop(stall_probe);
-                self.tell_held_back(log_dir);
+                self.log_skipped_dir(log_dir);
                 return;
             }
         }
     }
 
-    fn tell_held_back(&self, log_dir: usize) {
+    fn log_skipped_dir(&self, log_dir: usize) {
         let path = self.dirs[log_dir].absolute_path();
         tracing::warn!(
             "{path} does not respond: changes to its partitions are deferred, and other directories are \

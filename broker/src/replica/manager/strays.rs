@@ -27,7 +27,7 @@ impl ReplicaManager {
         for (name, logs) in found {
             logs.iter().for_each(|log| self.mark_stray(&name, log.log_dir, log.log.dir()));
         }
-        self.unavailable.lock().folders_have_gone();
+        self.unavailable.lock().retry_name_clashes();
     }
 
     pub(super) fn mark_stray(&self, name: &TopicPartition, log_dir: usize, path: &Path) {
@@ -71,7 +71,7 @@ impl ReplicaManager {
             // A newer log may be in a directory that is offline or missing.
             None => _ = self.assigned_dir(mine, settings)?,
         }
-        self.take_back(&stray, mine, settings).map(Some)
+        self.restore_stray(&stray, mine, settings).map(Some)
     }
 
     /// Removes the topic id from a compacted replica's strays, so that they are never restored. The replica
@@ -110,7 +110,7 @@ impl ReplicaManager {
         (!has_continued || can_catch_up).then_some(stray)
     }
 
-    fn take_back(
+    fn restore_stray(
         &self,
         stray: &Stray,
         mine: &LocalPartition,

@@ -56,7 +56,7 @@ fn checkpoints_pass_over_a_directory_that_does_not_respond() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = manager(root.path());
     let _hangs = replicas.stall_detector().enter(1);
-    (0..2).for_each(|_| drop(replicas.stall_detector().look(CHECK_INTERVAL)));
+    (0..2).for_each(|_| drop(replicas.stall_detector().check(CHECK_INTERVAL)));
     replicas.write_checkpoints();
     for kind in Checkpoint::ALL {
         let has_checkpoint = |at: &str| root.path().join(at).join(kind.file_name()).exists();
@@ -72,13 +72,13 @@ fn a_thread_that_writes_elsewhere_counts_there() {
     let partition = replicas.by_id(Uuid::from_u128(1), 0).unwrap();
     let mut state = partition.enter().unwrap();
     partition.write_elsewhere(&mut state, 1, |_| {
-        (0..3).for_each(|_| drop(replicas.stall_detector().look(CHECK_INTERVAL)));
+        (0..3).for_each(|_| drop(replicas.stall_detector().check(CHECK_INTERVAL)));
         assert!(!replicas.stall_detector().is_stalled(0) && replicas.stall_detector().is_stalled(1));
         assert!(partition.try_enter().is_none());
         replicas.dir_failed(1, &"it does not respond");
         assert!(partition.is_offline(), "its lock is not free before the directory responds");
     });
-    (0..3).for_each(|_| drop(replicas.stall_detector().look(CHECK_INTERVAL)));
+    (0..3).for_each(|_| drop(replicas.stall_detector().check(CHECK_INTERVAL)));
     assert!(replicas.stall_detector().is_stalled(0), "the thread is back in its own directory");
 }
 
@@ -125,14 +125,14 @@ fn a_replica_is_made_when_the_topic_that_had_its_folder_has_gone() {
     let mut image = MetadataImage::empty();
     apply(&replicas, &mut image, &topic(1, 1));
     apply(&replicas, &mut image, &namesake(1));
-    assert!(!replicas.lacks_logs(), "the clash lasts");
+    assert!(!replicas.needs_retry(), "the clash lasts");
     apply(&replicas, &mut image, &[Record::RemoveTopic(RemoveTopicRecord { topic_id: Uuid::from_u128(1) })]);
-    assert!(replicas.lacks_logs());
+    assert!(replicas.needs_retry());
     // A link that stands in for the old folder goes with it.
     let _ = std::fs::remove_file(root.path().join("1/T1-0"));
     // The broker then applies all metadata again.
     apply(&replicas, &mut MetadataImage::empty(), &namesake(1));
-    assert!(replicas.by_name("T1", 0).is_ok() && !replicas.lacks_logs());
+    assert!(replicas.by_name("T1", 0).is_ok() && !replicas.needs_retry());
 }
 
 #[test]

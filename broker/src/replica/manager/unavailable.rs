@@ -52,7 +52,7 @@ impl Unavailable {
     }
 
     /// Notes that folders of replicas were deleted or renamed.
-    pub(super) fn folders_have_gone(&mut self) {
+    pub(super) fn retry_name_clashes(&mut self) {
         let clashes = self.replicas.values_mut().filter(|reason| **reason == Reason::NameClash);
         clashes.for_each(|reason| *reason = Reason::NameMayBeFree);
     }

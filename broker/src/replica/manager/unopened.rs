@@ -91,11 +91,11 @@ impl ReplicaManager {
         }
     }
 
-    /// Opens the logs one at a time, as long as `goes_on` returns true. A log that fails for lack of file
+    /// Opens the logs one at a time, as long as `should_continue` returns true. A log that fails for lack of file
     /// descriptors or memory stays unopened. This blocks.
-    pub(crate) fn open_unopened(&self, goes_on: impl Fn() -> bool) {
+    pub(crate) fn open_unopened(&self, should_continue: impl Fn() -> bool) {
         let mut after = Bound::Unbounded;
-        while self.has_unopened() && goes_on() {
+        while self.has_unopened() && should_continue() {
             let Some(mut state) = self.lock_unopened() else { return };
             let next = state.logs.range((after, Bound::Unbounded)).next();
             let Some(name) = next.map(|(name, _)| name.clone()) else { return };
@@ -185,7 +185,7 @@ impl ReplicaManager {
             }
             None => {
                 self.mark_stray(name, DIR, &closed.path);
-                self.checkpoints.begin_anew();
+                self.checkpoints.invalidate();
             }
         }
 

@@ -59,7 +59,7 @@ impl Membership {
 impl Partition {
     /// Adds a new replica to `active`, and arranges for it to be added again whenever it is used after being
     /// idle.
-    pub(crate) fn begin_in(
+    pub(crate) fn track_activity(
         self: &Arc<Self>,
         active: &Arc<ReplicaSet<Self>>,
         syncs: &UnboundedSender<Arc<Self>>,
@@ -74,7 +74,7 @@ impl Partition {
     }
 
     /// Runs the periodic check of an active replica, and returns whether it may become idle.
-    pub(crate) fn is_at_rest(&self, state: &mut PartitionState) -> bool {
+    pub(crate) fn may_become_idle(&self, state: &mut PartitionState) -> bool {
         let checks = match state.activity {
             Activity::Used => 0,
             Activity::Unused(checks) => checks,
@@ -101,7 +101,7 @@ impl Partition {
         waits_for_followers || waits_for_flush || state.needs_sync() || self.unwritten_truncations() > 0
     }
 
-    /// Makes the replica idle. The caller has checked [`Partition::is_at_rest`] and checkpointed its offsets.
+    /// Makes the replica idle. The caller has checked [`Partition::may_become_idle`] and checkpointed its offsets.
     ///
     /// # Errors
     /// The last entries of its indexes could not be written. The replica stays active.

@@ -61,9 +61,9 @@ impl<L: ReplicaLog> Partition<L> {
         leader: LeaderOffsets,
         now_ms: i64,
     ) -> Result<Option<AppendInfo>, AppendError> {
-        let is_new_leader = state.agreed_in != state.leader_epoch;
+        let is_new_leader = state.last_matched_epoch != state.leader_epoch;
         let has_unverified_records = is_new_leader && leader.log_start > self.high_watermark();
-        state.agreed_in = state.leader_epoch;
+        state.last_matched_epoch = state.leader_epoch;
 
         // The lost tail is about to be refetched, so its quarantined copy can be deleted.
         let log_end = state.log.log_end_offset();
@@ -161,7 +161,7 @@ impl<L: ReplicaLog> Partition<L> {
             state.loss = Loss::Tail;
             state.repairs += 1;
         }
-        state.settle_loss()?;
+        state.clear_loss_if_rejoined()?;
 
         self.high_watermark.store(state.log.set_high_watermark(self.high_watermark()), Ordering::Release);
         self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);

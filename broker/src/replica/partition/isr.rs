@@ -83,7 +83,7 @@ impl<L: ReplicaLog> Partition<L> {
     /// Proposes an ISR without the lagging followers. `None` if there are none.
     pub(crate) fn shrink_isr(self: &Arc<Self>) -> Option<IsrProposal<L>> {
         let mut state = self.try_enter()?;
-        let state = state.unnoticed();
+        let state = state.without_activating();
         let leader_end = state.log.log_end_offset();
         let lag_max_ms = state.settings.replica_lag_max_ms;
 
@@ -108,7 +108,7 @@ impl<L: ReplicaLog> Partition<L> {
 
     /// Handles the controller's response to a proposal that was made in these epochs. `committed` is the new
     /// ISR, or `None` if the controller rejected the proposal.
-    pub(crate) fn isr_answered(
+    pub(crate) fn handle_isr_response(
         &self,
         leader_epoch: i32,
         partition_epoch: i32,
@@ -133,7 +133,7 @@ impl<L: ReplicaLog> Partition<L> {
                 state.partition_epoch = committed.partition_epoch;
 
                 // A smaller ISR may allow the high watermark to advance.
-                self.commit_what_can_be(state);
+                self.try_commit(state);
                 self.waiters.wake_all();
             }
             None => leadership.clear_pending_isr(),

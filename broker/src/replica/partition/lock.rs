@@ -47,7 +47,7 @@ impl Drop for Committed<'_> {
 
 impl<L> Drop for Locked<'_, L> {
     fn drop(&mut self) {
-        self.committed.high_watermark = self.state.untold_commit.take();
+        self.committed.high_watermark = self.state.unreported_commit.take();
     }
 }
 
@@ -73,12 +73,12 @@ impl<L> DerefMut for Locked<'_, L> {
 
 impl<L> Locked<'_, L> {
     /// The state, for periodic work that must not mark the replica as active. It must not change an idle replica's offsets.
-    pub(crate) fn unnoticed(&mut self) -> &mut PartitionState<L> {
+    pub(crate) fn without_activating(&mut self) -> &mut PartitionState<L> {
         &mut self.state
     }
 
-    /// Marks the replica as active, after a change was made through [`Locked::unnoticed`].
-    pub(crate) fn notice(&mut self) {
+    /// Marks the replica as active, after a change was made through [`Locked::without_activating`].
+    pub(crate) fn mark_active(&mut self) {
         self.deref_mut();
     }
 }

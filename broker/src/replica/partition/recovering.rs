@@ -15,7 +15,7 @@ use storage::{Log, StorageError};
 
 use super::{IsrProposal, Partition, PartitionState, Reader, Role};
 use crate::replica::log::{Loss, ReplicaLog};
-use crate::replica::recovery::{Comparison, LogEnd, Own, Peer, RecoveryAction, next_action};
+use crate::replica::recovery::{Comparison, LogEnd, OwnLog, Peer, RecoveryAction, next_action};
 
 /// How long to wait before repeating a proposal or a lost-replica report that has had no effect.
 const PROPOSE_AGAIN_MS: i64 = 3_000;
@@ -53,7 +53,7 @@ impl Recovery {
     pub(super) fn needed(
         registration: &PartitionRegistration,
         loss: Loss,
-        is_told: bool,
+        is_zookeeper_mode: bool,
         now_ms: i64,
     ) -> Option<Self> {
         // A sole replica has no other log to compare with.
@@ -65,7 +65,7 @@ impl Recovery {
         // eligible leader replicas (KIP-966), the last member stays in the ISR whatever happened to its log.
         // In ZooKeeper mode, a new Apache Kafka controller does not notice that a broker has restarted.
         let is_declared = registration.leader_recovery_state == LeaderRecoveryState::Recovering;
-        let has_unnoticed_loss = loss != Loss::None && (is_told || registration.isr.len() == 1);
+        let has_unnoticed_loss = loss != Loss::None && (is_zookeeper_mode || registration.isr.len() == 1);
         if !is_declared && !has_unnoticed_loss {
             return None;
         }
@@ -73,12 +73,16 @@ impl Recovery {
         Some(Self { began_ms: now_ms, reported: BTreeMap::new(), proposed: None, left_ms: None, is_declared })
     }
 
-    fn own<'a, L: ReplicaLog>(&self, log: &'a L, loss: Loss) -> Own<'a, L> {
-        Own { log, lost_from: loss.first_offset(log.log_end_offset()), was_last_in_sync: !self.is_declared }
+    fn own<'a, L: ReplicaLog>(&self, log: &'a L, loss: Loss) -> OwnLog<'a, L> {
+        OwnLog {
+            log,
+            lost_from: loss.first_offset(log.log_end_offset()),
+            was_last_in_sync: !self.is_declared,
+        }
     }
 
     /// Whether the recovery continues under this registration, in which this replica is the only ISR member.
-    pub(super) fn goes_on(&self, registration: &PartitionRegistration) -> bool {
+    pub(super) fn continues(&self, registration: &PartitionRegistration) -> bool {
         !self.is_declared || registration.leader_recovery_state == LeaderRecoveryState::Recovering
     }
 }
@@ -123,7 +127,7 @@ impl<L: ReplicaLog> PartitionState<L> {
     }
 
     /// Records where a follower's log ends, if this replica is recovering.
-    pub(crate) fn hear(&mut self, reader: &Reader, broker_epoch: i64) {
+    pub(crate) fn record_follower_end(&mut self, reader: &Reader, broker_epoch: i64) {
         if let Role::Recovering(recovery) = &mut self.role
             && let Some(follower) = reader.follower
             && reader.current_leader_epoch == self.leader_epoch
@@ -186,7 +190,7 @@ impl<L: ReplicaLog> Partition<L> {
                 // involved.
                 if !recovery.is_declared {
                     self.begin_to_lead(state, now_ms)?;
-                    self.commit_what_can_be(state);
+                    self.try_commit(state);
                     self.waiters.wake_all();
                     return Ok(RecoveryStep::Lead);
                 }
@@ -216,7 +220,7 @@ impl<L: ReplicaLog> Partition<L> {
     }
 
     /// The replicas that could take over. Empty if the cluster does not support a handover.
-    fn peers(&self, recovery: &Recovery, own: &Own<'_, L>, replicas: &[i32]) -> Vec<Peer> {
+    fn peers(&self, recovery: &Recovery, own: &OwnLog<'_, L>, replicas: &[i32]) -> Vec<Peer> {
         let metadata = &self.home.metadata;
         if !metadata.can_hand_over() {
             return Vec::new();
@@ -258,12 +262,18 @@ mod tests {
 
     #[test]
     fn a_leader_may_lack_records_that_others_have() {
-        let is_needed = |isr: &[i32], loss, is_told| {
-            Recovery::needed(&registration(&[2, 1], isr, 1), loss, is_told, 0).is_some()
+        let is_needed = |isr: &[i32], loss, is_zookeeper_mode| {
+            Recovery::needed(&registration(&[2, 1], isr, 1), loss, is_zookeeper_mode, 0).is_some()
         };
-        for is_told in [false, true] {
-            assert!(!is_needed(&[2, 1], Loss::None, is_told) && !is_needed(&[2], Loss::None, is_told));
-            assert!(is_needed(&[2], Loss::Possible, is_told), "whatever happened, it stays in the set");
+        for is_zookeeper_mode in [false, true] {
+            assert!(
+                !is_needed(&[2, 1], Loss::None, is_zookeeper_mode)
+                    && !is_needed(&[2], Loss::None, is_zookeeper_mode)
+            );
+            assert!(
+                is_needed(&[2], Loss::Possible, is_zookeeper_mode),
+                "whatever happened, it stays in the set"
+            );
         }
         assert!(is_needed(&[2, 1], Loss::Possible, true), "nobody has noticed its restart");
         assert!(
@@ -282,7 +292,7 @@ mod tests {
         partition.apply(&registration(&[2, 3, 1], &[2, 3], 1)).unwrap();
         let ended = registration(&[2, 1], &[2, 1], 2);
         partition.apply(&ended).unwrap();
-        assert!(!partition.is_trusted_too_much(&ended));
+        assert!(!partition.is_electable_despite_loss(&ended));
     }
 
     /// The replica is still in the ISR from before its loss.
@@ -295,7 +305,7 @@ mod tests {
         for leader_epoch in [1, 2] {
             let registration = registration(&[2, 1], &[2, 1], leader_epoch);
             partition.apply(&registration).unwrap();
-            assert!(partition.is_trusted_too_much(&registration));
+            assert!(partition.is_electable_despite_loss(&registration));
         }
     }
 

@@ -63,7 +63,7 @@ impl<L: ReplicaLog> PartitionState<L> {
     }
 
     /// Clears the loss once the replica has rejoined the ISR and its log has no hole.
-    pub(super) fn settle_loss(&mut self) -> Result<(), StorageError> {
+    pub(super) fn clear_loss_if_rejoined(&mut self) -> Result<(), StorageError> {
         if self.has_rejoined && self.hole().is_none() {
             self.log.forget_missing()?;
             self.loss = Loss::None;
@@ -81,7 +81,7 @@ impl<L: ReplicaLog> Partition<L> {
             Repair::Accept => {
                 tracing::warn!("{}: keeping the log, because the leader lacks the same records", self.name);
                 state.loss = Loss::Tail;
-                state.settle_loss()
+                state.clear_loss_if_rejoined()
             }
             Repair::Truncate(truncation) => {
                 self.keep_possible_last_copy(state, truncation)?;
@@ -112,7 +112,7 @@ impl<L: ReplicaLog> Partition<L> {
 
     /// Whether the controller may elect this follower although it has lost records. This can happen if the
     /// leadership moved by some other means than the handover that this replica requested.
-    pub(crate) fn is_trusted_too_much(&self, registration: &PartitionRegistration) -> bool {
+    pub(crate) fn is_electable_despite_loss(&self, registration: &PartitionRegistration) -> bool {
         let me = self.home.node_id;
         let is_electable = registration.may_elect(me)
             && registration.leader != me

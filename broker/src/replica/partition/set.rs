@@ -55,7 +55,7 @@ impl<P> ReplicaSet<P> {
     }
 
     /// Completes when the set has a member.
-    pub(crate) async fn filled(&self) {
+    pub(crate) async fn wait_for_member(&self) {
         // The sender lives as long as `self`.
         let _ = self.has_members.subscribe().wait_for(|has_members| *has_members).await;
     }

@@ -182,7 +182,7 @@ impl<L: ReplicaLog> Partition<L> {
             return NextSync::None;
         }
 
-        self.commit_what_can_be(&mut state);
+        self.try_commit(&mut state);
         self.sync_acks.committed(state.sync_limit());
 
         let needs_sync = state.needs_sync();

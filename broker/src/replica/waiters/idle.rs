@@ -62,7 +62,7 @@ impl Waiters {
 
     /// Notifies and unregisters the sessions that wait for `event`, or all for `None`. Calls `wake` with
     /// their parked requests.
-    pub(super) fn tell_idle(&self, event: Option<WaitsFor>, mut wake: impl FnMut(&Arc<Wait>)) {
+    pub(super) fn notify_idle(&self, event: Option<WaitsFor>, mut wake: impl FnMut(&Arc<Wait>)) {
         let is_waiting = |entry: &mut Arc<IdleIn>| event.is_none_or(|event| event == entry.waits_for);
         for entry in self.idle.lock().extract_if(.., is_waiting) {
             self.count.fetch_sub(1, Ordering::SeqCst);

@@ -182,7 +182,7 @@ impl<L: ReplicaLog> Fetcher<L> {
             }
             Input::Disconnected => self.link = Link::Failed,
             Input::Fetched(response) => self.fetched(&response, now_ms, host),
-            Input::Offsets(range) => self.back_into_range(range, now_ms, host),
+            Input::Offsets(range) => self.handle_out_of_range(range, now_ms, host),
             Input::LogStartsKept(unwritten) => self.trimmed = unwritten,
         }
     }
@@ -277,11 +277,11 @@ impl<L: ReplicaLog> Fetcher<L> {
         self.resume_ms = None;
         let mut syncs = None;
         self.due.retain(|key| {
-            let look = self
+            let next = self
                 .followed
                 .get_mut(key)
-                .map(|followed| followed.look(&self.idle, &mut syncs, now_ms, host));
-            let (position, stays_due) = match look.unwrap_or(NextFetch::Gone) {
+                .map(|followed| followed.next_fetch(&self.idle, &mut syncs, now_ms, host));
+            let (position, stays_due) = match next.unwrap_or(NextFetch::Gone) {
                 NextFetch::At(position) => (Some(position), false),
                 NextFetch::AtForNow(position) => (Some(position), true),
                 NextFetch::Paused(until) => {
@@ -323,7 +323,7 @@ impl<L: ReplicaLog> Fetcher<L> {
                 }
                 match response::take(host, &followed.partition, asked, data) {
                     FetcherStep::Fetch => followed.backoff.reset(),
-                    FetcherStep::KeepLogStart => {
+                    FetcherStep::WriteCheckpoints => {
                         followed.backoff.reset();
                         self.trimmed.insert(followed.partition.log_dir());
                     }
@@ -332,7 +332,7 @@ impl<L: ReplicaLog> Fetcher<L> {
                     }
                     // A session sends each high watermark only once, so a new session is needed to get it
                     // again.
-                    FetcherStep::Lost => self.link = Link::Failed,
+                    FetcherStep::Dropped => self.link = Link::Failed,
                     FetcherStep::OutOfRange => self.out_of_range.push(key),
                     FetcherStep::Stop => drop(self.followed.remove(&key)),
                 }
@@ -347,7 +347,7 @@ impl<L: ReplicaLog> Fetcher<L> {
     }
 
     /// Applies the response to ListOffsets. After an error, the partition is fetched again a little later.
-    fn back_into_range(&mut self, range: Option<(i64, i64)>, now_ms: i64, host: &impl Host<L>) {
+    fn handle_out_of_range(&mut self, range: Option<(i64, i64)>, now_ms: i64, host: &impl Host<L>) {
         let Some(key) = self.out_of_range.pop() else { return };
         let Some(followed) = self.followed.get_mut(&key) else { return };
 
@@ -355,14 +355,14 @@ impl<L: ReplicaLog> Fetcher<L> {
             if !response::is_followed(&state, followed.leader_epoch) {
                 return Some(FetcherStep::Stop);
             }
-            response::back_into_range(host, &followed.partition, &mut state, range?)
+            response::handle_out_of_range(host, &followed.partition, &mut state, range?)
         });
 
         match step {
             None | Some(FetcherStep::Pause) => {
                 self.resume_ms = sooner(self.resume_ms, followed.pause(now_ms, host))
             }
-            Some(FetcherStep::KeepLogStart) => _ = self.trimmed.insert(followed.partition.log_dir()),
+            Some(FetcherStep::WriteCheckpoints) => _ = self.trimmed.insert(followed.partition.log_dir()),
             Some(FetcherStep::Stop) => drop(self.followed.remove(&key)),
             Some(_) => {}
         }
@@ -371,7 +371,7 @@ impl<L: ReplicaLog> Fetcher<L> {
 
 impl<L: ReplicaLog> Followed<L> {
     /// Determines what the next request says about this partition.
-    fn look(
+    fn next_fetch(
         &mut self,
         idle: &Arc<IdlePartitions>,
         syncs: &mut Option<Arc<PendingAck>>,

@@ -7,8 +7,8 @@ use protocol::batch::BatchHeader;
 use protocol::messages::fetch_response::PartitionData;
 use storage::{AppendError, DoomedFiles, StorageError, TopicPartition};
 
-use super::session::{Position, Terms};
-use crate::replica::followed_leader::where_logs_part;
+use super::session::{FetchSettings, Position};
+use crate::replica::followed_leader::divergence_offset;
 use crate::replica::log::ReplicaLog;
 use crate::replica::partition::{LeaderOffsets, Locked, Partition, PartitionState, Repair, Truncation};
 
@@ -16,7 +16,7 @@ use crate::replica::partition::{LeaderOffsets, Locked, Partition, PartitionState
 pub(crate) trait Host<L> {
     fn node_id(&self) -> i32;
     /// The limits for the next request.
-    fn terms(&self) -> Terms;
+    fn terms(&self) -> FetchSettings;
     /// `replica.fetch.backoff.ms`.
     fn backoff_max_ms(&self) -> i64;
     /// The wall clock time.
@@ -44,11 +44,11 @@ pub(super) enum FetcherStep {
     /// Fetch more records.
     Fetch,
     /// Write the checkpoints with the new log start offset and any truncation, and then fetch more records.
-    KeepLogStart,
+    WriteCheckpoints,
     /// Fetch again a little later.
     Pause,
     /// The directory is stalled, so the response was dropped. The leader must send it again in a new session.
-    Lost,
+    Dropped,
     /// The fetch offset is out of range. Ask the leader for its earliest and latest offsets.
     OutOfRange,
     /// Stop fetching until a new order arrives. The replica's role or leader epoch has changed, or its disk
@@ -64,10 +64,10 @@ pub(super) fn take<L: ReplicaLog>(
     asked: Position,
     data: &PartitionData,
 ) -> FetcherStep {
-    let Some(mut state) = partition.try_enter() else { return FetcherStep::Lost };
-    match judge(&state, asked, data) {
+    let Some(mut state) = partition.try_enter() else { return FetcherStep::Dropped };
+    match classify(&state, asked, data) {
         FollowerVerdict::NotFollowed => FetcherStep::Stop,
-        FollowerVerdict::Overtaken => FetcherStep::Fetch,
+        FollowerVerdict::Stale => FetcherStep::Fetch,
         FollowerVerdict::OffsetsOnly => append(host, partition, state, &data.clone().with_records(None)),
         FollowerVerdict::Truncate(to) => {
             let epoch = data.diverging_epoch.epoch;
@@ -130,7 +130,7 @@ enum FollowerVerdict {
     /// The replica's role or leader epoch has changed since the request.
     NotFollowed,
     /// The log has been truncated since the request, so the response is stale.
-    Overtaken,
+    Stale,
     /// The log has grown since the request, so the records are stale. The high watermark must still be
     /// applied, because the leader sends it only once.
     OffsetsOnly,
@@ -143,20 +143,24 @@ enum FollowerVerdict {
 }
 
 /// Classifies one partition of a response. `asked` is the replica's position in the request.
-fn judge<L: ReplicaLog>(state: &PartitionState<L>, asked: Position, data: &PartitionData) -> FollowerVerdict {
+fn classify<L: ReplicaLog>(
+    state: &PartitionState<L>,
+    asked: Position,
+    data: &PartitionData,
+) -> FollowerVerdict {
     if !is_followed(state, asked.leader_epoch) {
         return FollowerVerdict::NotFollowed;
     }
 
     let log_end = state.hole().unwrap_or(state.log.log_end_offset());
     match ErrorCode(data.error_code) {
-        ErrorCode::NONE if log_end < asked.offset => FollowerVerdict::Overtaken,
+        ErrorCode::NONE if log_end < asked.offset => FollowerVerdict::Stale,
         ErrorCode::NONE if log_end > asked.offset => FollowerVerdict::OffsetsOnly,
         ErrorCode::NONE if data.diverging_epoch.epoch >= 0 => {
             let epoch = data.diverging_epoch.epoch;
             let end_offset = data.diverging_epoch.end_offset;
             let own = state.log.end_offset_for_epoch(epoch);
-            FollowerVerdict::Truncate(where_logs_part(own, log_end, epoch, end_offset))
+            FollowerVerdict::Truncate(divergence_offset(own, log_end, epoch, end_offset))
         }
         ErrorCode::NONE => FollowerVerdict::Append,
         code => FollowerVerdict::Refused(code),
@@ -165,7 +169,7 @@ fn judge<L: ReplicaLog>(state: &PartitionState<L>, asked: Position, data: &Parti
 
 /// Handles OFFSET_OUT_OF_RANGE. The leader has either lost records that this log has, or deleted the records
 /// that this log needs next (KIP-101).
-pub(super) fn back_into_range<L: ReplicaLog>(
+pub(super) fn handle_out_of_range<L: ReplicaLog>(
     host: &impl Host<L>,
     partition: &Arc<Partition<L>>,
     state: &mut PartitionState<L>,
@@ -248,7 +252,7 @@ fn append<L: ReplicaLog>(
     }
 
     if is_trimmed || must_wait {
-        FetcherStep::KeepLogStart
+        FetcherStep::WriteCheckpoints
     } else if records.is_empty() && data.records.as_ref().is_some_and(|sent| !sent.is_empty()) {
         // Nothing was accepted, and the leader would send the same records again at once.
         FetcherStep::Pause
@@ -326,7 +330,7 @@ fn after_truncation<L: ReplicaLog>(
 ) -> FetcherStep {
     let Err(error) = result else {
         return if partition.unwritten_truncations() > 0 {
-            FetcherStep::KeepLogStart
+            FetcherStep::WriteCheckpoints
         } else {
             FetcherStep::Fetch
         };
@@ -344,16 +348,16 @@ mod tests {
 
     #[test]
     fn logs_part_where_the_shorter_of_both_epochs_ends() {
-        assert_eq!(where_logs_part(Some((3, 50)), 60, 3, 40), 40, "the leader's epoch is shorter");
-        assert_eq!(where_logs_part(Some((3, 50)), 60, 3, 70), 50, "the epoch of this log is shorter");
-        assert_eq!(where_logs_part(Some((3, 80)), 60, 3, 70), 60, "never above the log end");
+        assert_eq!(divergence_offset(Some((3, 50)), 60, 3, 40), 40, "the leader's epoch is shorter");
+        assert_eq!(divergence_offset(Some((3, 50)), 60, 3, 70), 50, "the epoch of this log is shorter");
+        assert_eq!(divergence_offset(Some((3, 80)), 60, 3, 70), 60, "never above the log end");
     }
 
     #[test]
     fn an_epoch_that_this_log_lacks_ends_with_the_one_before() {
-        assert_eq!(where_logs_part(Some((2, 30)), 60, 3, 40), 30);
-        assert_eq!(where_logs_part(None, 60, 3, 40), 40);
-        assert_eq!(where_logs_part(None, 20, 3, 40), 20);
+        assert_eq!(divergence_offset(Some((2, 30)), 60, 3, 40), 30);
+        assert_eq!(divergence_offset(None, 60, 3, 40), 40);
+        assert_eq!(divergence_offset(None, 20, 3, 40), 20);
     }
 
     fn batch(epoch: i32) -> Vec<u8> {

@@ -53,7 +53,7 @@ impl Position {
 
 /// The limits and the wait time of every request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Terms {
+pub(crate) struct FetchSettings {
     pub(crate) broker_id: i32,
     pub(crate) broker_epoch: i64,
     pub(crate) max_wait_ms: i32,
@@ -62,7 +62,7 @@ pub(crate) struct Terms {
     pub(crate) partition_max_bytes: i32,
 }
 
-impl Terms {
+impl FetchSettings {
     pub(crate) fn new(broker_id: i32, broker_epoch: i64, settings: &BrokerSettings) -> Self {
         Self {
             broker_id,
@@ -82,7 +82,7 @@ pub(super) struct FollowerSession {
     epoch: i32,
     positions: BTreeMap<Key, Position>,
     /// The partitions that the next request must add, update or remove from the session.
-    untold: BTreeSet<Key>,
+    unsent: BTreeSet<Key>,
     /// For each request in flight, the earlier values of the positions that have changed since it was sent.
     /// Its response refers to those.
     in_flight: VecDeque<BTreeMap<Key, Option<Position>>>,
@@ -111,7 +111,7 @@ impl FollowerSession {
             None => self.positions.remove(&key),
         };
         if before != position {
-            self.untold.insert(key);
+            self.unsent.insert(key);
             self.in_flight.iter_mut().for_each(|asked| _ = asked.entry(key).or_insert(before));
         }
     }
@@ -128,11 +128,11 @@ impl FollowerSession {
     }
 
     /// Builds the next request. Versions up to 12, which use topic names, are not supported.
-    pub(super) fn request(&mut self, version: i16, terms: &Terms) -> FetchRequest {
+    pub(super) fn request(&mut self, version: i16, terms: &FetchSettings) -> FetchRequest {
         // A full fetch lists every partition, and an incremental one only those that have changed.
         let is_full = self.id == 0;
-        let untold = mem::take(&mut self.untold);
-        let named = if is_full { self.positions.keys().copied().collect() } else { untold };
+        let unsent = mem::take(&mut self.unsent);
+        let named = if is_full { self.positions.keys().copied().collect() } else { unsent };
 
         let mut topics: BTreeMap<Uuid, Vec<FetchPartition>> = BTreeMap::new();
         let mut forgotten: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
@@ -200,7 +200,7 @@ impl FollowerSession {
 mod tests {
     use super::*;
 
-    const TERMS: Terms = Terms {
+    const TERMS: FetchSettings = FetchSettings {
         broker_id: 2,
         broker_epoch: 9,
         max_wait_ms: 500,

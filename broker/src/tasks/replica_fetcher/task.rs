@@ -18,7 +18,7 @@ use tokio::task::block_in_place;
 
 use super::fetcher::{Action, Fetcher, Input};
 use super::response::{Host, log_refusal};
-use super::session::Terms;
+use super::session::FetchSettings;
 use crate::clock::{self, millis};
 use crate::context::Context;
 use crate::replica::partition::Partition;
@@ -75,7 +75,7 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut orders: mpsc::Unboun
             }
             (Some(Action::Fetch(_) | Action::ListOffsets { .. }), None) => Err(ClientError::Disconnected),
             (Some(Action::KeepLogStarts(log_dirs)), _) => {
-                let mut unwritten = block_in_place(|| ctx.replicas.keep_log_starts(&log_dirs));
+                let mut unwritten = block_in_place(|| ctx.replicas.persist_log_starts(&log_dirs));
                 unwritten.retain(|at| !ctx.replicas.dirs()[*at].is_offline());
                 Ok(Input::LogStartsKept(unwritten))
             }
@@ -163,8 +163,8 @@ impl Host<Log> for Context {
         self.config.node_id
     }
 
-    fn terms(&self) -> Terms {
-        Terms::new(self.config.node_id, self.lifecycle.epoch(), &self.settings())
+    fn terms(&self) -> FetchSettings {
+        FetchSettings::new(self.config.node_id, self.lifecycle.epoch(), &self.settings())
     }
 
     fn backoff_max_ms(&self) -> i64 {
