@@ -588,7 +588,7 @@ mod tests {
     }
 
     #[test]
-    fn work_is_judged_by_size_unless_the_api_says_more() {
+    fn request_is_heavy_by_size_unless_its_api_overrides_that() {
         let work = |key, bytes| served(key).unwrap().work.is_heavy(bytes);
         assert!(
             work(ApiKey::METADATA, HEAVY_REQUEST_BYTES) && !work(ApiKey::METADATA, HEAVY_REQUEST_BYTES - 1)

@@ -386,7 +386,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replicas_are_named_one_by_one_or_all() {
+    fn throttled_replicas_are_a_list_or_a_wildcard() {
         let parse = |items: &[&str]| {
             ThrottledReplicas::parse(&items.iter().map(|i| (*i).to_owned()).collect::<Vec<_>>())
         };

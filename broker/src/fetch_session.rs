@@ -545,7 +545,7 @@ mod tests {
     }
 
     #[test]
-    fn epochs_must_follow_each_other() {
+    fn session_epochs_must_be_consecutive() {
         let sessions = FetchSessions::new(10, 100);
         let opened = sessions.resolve(request(0, 0, vec![partition(0)]), 0).ok().unwrap();
         let id = opened.session_id;
@@ -611,7 +611,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_request_ends_the_wait_of_the_one_before() {
+    fn new_request_in_a_session_completes_the_parked_one() {
         let sessions = FetchSessions::new(10, 100);
         let opened = sessions.resolve(request(0, 0, vec![partition(0)]), 0).ok().unwrap();
         let wait = Wait::for_bytes(1);
@@ -623,7 +623,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_partition_is_visited_when_it_changes_is_named_or_has_another_reader() {
+    fn idle_partition_is_read_again_if_it_changes_is_requested_or_the_reader_changes() {
         let sessions = FetchSessions::new(10, 100);
         let opened = sessions.resolve(request(0, 0, (0..4).map(partition).collect()), 0).ok().unwrap();
         let waiters: Vec<Arc<Waiters>> = (0..4).map(|_| Arc::default()).collect();
@@ -659,7 +659,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_cache_gives_no_session() {
+    fn full_cache_creates_no_session_until_one_can_be_evicted() {
         let sessions = FetchSessions::new(1, 100);
         assert_ne!(sessions.resolve(request(0, 0, vec![partition(0)]), 0).ok().unwrap().session_id, 0);
         assert_eq!(sessions.resolve(request(0, 0, vec![partition(0)]), 0).ok().unwrap().session_id, 0);
@@ -667,7 +667,7 @@ mod tests {
     }
 
     #[test]
-    fn sessions_have_a_bounded_number_of_partitions_together() {
+    fn total_number_of_partitions_in_sessions_is_limited() {
         let sessions = FetchSessions::new(10, 3);
         let open = |n| sessions.resolve(request(0, 0, (0..n).map(partition).collect()), 0).ok().unwrap();
         assert_eq!(open(4).session_id, 0);

@@ -269,7 +269,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_partition_that_is_being_created_is_not_deleted() {
+    fn partition_that_is_being_created_is_not_reported_as_deleted() {
         let topic_id = Uuid::from_u128(1);
         let partition = PartitionRecord {
             partition_id: 0,
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn without_metadata_no_topic_is_deleted() {
+    fn no_topic_is_reported_as_deleted_before_metadata_arrives() {
         let cache = MetadataCache::new(1, "cluster", "PLAINTEXT");
         assert!(!cache.is_topic_deleted(Uuid::from_u128(7)));
         let mut image = MetadataImage::empty();

@@ -364,7 +364,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_partition_gets_its_code() {
+    fn each_partition_gets_its_own_verification_result() {
         let partitions =
             [("a", 0), ("b", 1), ("a", 2)].map(|(topic, index)| TopicPartition::new(topic, index));
         let transaction = OpenTransaction { transactional_id: "t".into(), producer_id: 1, producer_epoch: 2 };
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_gets_the_errors_that_it_knows() {
+    fn errors_are_translated_for_the_clients_produce_version() {
         let (abortable, fenced) = (ErrorCode::TRANSACTION_ABORTABLE, ErrorCode::PRODUCER_FENCED);
         assert_eq!(Protocol::of_produce(10).translate(abortable), ErrorCode::INVALID_TXN_STATE);
         assert_eq!(Protocol::of_produce(11).translate(abortable), abortable);

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_advance_counts_for_what_was_there() {
+    fn clock_advance_ages_only_what_existed_before_it() {
         let ages = Ages::default();
         ages.advance(100, 4);
         ages.advance(200, 3);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn the_replica_that_knows_most_counts() {
+    fn clock_advance_uses_the_highest_log_end_of_all_replicas() {
         let ages = Ages::default();
         let note = |node, end| -> Vec<_> {
             let notes = ages.of_log((Uuid::nil(), 0), node, Some((0, end))).unwrap().notes;

@@ -327,7 +327,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_follow_kafkas_rule() {
+    fn topic_names_are_validated_as_in_kafka() {
         for good in ["a", "A.b_c-9", "...", &"x".repeat(249)] {
             assert!(is_valid_name(good), "{good}");
         }

@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_steady_flow_of_records_makes_a_high_watermark_wait() {
+    fn new_high_watermark_is_delayed_only_during_a_steady_flow_of_records() {
         let (mut pace, mut now) = (HighWatermarkDelay::default(), Instant::now());
         let mut records_after = |pace: &mut HighWatermarkDelay, us| {
             now += Duration::from_micros(us);

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn as_many_at_a_time_as_there_are_places() {
+    fn heavy_requests_wait_for_a_free_slot() {
         let (heavy, mut third) = (Heavy::new(2), None);
         heavy.run(|| {
             heavy.run(|| {

@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_slow_refresh_does_not_take_a_later_change_back() {
+    async fn slow_config_refresh_does_not_overwrite_a_later_change() {
         let release = CancellationToken::new();
         let inner = ZkMetadata::new(1, "PLAINTEXT", Arc::new(Slow(release.clone())));
         let mut refresh = Box::pin(inner.refresh([ConfigResource::broker(1)].into_iter()));

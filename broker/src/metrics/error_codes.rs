@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_found_in_answers_and_frames() {
+    fn error_codes_are_counted_in_decoded_and_encoded_responses() {
         let codes: CodesOf<CreateTopicsResponse> =
             |a, found| a.topics.iter().for_each(|t| found(t.error_code));
         let topic = |code| CreatableTopicResult::default().with_error_code(code);

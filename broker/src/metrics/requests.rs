@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shards_add_up() {
+    fn snapshot_sums_the_counters_of_all_threads() {
         let requests = Requests::new(true);
         std::thread::scope(|scope| {
             for _ in 0..40 {

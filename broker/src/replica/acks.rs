@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_verdict_stays_whatever_happens_to_the_partition_later() {
+    fn batch_result_is_not_changed_by_later_leader_changes() {
         let (slow, moving) = (Arc::new(AckQueue::default()), Arc::new(AckQueue::default()));
         let ack = Arc::new(PendingAck::default());
         let (first, second, third) = (slow.add(5, &ack), moving.add(7, &ack), moving.add(9, &ack));
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_gives_up_leaves_nothing_behind() {
+    fn dropped_request_is_removed_from_the_queue() {
         let queue = Arc::new(AckQueue::default());
         let (early, late) = (Arc::new(PendingAck::default()), Arc::new(PendingAck::default()));
         let places = [queue.add(3, &early), queue.add(3, &late)];

@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn the_slowest_member_of_the_isr_holds_the_high_watermark() {
+    fn high_watermark_waits_for_the_slowest_isr_member() {
         let mut l = leadership();
         assert_eq!(high_watermark(&l, &[1, 2], 20, NOW), -1);
         assert!(l.fetched(fetch(2, 15), 20, NOW));
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_proposed_counts_already_and_who_is_to_go_still() {
+    fn high_watermark_uses_the_maximal_isr() {
         let mut l = leadership();
         l.fetched(fetch(2, 20), 20, NOW);
         l.fetched(fetch(3, 20), 20, NOW);
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn joining_takes_the_high_watermark_and_the_start_of_the_epoch() {
+    fn follower_joins_the_isr_only_at_the_high_watermark_and_the_epoch_start() {
         let mut l = leadership();
         l.fetched(fetch(3, 9), 20, NOW);
         assert_eq!(l.expand(&[1, 2], 3, &(0..5), |_, _| true), None, "below the start of the epoch");
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_keeps_up_with_a_moving_log_end_stays() {
+    fn follower_that_keeps_up_with_a_growing_log_stays_in_the_isr() {
         let mut l = leadership();
         for at in 0..100 {
             // The follower is always one batch behind. But its fetch
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_life_of_a_broker_is_not_heard() {
+    fn fetch_with_a_stale_broker_epoch_or_from_an_unassigned_replica_is_rejected() {
         let mut l = leadership();
         assert!(l.fetched(fetch(2, 5), 20, NOW));
         assert!(!l.fetched(FollowerFetch { broker_epoch: 6, ..fetch(2, 20) }, 20, NOW));
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn a_consumer_reads_near_by_what_is_in_sync_there() {
+    fn preferred_read_replica_is_an_in_sync_follower_in_the_consumers_rack() {
         let mut l = Leadership::new(1, 0, &[1, 2, 3, 4], &[1, 2, 3, 4], NOW);
         // 1 and 4 are in rack a. 2 and 3 are in rack b.
         let racks = |id: i32, rack: &str| rack == if [1, 4].contains(&id) { "a" } else { "b" };
@@ -440,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reassignment_brings_and_takes_followers() {
+    fn reassignment_adds_and_removes_followers() {
         let mut l = leadership();
         l.fetched(fetch(2, 20), 20, NOW);
         l.reassigned(&[1, 2, 4], &[1, 2], NOW + 1000);

@@ -867,7 +867,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_sync_releases_only_the_records_that_the_log_had_when_it_began() {
+    fn sync_acknowledges_only_records_appended_before_it_began() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), 1);
         let produce = || {
@@ -888,7 +888,7 @@ pub(crate) mod tests {
 
     /// A coordinator may append its next record at once.
     #[test]
-    fn the_lock_is_free_when_a_coordinator_hears_of_a_commit() {
+    fn commit_callback_runs_without_the_partition_lock() {
         let dir = tempfile::tempdir().unwrap();
         let partition = Arc::new(partition(&dir.path().join("t-0"), i64::MAX));
         let appends = Arc::downgrade(&partition);
@@ -906,7 +906,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_write_that_ends_after_its_directory_was_given_up_is_not_acknowledged() {
+    fn append_that_finishes_after_its_directory_went_offline_is_not_acknowledged() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
         let mut state = partition.lock();

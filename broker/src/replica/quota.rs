@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rate_is_that_of_the_last_seconds() {
+    fn rate_is_measured_over_a_sliding_window() {
         let throttle = Throttle::new(3, 1000);
         assert!(!throttle.is_exceeded(0, 5000), "no bytes were counted");
         throttle.record(1500, 5000);
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_set_back_holds_nobody_up() {
+    fn setting_the_clock_back_does_not_throttle_replicas() {
         let throttle = Throttle::new(11, 1000);
         throttle.record(1 << 30, 1_000_000);
         assert!(!throttle.is_exceeded(1, 500_000));

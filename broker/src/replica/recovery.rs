@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_log_leads() {
+    fn leadership_goes_to_the_replica_with_the_longest_log() {
         let (same, more, most) = (peer(2, true, 30, false), peer(3, true, 31, true), peer(4, true, 32, true));
         assert_eq!(next_action(&[], MissingRecords::Everything, 0), RecoveryAction::Lead);
         assert_eq!(next_action(&[same], MissingRecords::Some, 0), RecoveryAction::Lead);
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_log_leads_only_if_another_one_has_nothing_either() {
+    fn leader_that_lost_everything_waits_until_a_follower_has_fetched() {
         let silent = Peer { id: 3, is_alive: false, reported: None };
         assert_eq!(
             next_action(&[silent, silent], MissingRecords::Some, LIVE_REPLICA_TIMEOUT_MS),
@@ -281,7 +281,7 @@ mod tests {
     /// Another replica led in epoch 4 and wrote records that were never committed. After that, this replica followed
     /// another leader, which wrote nothing.
     #[test]
-    fn the_last_in_sync_replica_lacks_no_later_epoch() {
+    fn last_isr_member_ignores_later_epochs_unless_it_lost_its_tail() {
         let dir = tempfile::tempdir().unwrap();
         let log = log(&dir.path().join("t-0"));
         let has_more = |was_last_in_sync, lost_from| {
@@ -296,7 +296,7 @@ mod tests {
 
     /// The replica led in epoch 5 when its node died, and had written nothing yet.
     #[test]
-    fn an_epoch_without_a_record_shows_who_had_everything() {
+    fn epoch_without_records_shows_that_skipped_epochs_were_never_committed() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("t-0");
         log(&dir).assign_leader_epoch(5, 20).unwrap();
@@ -312,7 +312,7 @@ mod tests {
 
     /// All records were deleted, and then the node died.
     #[test]
-    fn a_log_without_records_knows_its_last_epoch() {
+    fn emptied_log_is_compared_by_its_last_leader_epoch() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("t-0");
         let mut emptied = log(&dir);
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_log_with_the_newest_records_of_the_leader_has_more() {
+    fn follower_has_more_only_if_it_also_has_the_leaders_newest_records() {
         let dir = tempfile::tempdir().unwrap();
         let log = log_with_hole(&dir.path().join("t-0"));
         let compare = |epoch, offset, lost_from| {

@@ -380,7 +380,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_stays_for_long_stalls_a_directory() {
+    fn thread_that_stays_for_two_checks_stalls_its_directory() {
         let stall_detector = StallDetector::new(2);
         let stays = stall_detector.enter(1);
         assert_eq!(
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn who_comes_and_goes_does_not() {
+    fn overlapping_short_visits_do_not_stall_a_directory() {
         let stall_detector = StallDetector::new(1);
         let mut inside = stall_detector.enter(0);
         for _ in 0..10 {
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crowd_stalls_a_directory_at_once() {
+    fn too_many_threads_stall_a_directory_at_once() {
         let stall_detector = StallDetector::new(2);
         let mut crowd: Vec<_> = (1..MAX_THREADS_PER_DIR).map(|_| stall_detector.enter(1)).collect();
         stall_detector.hand_over(1, || ());
@@ -433,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_that_does_not_end_shows_that_a_directory_hangs() {
+    fn long_operation_counts_as_hung_time_but_does_not_stall_its_directory() {
         let stall_detector = StallDetector::new(2);
         let work = stall_detector.work(1);
         for states in 1..5 {
@@ -458,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_looks_when_nobody_goes_in() {
+    fn checks_pause_while_no_directory_is_in_use() {
         let stall_detector = StallDetector::new(1);
         assert!(stall_detector.pause_if_idle());
         let stays = stall_detector.enter(0);

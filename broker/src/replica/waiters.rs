@@ -300,7 +300,7 @@ mod tests {
     use std::future::Future;
 
     #[test]
-    fn a_fetch_wakes_when_its_bytes_are_there() {
+    fn fetch_wakes_when_min_bytes_are_readable() {
         let waiters = Arc::new(Waiters::default());
         let wait = Wait::for_bytes(100);
         let registration = waiters.add(&wait, WaitsFor::Commits);
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_wakes_when_a_replica_has_removed_records() {
+    fn delete_records_wakes_when_a_log_start_offset_moves() {
         let waiters = Arc::new(Waiters::default());
         let wait = Wait::for_log_starts();
         let place = waiters.add(&wait, WaitsFor::LogStarts);

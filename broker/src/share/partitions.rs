@@ -653,7 +653,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replaced_leader_is_told_as_such() {
+    fn fenced_state_epoch_is_reported_as_not_leader() {
         assert_eq!(client_error(ErrorCode::FENCED_STATE_EPOCH), ErrorCode::NOT_LEADER_OR_FOLLOWER);
         assert_eq!(client_error(ErrorCode::INVALID_REQUEST), ErrorCode::UNKNOWN_SERVER_ERROR);
     }

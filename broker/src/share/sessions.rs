@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_take_turns_if_each_fetch_is_acknowledged_by_itself() {
+    fn partitions_rotate_even_if_acknowledgements_are_sent_separately() {
         let (sessions, _abandoned) = ShareSessions::new(1);
         let _opened = sessions.fetch(request("m", 0, &[A, B], &[])).unwrap();
         let firsts = [1, 3, 5, 7].map(|epoch| {
@@ -219,7 +219,7 @@ mod tests {
 
     /// This takes minutes if each partition is compared with each other one.
     #[test]
-    fn a_session_has_each_of_many_partitions_once() {
+    fn large_session_deduplicates_its_partitions_quickly() {
         let (sessions, _abandoned) = ShareSessions::new(1);
         assert_eq!(sessions.fetch(request("m", 0, &[A, A], &[])).unwrap().partitions, [A]);
         let many: Vec<_> = (0..300_000).map(|partition| (A.0, partition)).collect();

@@ -392,7 +392,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pace_follows_the_rate() {
+    fn cleaner_pauses_to_stay_within_its_io_rate() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let mut pace = Pace { debt: 0.0, at: start };

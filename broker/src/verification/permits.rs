@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_of_the_coordinator_make_producers_retry() {
+    fn coordinator_errors_are_translated_so_that_producers_retry() {
         let told = |code, protocol| match refusal(code, protocol) {
             Permit::Refused(code, _) => code,
             Permit::Append(_) | Permit::Forbidden(_) => ErrorCode::NONE,

@@ -53,7 +53,7 @@ async fn read(client: &mut Client, broker: &TestBroker, offset: i64) -> Vec<(i64
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_value_of_every_key_stays() {
+async fn compaction_keeps_the_last_value_of_every_key() {
     let broker = TestBroker::start_with(SETUP).await;
     broker.create_topic("t", 1).await;
     for (name, value) in

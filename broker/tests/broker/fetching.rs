@@ -55,7 +55,7 @@ async fn write(client: &mut Client, broker: &TestBroker, topic: &str) {
 /// The first records are copied into the response. The second ones are too
 /// large for that, and are sent by `sendfile`. The last ones are small.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn records_of_every_size_share_an_answer() {
+async fn one_response_can_mix_copied_and_sendfile_records() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 3).await;
     let mut client = Client::connect(broker.address()).await;
@@ -79,7 +79,7 @@ async fn records_of_every_size_share_an_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_tells_what_is_new() {
+async fn incremental_fetch_returns_only_changed_partitions() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 3).await;
     let mut client = Client::connect(broker.address()).await;
@@ -122,7 +122,7 @@ async fn a_session_tells_what_is_new() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_hears_of_each_change_in_an_idle_partition() {
+async fn session_reports_every_change_of_an_idle_partition() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 2).await;
     let (mut reader, mut writer) =
@@ -149,7 +149,7 @@ async fn a_session_hears_of_each_change_in_an_idle_partition() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_cache_of_sessions_does_without() {
+async fn full_session_cache_evicts_a_session_only_for_a_larger_one() {
     let properties = &[("max.incremental.fetch.session.cache.slots", "1")];
     let broker = TestBroker::start_with(Setup { properties, ..Setup::default() }).await;
     broker.create_topic("t", 2).await;
@@ -164,7 +164,7 @@ async fn a_full_cache_of_sessions_does_without() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_long_poll_waits_for_its_bytes_or_its_time() {
+async fn long_poll_waits_for_min_bytes_or_max_wait() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let size = batch(0, &[b"a"]).len();
@@ -202,7 +202,7 @@ async fn a_long_poll_waits_for_its_bytes_or_its_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_parked_fetch_does_not_hold_up_a_stop() {
+async fn parked_fetch_does_not_delay_shutdown() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let mut reader = Client::connect(broker.address()).await;
@@ -234,7 +234,7 @@ async fn a_failed_produce_without_acks_closes_the_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_is_not_assigned_is_refused() {
+async fn fetch_from_an_unassigned_replica_is_rejected() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let mut client = Client::connect(broker.address()).await;
@@ -249,7 +249,7 @@ async fn a_replica_that_is_not_assigned_is_refused() {
 
 /// A log of Apache Kafka with an aborted transaction, in two segments.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn read_committed_on_a_log_of_apache_kafka() {
+async fn read_committed_finds_aborted_transactions_in_an_apache_kafka_log() {
     let broker = TestBroker::start().await;
     broker.create_topic("txn", 1).await;
     let broker = broker
@@ -302,7 +302,7 @@ async fn read_committed_on_a_log_of_apache_kafka() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_topics_in_one_metadata_request_are_described_once() {
+async fn duplicate_topics_in_a_metadata_request_are_described_once() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let mut client = Client::connect(broker.address()).await;

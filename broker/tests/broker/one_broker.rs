@@ -12,7 +12,7 @@ use protocol::versions::ApiKey;
 use crate::support::{Client, TestBroker, batch, fetch, produce, topic_name};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_version_of_produce_and_fetch() {
+async fn records_round_trip_in_every_version_of_produce_and_fetch() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let mut client = Client::connect(broker.address()).await;
@@ -41,7 +41,7 @@ async fn every_version_of_produce_and_fetch() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_fetch_waits_for_what_is_produced() {
+async fn parked_fetch_returns_newly_produced_records() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let mut reader = Client::connect(broker.address()).await;
@@ -62,7 +62,7 @@ async fn a_fetch_waits_for_what_is_produced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn answers_of_a_pipeline_keep_their_order() {
+async fn pipelined_responses_keep_their_order() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let mut client = Client::connect(broker.address()).await;
@@ -85,7 +85,7 @@ async fn answers_of_a_pipeline_keep_their_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_end_of_a_log_never_goes_back_on_one_connection() {
+async fn log_end_offset_never_decreases_on_one_connection() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let mut client = Client::connect(broker.address()).await;
@@ -108,7 +108,7 @@ fn latest_offset(topic: &str) -> ListOffsetsRequest {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn records_outlive_a_restart() {
+async fn records_survive_a_restart() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let mut client = Client::connect(broker.address()).await;
@@ -125,7 +125,7 @@ async fn records_outlive_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bad_requests_close_the_connection_and_nothing_else() {
+async fn malformed_request_closes_only_its_own_connection() {
     let broker = TestBroker::start().await;
     let good = ApiVersionsRequest::default()
         .with_client_software_name("test".to_owned().into())

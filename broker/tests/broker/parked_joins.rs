@@ -20,7 +20,7 @@ async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_parked_join_keeps_no_memory_for_requests() {
+async fn parked_join_group_holds_no_request_memory() {
     let properties = &[("group.initial.rebalance.delay.ms", "60000")];
     let broker = TestBroker::start_with(Setup { properties, two_dirs: false }).await;
     broker.create_topic("__consumer_offsets", 1).await;

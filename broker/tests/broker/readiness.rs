@@ -31,7 +31,7 @@ async fn reasons(broker: &TestBroker, expected: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_broker_that_was_unfenced_stays_ready_whatever_controllers_do() {
+async fn broker_stays_ready_if_it_is_fenced_again_or_loses_the_controller() {
     let broker = TestBroker::start_with(SETUP).await;
     broker.create_topic("t", 2).await;
     reasons(&broker, &[]).await;

@@ -193,13 +193,13 @@ pub(crate) async fn refuse_everything(broker: Arc<BrokerService>, listener: List
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_version_of_each_api_can_be_refused() {
+async fn errors_can_be_injected_into_every_version_of_every_api() {
     let broker = TestBroker::start().await;
     refuse_everything(broker.service(), Listener::Broker).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_version_of_a_request_has_its_subjects() {
+async fn topics_and_groups_are_extracted_from_every_request_version() {
     let broker = TestBroker::start().await;
     let steered = Steered::of(broker.service());
     for (key, versions, wanted) in [
@@ -223,7 +223,7 @@ async fn each_version_of_a_request_has_its_subjects() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_partition_fails_and_the_other_is_served() {
+async fn injected_error_for_one_partition_does_not_affect_the_other() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 2).await;
     let mut steered = Steered::of(broker.service());
@@ -251,7 +251,7 @@ async fn one_partition_fails_and_the_other_is_served() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fetch_is_about_the_idle_partitions_of_its_session() {
+async fn injected_errors_reach_the_idle_partitions_of_a_fetch_session() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 2).await;
     let mut steered = Steered::of(broker.service());
@@ -277,7 +277,7 @@ async fn a_fetch_is_about_the_idle_partitions_of_its_session() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_response_gets_a_throttle_time_and_the_versions_of_a_release() {
+async fn throttle_time_and_the_api_versions_of_an_older_release_can_be_injected() {
     let broker = TestBroker::start().await;
     let mut steered = Steered::of(broker.service());
     for (version, has_field) in [(2, false), (3, true), (12, true)] {

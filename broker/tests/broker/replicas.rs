@@ -52,7 +52,7 @@ fn values(records: &[u8]) -> Vec<Vec<u8>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_topic_of_the_same_name_starts_anew() {
+async fn recreated_topic_starts_empty() {
     let broker = TestBroker::start().await;
     let mut client = Client::connect(broker.address()).await;
     for round in 0..3 {
@@ -98,7 +98,7 @@ async fn offsets_of_a_deleted_topic_do_not_come_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_that_fails_takes_only_its_own_down() {
+async fn failed_directory_takes_only_its_own_partitions_offline() {
     let setup = Setup { two_dirs: true, ..Setup::default() };
     let broker = TestBroker::start_with(setup).await;
     let topics = ["a", "b"];
@@ -174,7 +174,7 @@ async fn delete_five(client: &mut Client) {
 
 /// A follower cannot join the ISR before it knows the log start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_comes_back_hears_of_the_log_start_at_once() {
+async fn returning_follower_learns_the_log_start_offset_without_waiting() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let assigned = PartitionChangeRecord {
@@ -200,7 +200,7 @@ async fn a_follower_that_comes_back_hears_of_the_log_start_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_producer_that_repeats_itself_after_a_move_writes_once() {
+async fn retried_batch_is_deduplicated_after_a_log_dir_move() {
     let broker = TestBroker::start_with(Setup { two_dirs: true, ..Setup::default() }).await;
     broker.create_topic("t", 1).await;
     let mut client = Client::connect(broker.address()).await;
@@ -241,7 +241,7 @@ async fn a_producer_that_repeats_itself_after_a_move_writes_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_producer_that_repeats_itself_after_a_restart_writes_once() {
+async fn retried_batch_is_deduplicated_after_a_restart() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let mut client = Client::connect(broker.address()).await;
@@ -268,7 +268,7 @@ async fn a_producer_that_repeats_itself_after_a_restart_writes_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn topics_store_what_their_compression_type_says() {
+async fn batches_are_stored_with_the_topics_compression_type() {
     let broker = TestBroker::start().await;
     let mut client = Client::connect(broker.address()).await;
     let codecs = [
@@ -403,7 +403,7 @@ async fn a_batch_is_committed_by_enough_replicas_or_times_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn settings_of_topic_and_brokers_take_effect() {
+async fn dynamic_topic_and_broker_configs_take_effect() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let mut client = Client::connect(broker.address()).await;
@@ -439,7 +439,7 @@ async fn settings_of_topic_and_brokers_take_effect() {
 /// Topics are deleted while readers, writers and the maintenance
 /// use their files. No directory may fail because of this.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn deletions_under_load_fail_no_directory() {
+async fn deleting_topics_under_load_does_not_fail_a_directory() {
     let properties = &[("log.retention.check.interval.ms", "1"), ("log.initial.task.delay.ms", "1")];
     let broker = Arc::new(TestBroker::start_with(Setup { properties, ..Setup::default() }).await);
     let stop = Arc::new(AtomicBool::new(false));

@@ -155,7 +155,7 @@ async fn stable_at(broker: &TestBroker, offset: i64) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_version_commits_and_aborts() {
+async fn transactions_commit_and_abort_in_every_api_version() {
     let broker = broker_with(&[]).await;
     let (mut end, mut aborted) = (0, 0);
     for version in 0..=5 {
@@ -185,7 +185,7 @@ async fn every_version_commits_and_aborts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restart_and_a_time_out_leave_no_open_transaction() {
+async fn open_transaction_times_out_and_is_aborted_after_a_restart() {
     const OFTEN: (&str, &str) = ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "100");
     let broker = broker_with(&[OFTEN]).await;
     let mut producer = Producer::begin(&broker, "left", 4, 500).await;
@@ -328,7 +328,7 @@ fn fenced(is_fenced: bool) -> Record {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_waits_for_a_frozen_broker_after_another_has_taken_over() {
+async fn transactions_stop_waiting_for_a_frozen_broker_after_a_failover() {
     const SOON: Duration = Duration::from_secs(10);
     let broker = broker_with(&[]).await;
     broker.create_topic("moving", 1).await;

@@ -319,7 +319,7 @@ impl Recorded {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_controller_of_apache_kafka_gets_the_answers_that_it_knows() {
+async fn recorded_apache_kafka_control_requests_get_the_same_error_codes() {
     let dir = tempfile::tempdir().unwrap();
     let mut epoch = -1;
     let mut running: Option<(Client, JoinHandle<_>)> = None;
@@ -339,7 +339,7 @@ async fn a_controller_of_apache_kafka_gets_the_answers_that_it_knows() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn clients_wait_until_the_broker_knows_the_cluster() {
+async fn clients_wait_for_the_first_update_metadata() {
     let dir = tempfile::tempdir().unwrap();
     let mut starting = Starting::in_dir(dir.path(), 5).await;
     let mut client = starting.connect().await;
@@ -368,7 +368,7 @@ fn named(request: ApiVersionsRequest) -> ApiVersionsRequest {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn only_the_newest_controller_and_the_newest_registration_count() {
+async fn control_requests_with_stale_epochs_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let (mut told, broker) = Starting::told(dir.path()).await;
     let old_controller = UpdateMetadataRequest { controller_epoch: 2, ..cluster() };
@@ -419,7 +419,7 @@ async fn a_log_stays_until_the_controller_deletes_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn the_controller_hears_of_a_failed_directory() {
+async fn control_responses_report_a_failed_directory() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("data");
     std::fs::create_dir(&dir).unwrap();
@@ -448,7 +448,7 @@ async fn produce_to(client: &mut Client, topic: &str) -> i64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_version_of_each_api_can_be_refused() {
+async fn errors_can_be_injected_into_every_version_of_every_api() {
     let dir = tempfile::tempdir().unwrap();
     let (starting, broker) = Starting::told(dir.path()).await;
     crate::refusals::refuse_everything(broker.service(), protocol::versions::Listener::ZooKeeperBroker).await;

@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_suits_this_broker_is_forwarded() {
+    fn only_valid_config_changes_are_forwarded_to_the_controller() {
         let properties = [
             ("process.roles", "broker,controller"),
             ("node.id", "1"),

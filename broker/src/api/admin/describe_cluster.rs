@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broker_answers_for_brokers_only() {
+    fn broker_describes_only_broker_endpoints() {
         let metadata = MetadataCache::new(1, "cluster", "PLAINTEXT");
         let ask = |kind| DescribeClusterRequest::default().with_endpoint_type(kind);
         let answer = |kind| handle(&metadata, &Client::of_version(2), &ask(kind));

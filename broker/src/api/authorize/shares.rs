@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_that_is_named_twice_hides_its_topics_twice() {
+    fn unauthorized_topics_are_hidden_in_each_entry_of_a_duplicate_group() {
         let acl = Arc::new(AccessControlEntryRecord {
             resource_type: ResourceType::Group.code(),
             resource_name: "*".to_owned(),

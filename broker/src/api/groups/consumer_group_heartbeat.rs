@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_form_of_a_request() {
+    fn malformed_heartbeats_are_rejected() {
         let error = |request, version| {
             check(&request, version, &[Assignor::Range]).err().map(|refused| refused.error)
         };

@@ -120,7 +120,7 @@ fn replace(bytes: &Bytes, from: &str, to: &str) -> Bytes {
 
 /// All requests of one consumer, in order. The responses must have the same bytes as those of Apache Kafka.
 #[tokio::test(start_paused = true)]
-async fn answers_as_apache_kafka() {
+async fn consumer_responses_match_apache_kafka() {
     const THEIRS: &str = "g-classic-client-0822efe9-36ee-4cc1-bf2c-79fecaa6aabf";
     let groups = coordinator();
     let (version, request, expected) = sent::<JoinGroupRequest>(11, 0);
@@ -161,7 +161,7 @@ async fn answers_as_apache_kafka() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn administrators_are_answered_as_by_apache_kafka() {
+async fn admin_responses_match_apache_kafka() {
     let groups = coordinator();
     golden(&groups);
     let (version, request, expected) = sent::<OffsetCommitRequest>(8, 1);

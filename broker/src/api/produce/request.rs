@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_form_of_null_is_no_transactional_id() {
+    fn every_encoding_of_null_means_no_transactional_id() {
         let has_id = |version: i16, id: &[u8]| {
             // The key, the version, the correlation id and a client id of null, with no tags.
             let mut frame = [ApiKey::PRODUCE.to_be_bytes(), version.to_be_bytes()].concat();

@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_in_order_and_have_their_types() {
+    fn acknowledgements_must_be_ordered_and_have_valid_types() {
         let told = |batches: &[(i64, i64, &[i8])]| {
             let batch = |(first_offset, last_offset, types): &(i64, i64, &[i8])| AcknowledgementBatch {
                 first_offset: *first_offset,

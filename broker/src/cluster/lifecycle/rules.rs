@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registration_backs_off_and_ends() {
+    fn registration_backs_off_and_fails_on_a_timeout_or_a_fatal_error() {
         let (mut rules, mut now_ms) = (registering(), 0);
         for pause_ms in [10, 20, 40, 80, 160, 200, 200] {
             rules.step(registration(ErrorCode::DUPLICATE_BROKER_REGISTRATION), now_ms);
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_replaced_registration_is_made_again() {
+    fn broker_registers_again_only_if_its_registration_was_replaced() {
         let again = Some(LifecycleRequest::Registration { previous_epoch: -1 });
         for (known_epoch, request) in [(None, None), (Some(7), None), (Some(8), again)] {
             let mut rules = running();

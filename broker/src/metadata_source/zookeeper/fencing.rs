@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_senders_and_old_receivers_are_refused() {
+    fn stale_controller_and_broker_epochs_are_rejected() {
         let check = |controller_epoch, broker_epoch| {
             Stamp { is_kraft_controller: false, controller_epoch, broker_epoch }.check(5, 40)
         };
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_needs_a_new_epoch_and_a_log() {
+    fn leader_and_isr_needs_a_newer_leader_epoch_and_a_usable_log() {
         let (topic_id, other) = (Uuid::from_u128(1), Uuid::from_u128(2));
         let known = Some(ZkRole { topic_id, leader_epoch: 3 });
         let state = |leader_epoch| LeaderAndIsrPartitionState {
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_order_does_not_stop_a_replica() {
+    fn stop_replica_with_a_stale_leader_epoch_is_fenced() {
         let known = Some(ZkRole { topic_id: Uuid::nil(), leader_epoch: 3 });
         let check = |known, log, leader_epoch| {
             let state =
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_stays_in_its_log_directory() {
+    fn invalid_topic_names_and_partition_numbers_are_rejected() {
         assert_eq!(check_name("t", 0), Ok(()));
         assert!(
             [("../t", 0), ("", 0), ("t", -1), ("t", i32::MAX)]

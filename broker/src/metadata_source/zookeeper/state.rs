@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_delta_has_this_broker_and_the_configurations() {
+    fn first_delta_waits_for_this_brokers_registration_and_the_configs() {
         for observed_first in [true, false] {
             let mut broker = ZkState::new(1);
             let elsewhere = UpdateMetadataRequest { live_brokers: Vec::new(), ..shown(1, (0, 0), &[1]) };
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn the_access_control_entries_count_before_a_controller_is_heard() {
+    fn acls_take_effect_before_the_first_control_request() {
         let mut broker = ZkState::new(1);
         assert!(broker.observed().is_none());
         let entry = r#"{"version":1,"acls":[{"principal":"User:b","permissionType":"Allow","operation":"ClusterAction","host":"*"}]}"#;
@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_follows_the_metadata_only_within_its_leader_epoch() {
+    fn update_metadata_changes_a_replica_only_within_its_leader_epoch() {
         let mut broker = ZkState::new(1);
         broker.observe(&[]);
         broker.update_metadata(&shown(1, (3, 5), &[1, 2]));
@@ -491,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopped_replica_follows_nobody_until_its_next_role() {
+    fn stopped_replica_has_no_leader_until_the_next_leader_and_isr() {
         let mut broker = ZkState::new(1);
         broker.observe(&[]);
         broker.update_metadata(&shown(2, (3, 5), &[1, 2]));

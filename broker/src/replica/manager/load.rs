@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_may_have_the_only_copy_does_not_begin_anew() {
+    fn replica_that_may_have_the_only_copy_gets_no_new_log() {
         let may = |isr: &[i32], elr: &[i32], known: &[i32]| may_get_new_log(&state(isr, elr, known), 1);
         assert!(!may(&[1], &[], &[]));
         assert!(!may(&[1, 2], &[], &[]));
@@ -478,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_that_may_lead_has_the_only_copy() {
+    fn others_have_the_records_unless_this_is_the_last_electable_replica() {
         let others_have_records =
             |isr: &[i32], elr: &[i32], known: &[i32]| others_have_records(&state(isr, elr, known), 1);
         assert!(others_have_records(&[2, 3], &[], &[]));

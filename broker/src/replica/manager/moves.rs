@@ -604,7 +604,7 @@ mod tests {
 
     /// The records below offset 3 are deleted. They are in the same batch as the others.
     #[test]
-    fn the_new_directory_has_the_log_start_before_the_copy_replaces_the_log() {
+    fn move_checkpoints_the_log_start_before_the_copy_replaces_the_log() {
         let root = tempfile::tempdir().unwrap();
         let (manager, _inlets) = manager(root.path());
         apply(&manager, &mut metadata::image::MetadataImage::empty(), &topic(1, 0));
@@ -637,7 +637,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_in_which_another_thread_writes_for_long_does_not_have_the_log_starts() {
+    fn log_starts_are_reported_as_unwritten_while_the_checkpoint_lock_is_held() {
         let root = tempfile::tempdir().unwrap();
         let (manager, _inlets) = manager(root.path());
         let writing = manager.checkpoints.written[0].lock();

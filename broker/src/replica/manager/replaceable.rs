@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_that_may_lead_is_awaited() {
+    fn controller_waits_for_the_last_electable_replica() {
         let is_awaited = |leader: i32, isr: &[i32], elr: &[i32], last_known_elr: &[i32]| {
             let [isr, elr, last_known_elr] = [isr, elr, last_known_elr].map(<[i32]>::to_vec);
             let state = PartitionRegistration { leader, isr, elr, last_known_elr, ..Default::default() };
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_committed_record_is_in_one_of_enough_logs() {
+    fn number_of_other_replicas_needed_follows_from_min_isr() {
         let wanted =
             [((1, 1), None), ((3, 1), None), ((2, 2), Some(1)), ((3, 2), Some(2)), ((3, 9), Some(1))];
         for ((replicas, min_isr), enough) in wanted {

@@ -52,7 +52,7 @@ pub(super) fn apply(replicas: &ReplicaManager, image: &mut MetadataImage, record
 }
 
 #[test]
-fn checkpoints_pass_over_a_directory_that_does_not_respond() {
+fn checkpoints_skip_a_stalled_directory() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = manager(root.path());
     let _hangs = replicas.stall_detector().enter(1);
@@ -65,7 +65,7 @@ fn checkpoints_pass_over_a_directory_that_does_not_respond() {
 }
 
 #[test]
-fn a_thread_that_writes_elsewhere_counts_there() {
+fn hang_in_another_directory_is_attributed_to_that_directory() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = manager(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &topic(1, 0));
@@ -119,7 +119,7 @@ fn a_topic_neither_takes_nor_deletes_the_folder_of_one_that_differs_in_letter_ca
 }
 
 #[test]
-fn a_replica_is_made_when_the_topic_that_had_its_folder_has_gone() {
+fn replica_is_created_once_the_topic_with_a_clashing_name_is_deleted() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = manager_that_ignores_case(root.path());
     let mut image = MetadataImage::empty();
@@ -185,7 +185,7 @@ fn offsets_of_the_replica(replicas: &ReplicaManager) -> std::ops::Range<i64> {
 }
 
 #[test]
-fn a_stray_that_is_taken_back_keeps_its_log_start() {
+fn restored_stray_keeps_its_log_start_offset() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = with_a_stray(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &topic(1, 0));
@@ -193,7 +193,7 @@ fn a_stray_that_is_taken_back_keeps_its_log_start() {
 }
 
 #[test]
-fn a_compacted_stray_is_never_taken_back_once_the_partition_went_on_elsewhere() {
+fn compacted_stray_is_never_restored_after_another_broker_has_led() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, inlets) = with_a_stray(root.path());
     let [created, Record::Partition(alone)] = topic(1, 0) else { unreachable!() };

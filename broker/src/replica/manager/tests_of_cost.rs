@@ -59,7 +59,7 @@ fn on_disk(replicas: &ReplicaManager, kind: Checkpoint, name: &TopicPartition) -
 }
 
 #[test]
-fn checkpoints_follow_one_replica_without_a_visit_to_the_idle_ones() {
+fn checkpoint_writes_do_not_visit_idle_replicas() {
     let root = temp_dir();
     let (replicas, _inlets) = manager(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &wide_topic(1, 20, &[1]));
@@ -88,7 +88,7 @@ fn checkpoints_follow_one_replica_without_a_visit_to_the_idle_ones() {
 }
 
 #[test]
-fn a_leader_stays_active_until_its_followers_have_everything() {
+fn leader_stays_active_until_its_followers_have_caught_up() {
     let root = temp_dir();
     let (replicas, _inlets) = manager(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &wide_topic(1, 1, &[1, 2]));
@@ -103,7 +103,7 @@ fn a_leader_stays_active_until_its_followers_have_everything() {
 }
 
 #[test]
-fn a_deletion_writes_no_checkpoint_and_the_next_topic_of_its_name_gets_none_of_its_offsets() {
+fn deletion_writes_no_checkpoint_and_a_recreated_topic_inherits_no_offsets() {
     let root = temp_dir();
     let (replicas, _inlets) = manager(root.path());
     let mut image = MetadataImage::empty();
@@ -187,7 +187,7 @@ fn a_log_is_opened_and_checked_when_it_is_first_used() {
 }
 
 #[test]
-fn a_log_with_another_replica_is_checked_before_the_broker_registers() {
+fn replicated_log_is_checked_before_the_broker_registers() {
     let root = temp_dir();
     let image = stopped(root.path(), &[1, 2]);
     let dirs = [DirState::new(LogDir::open(root.path()).unwrap(), id_of_dir(0))];
@@ -201,7 +201,7 @@ fn a_log_with_another_replica_is_checked_before_the_broker_registers() {
 }
 
 #[test]
-fn an_unopened_log_follows_the_metadata() {
+fn metadata_changes_apply_to_unopened_logs() {
     let root = temp_dir();
     let mut image = stopped(root.path(), &[1]);
     let (replicas, _inlets) = start(root.path(), &image);
@@ -224,7 +224,7 @@ fn an_unopened_log_follows_the_metadata() {
 }
 
 #[test]
-fn an_unknown_format_in_an_unopened_log_fails_the_directory_and_stays_as_it_is() {
+fn unopened_log_in_an_unknown_format_fails_its_directory_and_is_not_modified() {
     let root = temp_dir();
     let image = stopped(root.path(), &[1]);
     let (replicas, _inlets) = start(root.path(), &image);
@@ -240,6 +240,6 @@ fn an_unknown_format_in_an_unopened_log_fails_the_directory_and_stays_as_it_is()
 
 /// With 100,000 partitions, each byte here costs a tenth of a megabyte.
 #[test]
-fn a_replica_is_small() {
+fn partition_struct_stays_within_its_size_budget() {
     assert!(size_of::<Partition>() <= 1040, "{} bytes", size_of::<Partition>());
 }

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shortage_lasts_until_its_own_replicas_are_there() {
+    fn replica_that_hit_the_open_file_limit_is_retried_until_it_opens() {
         let (topic, other) = (Uuid::from_u128(1), Uuid::from_u128(2));
         let too_many_files = std::io::Error::from_raw_os_error(24);
         let mut unavailable = Unavailable::default();

@@ -203,7 +203,7 @@ mod tests {
 
     /// The new leader has another record at offset 1. It deletes the record before this replica can compare it.
     #[test]
-    fn a_batch_below_the_log_start_of_a_new_leader_is_not_acknowledged() {
+    fn batch_below_a_new_leaders_log_start_is_not_treated_as_a_duplicate() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
         assert_eq!(produce(&partition, 7), (false, 0));
@@ -221,7 +221,7 @@ mod tests {
 
     /// This replica already follows this leader. So it has had every record, even if the record is deleted now.
     #[test]
-    fn producers_are_known_after_their_records_are_deleted() {
+    fn follower_keeps_producer_state_when_its_current_leader_deletes_records() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
         lead(&partition, 1, 1);
@@ -237,7 +237,7 @@ mod tests {
 
     /// The leader has deleted the records 0 to 3. It has 2 to 5 in one batch, and this replica has other records there.
     #[test]
-    fn a_log_that_the_leader_has_deleted_makes_room_for_a_whole_batch() {
+    fn follower_empties_its_log_for_a_batch_that_spans_the_leaders_log_start() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
         lead(&partition, 1, 1);
@@ -255,7 +255,7 @@ mod tests {
 
     /// The leader is below its `min.insync.replicas`, so it commits nothing before this replica has its log start.
     #[test]
-    fn a_log_start_within_the_first_batch_is_reached_while_nothing_is_committed() {
+    fn follower_reaches_a_mid_batch_log_start_without_a_new_commit() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
         lead(&partition, 2, 1);
@@ -272,7 +272,7 @@ mod tests {
 
     /// The leader has deleted the first nine records of a batch. The copy of the log begins with the whole batch.
     #[test]
-    fn a_log_start_within_the_first_batch_is_not_on_the_disk_before_the_checkpoint() {
+    fn mid_batch_log_start_is_durable_only_after_the_checkpoint() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
         lead(&partition, 2, 1);

@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_may_lack_records_that_others_have() {
+    fn leader_recovers_if_the_controller_may_not_know_of_its_loss() {
         let is_needed = |isr: &[i32], loss, is_zookeeper_mode| {
             Recovery::needed(&registration(&[2, 1], isr, 1), loss, is_zookeeper_mode, 0).is_some()
         };
@@ -284,7 +284,7 @@ mod tests {
 
     /// The record that adds the last new replica ends the reassignment. It removes replica 3, so it raises the leader epoch.
     #[test]
-    fn a_new_replica_is_complete_when_the_reassignment_ends() {
+    fn completed_reassignment_clears_the_loss_of_the_new_replica() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
         partition.lock().role = Role::None;
@@ -297,7 +297,7 @@ mod tests {
 
     /// The replica is still in the ISR from before its loss.
     #[test]
-    fn a_member_that_has_lost_records_is_not_complete_under_a_new_leader() {
+    fn leader_change_does_not_clear_the_loss_of_an_isr_member() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
         partition.lock().role = Role::None;
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn a_compacted_log_is_fetched_whole_unless_the_leader_may_count_on_its_prefix() {
+    fn compacted_log_with_a_hole_is_refetched_fully_unless_it_is_joining_the_isr() {
         let dir = tempfile::tempdir().unwrap();
         let partition = following_after_loss(dir.path(), 3);
         assert_eq!(repair_at_3(&partition, 4), Repair::Truncate(Truncation::FullyAndStartAt(0)));

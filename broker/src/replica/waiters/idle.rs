@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_tells_each_session_once_of_what_it_waits_for() {
+    fn idle_partition_notifies_each_session_once_of_its_own_event() {
         let (waiters, wait) = (Arc::new(Waiters::default()), Wait::for_bytes(100));
         let [consumer, follower] = [(); 2].map(|()| Arc::new(IdlePartitions::default()));
         let _places = [(&consumer, WaitsFor::Commits), (&follower, WaitsFor::Appends)]
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_place_does_not_take_a_new_one_with_it() {
+    fn dropping_a_stale_registration_keeps_the_new_one() {
         let (waiters, session) = (Arc::new(Waiters::default()), Arc::new(IdlePartitions::default()));
         let old = waiters.add_idle(&session, key(0), WaitsFor::Commits);
         waiters.wake_all();

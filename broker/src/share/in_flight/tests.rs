@@ -135,7 +135,7 @@ fn batch(first: i64, last: i64) -> FetchedBatch {
 
 /// Each line has a command and what must come of it. Empty lines begin a new partition.
 #[test]
-fn scripts() {
+fn scripted_commands_have_their_recorded_outcomes() {
     let script = include_str!("tests/scripts.txt");
     let log = || {
         let aborted = FetchedBatch { is_void: true, ..batch(15, 19) };
@@ -160,7 +160,7 @@ fn scripts() {
 }
 
 #[test]
-fn from_half_of_the_limit_on_each_delivery_has_half_as_many_records() {
+fn redeliveries_halve_in_size_after_half_the_delivery_limit() {
     let mut world = World::new(vec![batch(0, 15)]);
     world.records = InFlight::new(&world.kept, 0, Limits { deliveries: 6, ..LIMITS });
     let sizes = [(); 6].map(|()| {
@@ -172,7 +172,7 @@ fn from_half_of_the_limit_on_each_delivery_has_half_as_many_records() {
 }
 
 #[test]
-fn batches_are_joined_to_ranges() {
+fn acquired_batches_are_merged_into_ranges() {
     let batches: Vec<_> = (0..10).map(|at| batch(2 * at, 2 * at + 1)).collect();
     let lock = Lock { member: "a".into(), until_ms: LOCK_MS };
     let ranges = |range| {
@@ -185,7 +185,7 @@ fn batches_are_joined_to_ranges() {
 }
 
 #[test]
-fn a_released_record_beyond_the_limit_comes_again() {
+fn released_record_beyond_the_in_flight_limit_is_redelivered() {
     let mut world = World::new(vec![batch(0, 49)]);
     assert_eq!(world.run("fetch a 25"), "0-49x1 start=0 next=none");
     world.run("release a 22 22");
@@ -194,7 +194,7 @@ fn a_released_record_beyond_the_limit_comes_again() {
 }
 
 #[test]
-fn nobody_gets_a_long_gap() {
+fn long_offset_gap_is_skipped_instead_of_acquired() {
     let mut world = World::new(vec![batch(0, 0), batch(8_000, 8_001)]);
     assert_eq!(world.run("fetch a 10"), "0-0x1 start=0 next=1");
     world.run("accept a 0 0");
@@ -269,7 +269,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
-    fn every_record_is_processed_and_no_accepted_one_comes_again(
+    fn every_record_is_processed_and_no_accepted_record_is_redelivered(
         sizes in prop::collection::vec(1_i64..6, 1..8),
         steps in prop::collection::vec(step(), 0..80),
     ) {

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_knows_at_once() {
+    fn leader_trusts_its_high_watermark_at_once_if_all_replicas_are_in_sync() {
         let mut replicated = Replicated::default();
         let leader = View { is_leader: true, ..follower(Instant::now(), 0) };
         assert_eq!(replicated.update(leader), 100);
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_does_not_reach_the_controller_trusts_nothing_new() {
+    fn follower_trusts_no_new_high_watermark_without_controller_heartbeats() {
         let (mut replicated, start) = (Replicated::default(), Instant::now());
         assert_eq!([0, 2].map(|second| replicated.update(follower(start, second))), [NOTHING, 100]);
         assert_eq!(replicated.update(View { heartbeats: 3, ..follower(start, 200) }), 100);

@@ -107,14 +107,14 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_is_always_the_dirtiest_lets_the_others_have_their_turn() {
+    fn dirtiest_log_does_not_starve_the_others() {
         let (mut turns, now) = (Turns::default(), Instant::now());
         let taken: Vec<_> = (0..7).filter_map(|_| next(&mut turns, 3, now)).collect();
         assert_eq!(taken, [1, 2, 3, 1, 2, 3, 1]);
     }
 
     #[test]
-    fn a_log_that_fails_pauses_longer_each_time() {
+    fn failing_log_is_retried_with_exponential_backoff() {
         let (mut turns, now) = (Turns::default(), Instant::now());
         assert_eq!(turns.failed(id(1), SECOND, now), SECOND);
         assert_eq!([(); 2].map(|()| next(&mut turns, 2, now)), [Some(2); 2]);

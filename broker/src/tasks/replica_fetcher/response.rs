@@ -347,14 +347,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn logs_part_where_the_shorter_of_both_epochs_ends() {
+    fn logs_diverge_at_the_lower_end_offset_of_their_common_epoch() {
         assert_eq!(divergence_offset(Some((3, 50)), 60, 3, 40), 40, "the leader's epoch is shorter");
         assert_eq!(divergence_offset(Some((3, 50)), 60, 3, 70), 50, "the epoch of this log is shorter");
         assert_eq!(divergence_offset(Some((3, 80)), 60, 3, 70), 60, "never above the log end");
     }
 
     #[test]
-    fn an_epoch_that_this_log_lacks_ends_with_the_one_before() {
+    fn follower_without_the_leaders_epoch_truncates_to_its_previous_epoch() {
         assert_eq!(divergence_offset(Some((2, 30)), 60, 3, 40), 30);
         assert_eq!(divergence_offset(None, 60, 3, 40), 40);
         assert_eq!(divergence_offset(None, 20, 3, 40), 20);
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_of_later_epochs_and_cut_ones_are_left() {
+    fn partial_batches_and_batches_of_later_epochs_are_not_appended() {
         let records = [batch(1), batch(2), batch(3)].concat();
         let one = batch(1).len();
         assert_eq!(up_to_epoch(&records, 3), records);

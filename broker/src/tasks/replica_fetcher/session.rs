@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_names_only_what_changed() {
+    fn incremental_fetch_lists_only_changed_partitions() {
         let mut session = FollowerSession::default();
         let full = request(&mut session, &[(0, 5), (1, 6)]);
         assert_eq!(named(&full), (0, vec![(0, 5), (1, 6)], vec![]));
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_session_every_request_is_whole() {
+    fn every_fetch_is_full_without_a_session() {
         let mut session = FollowerSession::default();
         for _ in 0..2 {
             assert_eq!(named(&request(&mut session, &[(0, 5)])), (0, vec![(0, 5)], vec![]));
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_about_its_own_request() {
+    fn response_is_matched_with_the_positions_of_its_own_request() {
         let mut session = FollowerSession::default();
         request(&mut session, &[(0, 5)]);
         session.opened(77);

@@ -240,7 +240,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_request_goes_out_while_the_one_before_it_waits() {
+    async fn second_request_is_sent_while_the_first_is_in_flight() {
         let (overtaken, waits) = tokio::sync::oneshot::channel();
         let request = |answer| InFlight { answer, answered: None };
         let first = request(Box::pin(async { waits.await.map_err(|_| ClientError::Disconnected) }));
