@@ -131,14 +131,21 @@ fn handle_result<L: ReplicaLog>(proposal: &IsrProposal<L>, result: &PartitionRes
             partition.handle_isr_response(epoch, proposal.partition_epoch, None);
             true
         }
+        // The change was committed. The metadata with the new leader will arrive soon.
+        ErrorCode::NEW_LEADER_ELECTED => {
+            tracing::info!(
+                "{}: the new ISR completed a reassignment, and another broker now leads",
+                partition.name
+            );
+            true
+        }
         // The partition has changed since the proposal. The metadata with
         // this change will arrive soon, and it cancels the proposal.
         code @ (ErrorCode::FENCED_LEADER_EPOCH
         | ErrorCode::INVALID_UPDATE_VERSION
         | ErrorCode::INVALID_REQUEST
         | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
-        | ErrorCode::UNKNOWN_TOPIC_ID
-        | ErrorCode::NEW_LEADER_ELECTED) => {
+        | ErrorCode::UNKNOWN_TOPIC_ID) => {
             tracing::info!("{}: the controller refused the new ISR: {}", partition.name, code.name());
             true
         }
