@@ -1,8 +1,8 @@
-//! Starts and stops the components of a broker. The first line below is the startup, and the second the
-//! shutdown.
+//! Starts and stops the components of a broker.
 //!
-//!   bind listeners → open the logs → register → apply the metadata → be unfenced → load groups (short wait) → serve
-//!   leave the cluster → stop serving → flush and close the logs → write the clean shutdown markers
+//! - Startup: bind the listeners, open the logs, register, apply the metadata, wait to be unfenced, wait
+//!   briefly for the groups to load, and serve.
+//! - Shutdown: leave the cluster, stop serving, flush and close the logs, and write the clean shutdown markers.
 //!
 //! A broker with very many logs may open most of them while it serves (`replica/manager/unopened.rs`).
 //!
@@ -306,7 +306,7 @@ impl Broker {
         let OpenedLogs { settings_source, metadata, replicas, task_receivers, previous_epoch, backlog } =
             opened;
 
-        // The previous broker epoch means nothing to a controller whose metadata was restored from a backup.
+        // If the metadata was restored from a backup, register as after an unclean shutdown.
         let previous_epoch = if replicas.is_metadata_restored { -1 } else { previous_epoch };
         let probe = node.probe.clone();
 
@@ -318,7 +318,6 @@ impl Broker {
         );
 
         let settings = settings_source.broker(&MetadataImage::empty());
-
         probe.enter(Stage::Registering);
         let channel = node.channel.clone();
         let registering = Lifecycle::register(
@@ -330,9 +329,9 @@ impl Broker {
             previous_epoch,
         );
         let lifecycle = tokio::select! {
-        registered = registering => registered?,
-                    never = crate::cluster::lifecycle::report_waiting(config.node_id) => match never {},
-                };
+            registered = registering => registered?,
+            never = crate::cluster::lifecycle::report_waiting(config.node_id) => match never {},
+        };
         let lifecycle = begun.lifecycle.get_or_init(|| Arc::new(lifecycle)).clone();
 
         let (ctx, orders) = context(config, settings_source, metadata, replicas, &node, &lifecycle);
@@ -641,7 +640,6 @@ fn shares(
     let states = ShareCoordinator::new(share_state_config(&current), log, metadata.clone());
 
     let peers = || Peers::new(config.asker(), "share-states", settings.clone(), metadata.clone());
-
     let dependencies = share::Dependencies {
         dead_letter_queues: share::DeadLetterQueues::new(
             peers(),
@@ -701,10 +699,10 @@ fn start_background(
         retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let delta = tokio::select! {
-                            () = cancelled.cancelled() => return,
-                            delta = source.next() => delta,
-            _ = retry.tick(), if applier_ctx.replicas.needs_retry() => Some(applier::all(&applier_ctx)),
-                        };
+                () = cancelled.cancelled() => return,
+                delta = source.next() => delta,
+                _ = retry.tick(), if applier_ctx.replicas.needs_retry() => Some(applier::all(&applier_ctx)),
+            };
             let Some(delta) = delta else { return };
             applier::apply_aside(&applier_ctx, &delta).await;
         }

@@ -170,7 +170,7 @@ impl MetadataCache {
         self.is_zookeeper_mode() || version.is_directory_assignment_supported()
     }
 
-    /// Whether the controller tells this broker of its replicas, as in ZooKeeper mode.
+    /// Whether this broker gets its metadata from control requests, as in ZooKeeper mode.
     pub(crate) fn is_zookeeper_mode(&self) -> bool {
         self.controller.is_some()
     }

@@ -259,7 +259,8 @@ async fn serve(
         broker.stop().await;
     }
 
-    // The controller stops last, because the broker needs it to move its leaderships.
+    // The controller's listeners close last, because a quorum leader must still respond to its followers while
+    // it hands over its leadership.
     let left = stop_controller(&handle, member.as_ref()).await;
     controller_tasks.stop(STOP_GRACE).await;
 

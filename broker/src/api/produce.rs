@@ -217,8 +217,8 @@ impl Appending<'_> {
         // Authorization comes before the lookup, so that the error does not reveal whether the topic exists.
         if let Some(Permit::Forbidden(error)) = permit {
             result.error = error;
-            // Fault injection is discarding these records. Acknowledge them at the offset that they would
-            // have had.
+            // A code of NONE means that fault injection discards the records. They are acknowledged at the
+            // offset that they would have had.
             if !error.is_error()
                 && let Ok(partition) = find(ctx, topic, result.index)
             {

@@ -229,7 +229,7 @@ impl ReplicaManager {
         // Send under the lock, so that this order cannot arrive after the order for a later leader.
         if let Some(state) = partition.try_enter().filter(|state| state.role.is_follower()) {
             let leader = Some((state.leader, state.leader_epoch));
-            // The receiver is gone only while the node stops.
+            // The receiver is dropped only at shutdown.
             let _ =
                 self.task_senders.follow_orders.send(FollowOrder { partition: partition.clone(), leader });
         }

@@ -463,19 +463,18 @@ impl<L: ReplicaLog> Partition<L> {
                 Ok(Applied::Unchanged)
             }
             // The replica was just elected, or the controller has confirmed the end of its recovery.
-            _ => match Recovery::needed(
-                registration,
-                state.loss,
-                self.home.metadata.is_zookeeper_mode(),
-                now_ms,
-            ) {
-                Some(recovery) => {
+            _ => {
+                let is_zookeeper_mode = self.home.metadata.is_zookeeper_mode();
+                if let Some(recovery) = Recovery::needed(registration, state.loss, is_zookeeper_mode, now_ms)
+                {
                     self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
                     state.role = Role::Recovering(recovery);
-                    Ok(Applied::Recovers)
+                    return Ok(Applied::Recovers);
                 }
-                None => self.begin_to_lead(state, now_ms).map(|()| Applied::Leads),
-            },
+
+                self.begin_to_lead(state, now_ms)?;
+                Ok(Applied::Leads)
+            }
         }
     }
 
@@ -486,12 +485,12 @@ impl<L: ReplicaLog> Partition<L> {
             // Defer the write until the next append. An epoch without records matters only when several
             // replicas compare their logs after a crash.
             state.log.note_leader_epoch(state.leader_epoch, start);
-        } else {
-            match state.log.assign_leader_epoch(state.leader_epoch, start) {
-                // After a shortage of file descriptors or memory, the next append retries the write.
-                Err(error) if !is_shortage(&error) => return Err(error),
-                _ => {}
-            }
+        } else if let Err(error) = state.log.assign_leader_epoch(state.leader_epoch, start)
+            && !is_shortage(&error)
+        {
+            // Only a disk failure is fatal. After a shortage of file descriptors or memory, the next append
+            // retries the write.
+            return Err(error);
         }
 
         // This log is now the authoritative one, so any records that it lacks are given up.

@@ -148,7 +148,7 @@ impl ReplicaManager {
             Applied::Leads => Some(LeadershipChange { partition, leads: true, is_deleted: false }),
             Applied::Resigned => Some(LeadershipChange { partition, leads: false, is_deleted: false }),
             Applied::Recovers => {
-                // The receiver is gone only while the node stops.
+                // The receiver is dropped only at shutdown.
                 let _ = self.task_senders.recoveries.send(partition.clone());
                 Some(LeadershipChange { partition, leads: false, is_deleted: false })
             }
@@ -158,7 +158,7 @@ impl ReplicaManager {
     /// Tells the fetchers to follow the new leader, or to stop.
     fn follow(&self, partition: &Arc<Partition>, applied: Applied, state: &PartitionRegistration) {
         let Some(leader) = applied.leader_to_follow(state) else { return };
-        // The receiver is gone only while the node stops.
+        // The receiver is dropped only at shutdown.
         let _ = self.task_senders.follow_orders.send(FollowOrder { partition: partition.clone(), leader });
     }
 
@@ -190,7 +190,7 @@ impl ReplicaManager {
             partition: partition.name.partition,
             dir: directory::LOST,
         };
-        // The receiver is gone only while the node stops.
+        // The receiver is dropped only at shutdown.
         let _ = self.task_senders.assignments.send(assignment);
     }
 

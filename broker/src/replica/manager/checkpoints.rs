@@ -245,12 +245,12 @@ impl Writer<'_> {
             return Some(());
         }
 
-        // Merge the changes into the cached offsets only after the write has succeeded.
         let offsets = file.offsets.get_or_insert_default();
         let unchanged = offsets.iter().filter(|(name, _)| !file.changes.contains_key(*name));
         let changed = file.changes.iter().filter_map(|(name, offset)| Some((name, offset.as_ref()?)));
         self.replace(unchanged.chain(changed))?;
 
+        // Merge the changes into the cached offsets only now that the write has succeeded.
         for (name, offset) in std::mem::take(&mut file.changes) {
             if self.kind == Checkpoint::LogStart
                 && let Some(partition) = self.replicas.hosted_as(&name).filter(|p| p.log_dir() == self.at)

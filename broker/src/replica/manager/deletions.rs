@@ -125,7 +125,7 @@ impl ReplicaManager {
             is_deleted: true,
         });
         let order = FollowOrder { partition: partition.clone(), leader: None };
-        // The receiver is gone only while the node stops.
+        // The receiver is dropped only at shutdown.
         let _ = self.task_senders.follow_orders.send(order);
         self.elsewhere.take_over(partition.traffic.counts());
 

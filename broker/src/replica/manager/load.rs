@@ -343,7 +343,6 @@ fn open(closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(FoundLog, bool),
     let _wait = DiskWait::at(path);
     let topic_id = read_partition_metadata(path)?;
     let (mut log, report) = Log::open(path, config.clone(), *args)?;
-
     log_damage(name, log.log_end_offset(), &report);
 
     let high_watermark = log.high_watermark();

@@ -368,7 +368,7 @@ impl ReplicaManager {
             Entry::Occupied(_) => return self.mark_folder_deleted(&partition.name, to, path, 0),
         }
 
-        // The receiver is gone only while the node stops. The next start finds the copy.
+        // The receiver is dropped only at shutdown. The next start finds the copy.
         let _ = self.task_senders.moves.send(started);
     }
 

@@ -96,7 +96,7 @@ pub(crate) fn channels() -> (TaskSenders, TaskReceivers) {
 impl ReplicaManager {
     /// Tells the background task to remove a file or folder after `delay_ms`.
     pub(crate) fn remove_later(&self, path: PathBuf, delay_ms: i64) {
-        // The receiver is gone only while the node stops. The next start removes the path.
+        // The receiver is dropped only at shutdown. The next start removes the path.
         let _ = self.task_senders.removed.send(Removal::After(path, delay_ms));
     }
 
@@ -114,7 +114,7 @@ impl ReplicaManager {
 
     /// Sends a new ISR to the controller.
     pub(crate) fn propose_isr(&self, proposal: IsrProposal) {
-        // The receiver is gone only while the node stops. The next leader sends its own proposals.
+        // The receiver is dropped only at shutdown. The next leader sends its own proposals.
         let _ = self.task_senders.isr_proposals.send(proposal);
     }
 }
