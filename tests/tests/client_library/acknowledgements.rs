@@ -1,4 +1,4 @@
-//! The acknowledgements of a share consumer reach the broker, whatever happens in between.
+//! The acknowledgements of a share consumer reach the broker despite rebalances, errors and slow brokers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -61,7 +61,7 @@ async fn poll(consumer: &mut ShareConsumer) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn acknowledgements_outlast_the_assignment() {
+async fn acknowledgements_are_sent_after_their_partition_is_revoked() {
     for brokers in ["1", "2"] {
         let (scene, mut consumer) = Scene::new(brokers, &[("fetch.max.wait.ms", "20")]).await;
         let _other = scene.client.share_consumer(["jobs"]).unwrap();
@@ -79,7 +79,7 @@ async fn acknowledgements_outlast_the_assignment() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn acknowledgements_need_no_further_call() {
+async fn acknowledgements_are_sent_without_another_poll() {
     let (scene, mut consumer) = Scene::new("1", &[("fetch.max.wait.ms", "600000")]).await;
     consumer.acknowledge(&scene.records[0], Accept);
     scene.wait_for_lag(5);
@@ -90,7 +90,7 @@ async fn acknowledgements_need_no_further_call() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refused_acknowledgement_takes_no_others_with_it() {
+async fn a_rejected_acknowledgement_does_not_fail_the_others() {
     let (scene, mut consumer) = Scene::new("1", &[]).await;
     consumer.acknowledge(&scene.records[1], Accept);
     scene.wait_for_lag(5);

@@ -1,4 +1,4 @@
-//! The calls of administrators.
+//! The admin client: topics, configurations, groups, ACLs, quotas and the cluster.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -47,7 +47,7 @@ async fn topics_are_created_described_grown_and_deleted() {
 }
 
 #[tokio::test]
-async fn configurations_are_changed_key_by_key() {
+async fn configurations_can_be_altered_incrementally() {
     let (_node, client) = node();
     create(&client, "orders", 1).await;
     let admin = client.admin();
@@ -73,7 +73,7 @@ async fn configurations_are_changed_key_by_key() {
 }
 
 #[tokio::test]
-async fn a_group_without_members_keeps_its_offsets() {
+async fn offsets_of_an_empty_group_can_be_altered_and_deleted() {
     let (_node, client) = node();
     create(&client, "orders", 2).await;
     let admin = client.admin();
@@ -123,7 +123,7 @@ async fn the_cluster_and_its_replicas_are_described() {
 }
 
 #[tokio::test]
-async fn any_request_can_be_sent() {
+async fn raw_requests_can_be_sent_through_the_client() {
     use client::messages::describe_quorum_request::{PartitionData, TopicData};
     let (_node, client) = node();
     let topic = TopicData::default()
@@ -135,7 +135,7 @@ async fn any_request_can_be_sent() {
 }
 
 #[tokio::test]
-async fn a_typo_is_answered_soon_and_a_dead_bootstrap_address_does_no_harm() {
+async fn unknown_topic_fails_quickly_despite_a_dead_bootstrap_address() {
     let (node, _) = node();
     let [dead] = minikafka_tests::node::ports::free_ports();
     let servers = format!("127.0.0.1:{dead},{}", node.bootstrap());
@@ -150,7 +150,7 @@ async fn a_typo_is_answered_soon_and_a_dead_bootstrap_address_does_no_harm() {
 }
 
 #[tokio::test]
-async fn a_call_waits_for_a_node_that_is_starting_again() {
+async fn a_call_is_retried_while_the_broker_restarts() {
     let (mut node, _) = node();
     // Apache Kafka may need more than a minute on a busy machine.
     let patient = Client::builder().default_api_timeout(Duration::from_secs(300));
@@ -167,7 +167,7 @@ async fn a_call_waits_for_a_node_that_is_starting_again() {
 }
 
 #[tokio::test]
-async fn a_call_ends_in_time_and_names_who_did_not_answer() {
+async fn a_timeout_error_names_the_unreachable_address() {
     let [dead] = minikafka_tests::node::ports::free_ports::<1>();
     let address = format!("127.0.0.1:{dead}");
     let client = Client::builder().bootstrap_servers(&*address).default_api_timeout(Duration::from_secs(2));
@@ -184,7 +184,7 @@ pub(crate) async fn until(is_so: impl AsyncFn() -> bool) {
 }
 
 #[tokio::test]
-async fn rights_quotas_and_passwords_are_kept() {
+async fn acls_quotas_and_scram_credentials_can_be_managed() {
     let extra = [
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("super.users", "User:ANONYMOUS"),

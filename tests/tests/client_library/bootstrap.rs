@@ -6,7 +6,7 @@ use minikafka_tests::node::{Target, WAIT_TIMEOUT};
 use tokio::time::timeout;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn everything_works_after_the_bootstrap_broker_is_gone() {
+async fn clients_keep_working_after_the_bootstrap_broker_dies() {
     let mut cluster = Cluster::start(Target::from_env(), &[Role::Combined, Role::Broker], Mode::KRAFT, &[]);
     for topic in ["orders", "__consumer_offsets"] {
         cluster.create_assigned(1, topic, &[&[1]]);

@@ -67,7 +67,7 @@ pub(super) async fn settle(members: &mut [&mut Consumer], partitions: usize) -> 
 }
 
 #[tokio::test]
-async fn a_consumer_seeks_pauses_and_goes_on() {
+async fn a_consumer_can_seek_pause_and_resume() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     send(&client, "orders", 0..100).await;
@@ -94,7 +94,7 @@ async fn a_consumer_seeks_pauses_and_goes_on() {
 }
 
 #[tokio::test]
-async fn a_dropped_call_loses_nothing() {
+async fn cancelling_recv_loses_no_records() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     let mut consumer = builder(&node, "").build().unwrap().consumer().unwrap();
@@ -111,7 +111,7 @@ async fn a_dropped_call_loses_nothing() {
 }
 
 #[tokio::test]
-async fn a_group_goes_on_where_it_was() {
+async fn a_new_member_resumes_at_the_committed_offset() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     send(&client, "orders", 0..100).await;
@@ -130,7 +130,7 @@ async fn a_group_goes_on_where_it_was() {
 }
 
 #[tokio::test]
-async fn members_share_the_partitions_with_each_strategy() {
+async fn every_assignment_strategy_spreads_partitions_evenly() {
     let (node, client) = node();
     for strategy in ["range", "roundrobin", "sticky", "cooperative-sticky"] {
         create(&client, strategy, 4).await;
@@ -154,7 +154,7 @@ async fn members_share_the_partitions_with_each_strategy() {
 }
 
 #[tokio::test]
-async fn who_takes_over_a_partition_goes_on_where_the_other_was() {
+async fn a_rebalance_does_not_redeliver_consumed_records() {
     let (node, client) = node();
     for strategy in ["range", "cooperative-sticky"] {
         create(&client, strategy, 4).await;
@@ -171,7 +171,7 @@ async fn who_takes_over_a_partition_goes_on_where_the_other_was() {
 }
 
 #[tokio::test]
-async fn commits_by_hand_go_on_during_a_rebalance() {
+async fn manual_commits_succeed_during_a_cooperative_rebalance() {
     let (node, client) = node();
     create(&client, "orders", 4).await;
     let builder = builder(&node, "billing").enable_auto_commit(false);
@@ -202,7 +202,7 @@ async fn commits_by_hand_go_on_during_a_rebalance() {
 }
 
 #[tokio::test]
-async fn the_last_of_subscribe_and_assign_counts() {
+async fn subscribe_and_assign_replace_each_other() {
     let (node, client) = node();
     create(&client, "orders", 2).await;
     send(&client, "orders", 0..20).await;
@@ -226,7 +226,7 @@ async fn the_last_of_subscribe_and_assign_counts() {
 }
 
 #[tokio::test]
-async fn who_does_not_poll_loses_the_partitions_and_gets_them_back() {
+async fn a_member_that_exceeds_max_poll_interval_loses_its_partitions_until_it_polls() {
     let (node, client) = node();
     create(&client, "orders", 2).await;
     let builder = builder(&node, "billing").max_poll_interval(Duration::from_millis(700));
@@ -240,7 +240,7 @@ async fn who_does_not_poll_loses_the_partitions_and_gets_them_back() {
 }
 
 #[tokio::test]
-async fn without_a_valid_offset_the_configuration_decides() {
+async fn an_out_of_range_position_follows_auto_offset_reset() {
     let (node, client) = node();
     client.admin().create_topics(&[NewTopic::new("orders", 1, 1)]).await.unwrap().all().unwrap();
     send(&client, "orders", 0..10).await;
@@ -263,7 +263,7 @@ async fn without_a_valid_offset_the_configuration_decides() {
 }
 
 #[tokio::test]
-async fn a_partition_that_is_newer_than_the_metadata_is_found() {
+async fn assigning_an_unknown_partition_refreshes_the_metadata() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     let reader = builder(&node, "").build().unwrap();

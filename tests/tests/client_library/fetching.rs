@@ -1,4 +1,4 @@
-//! How records come to a consumer: sessions with many partitions, and replicas near by.
+//! How a consumer fetches: fetch sessions with many partitions, and fetching from a follower in the same rack.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::consumer::{SOON, read, send};
 use super::{client_of, create, node};
 
 #[tokio::test]
-async fn a_session_survives_pauses_seeks_and_a_restart() {
+async fn fetch_sessions_handle_pauses_seeks_and_a_broker_restart() {
     let (mut node, client) = node();
     create(&client, "orders", 20).await;
     let mut consumer = client.consumer().unwrap();
@@ -92,7 +92,7 @@ async fn a_consumer_reads_from_the_replica_in_its_rack() {
 }
 
 #[tokio::test]
-async fn a_partition_without_a_leader_does_not_hold_up_the_others() {
+async fn a_leaderless_partition_does_not_block_the_others() {
     let cluster = tokio::task::spawn_blocking(|| {
         let mut cluster = racks();
         cluster.create_assigned(1, "orders", &[&[1], &[2], &[3]]);
@@ -112,7 +112,7 @@ async fn a_partition_without_a_leader_does_not_hold_up_the_others() {
 }
 
 #[tokio::test]
-async fn a_topic_that_was_made_again_is_read_once() {
+async fn a_recreated_topic_is_read_without_duplicates() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     let reader = client_of(&node);

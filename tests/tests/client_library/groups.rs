@@ -1,4 +1,5 @@
-//! Groups of both protocols: who reads what, patterns, fixed members, and listeners.
+//! Consumer groups with the classic and the consumer protocol: assignments, patterns, static members and rebalance
+//! listeners.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -46,7 +47,7 @@ fn member(builder: ClientBuilder, topic: &str) -> Consumer {
 }
 
 #[tokio::test]
-async fn the_coordinator_shares_partitions_out() {
+async fn server_side_assignors_rebalance_without_redelivery() {
     let (node, client) = node();
     for assignor in ["", "range"] {
         let topic = format!("orders-{assignor}");
@@ -76,7 +77,7 @@ async fn the_coordinator_shares_partitions_out() {
 }
 
 #[tokio::test]
-async fn offsets_go_with_the_epoch_of_the_member() {
+async fn commits_succeed_while_the_member_epoch_changes() {
     let (node, client) = node();
     create(&client, "orders", 4).await;
     let builder = builder(&node, GroupProtocol::Consumer, "billing").enable_auto_commit(false);
@@ -100,7 +101,7 @@ async fn offsets_go_with_the_epoch_of_the_member() {
 }
 
 #[tokio::test]
-async fn a_fixed_member_gets_its_partitions_back() {
+async fn a_static_member_gets_its_partitions_back_after_a_restart() {
     let (node, client) = node();
     for protocol in PROTOCOLS {
         let group = format!("{protocol:?}");
@@ -118,7 +119,7 @@ async fn a_fixed_member_gets_its_partitions_back() {
 }
 
 #[tokio::test]
-async fn who_does_not_poll_loses_the_partitions_of_both_protocols() {
+async fn max_poll_interval_is_enforced_with_both_protocols() {
     let (node, client) = node();
     for protocol in PROTOCOLS {
         let group = format!("{protocol:?}");
@@ -132,7 +133,7 @@ async fn who_does_not_poll_loses_the_partitions_of_both_protocols() {
 }
 
 #[tokio::test]
-async fn a_pattern_finds_old_and_new_topics() {
+async fn a_pattern_subscription_matches_existing_and_new_topics() {
     let (node, client) = node();
     for (protocol, prefix) in PROTOCOLS.into_iter().zip(["old", "new"]) {
         create(&client, &format!("{prefix}-eu"), 1).await;
@@ -189,7 +190,7 @@ impl RebalanceListener for Diary {
 }
 
 #[tokio::test]
-async fn a_listener_commits_before_others_get_its_partitions() {
+async fn a_rebalance_waits_for_the_revoked_callback() {
     let (node, client) = node();
     for protocol in PROTOCOLS {
         let group = format!("{protocol:?}");
@@ -221,7 +222,7 @@ async fn a_listener_commits_before_others_get_its_partitions() {
 }
 
 #[tokio::test]
-async fn a_listener_chooses_the_start_and_hears_of_lost_partitions() {
+async fn a_rebalance_listener_can_seek_and_is_notified_of_lost_partitions() {
     let (node, client) = node();
     for protocol in PROTOCOLS {
         let group = format!("{protocol:?}");
@@ -245,7 +246,7 @@ async fn a_listener_chooses_the_start_and_hears_of_lost_partitions() {
 }
 
 #[tokio::test]
-async fn a_member_outlasts_a_cluster_that_is_away() {
+async fn a_member_keeps_retrying_its_join_while_the_cluster_is_down() {
     let (mut node, client) = node();
     create(&client, "orders", 1).await;
     send(&client, "orders", 0..1).await;
@@ -260,7 +261,7 @@ async fn a_member_outlasts_a_cluster_that_is_away() {
 }
 
 #[tokio::test]
-async fn a_member_leaves_a_silent_coordinator_for_the_next_one() {
+async fn a_member_moves_to_the_new_coordinator_when_the_old_one_hangs() {
     let extra = [
         ("broker.session.timeout.ms", "2000"),
         ("broker.heartbeat.interval.ms", "200"),
@@ -288,7 +289,7 @@ async fn a_member_leaves_a_silent_coordinator_for_the_next_one() {
 }
 
 #[tokio::test]
-async fn who_unsubscribes_need_not_poll_to_free_the_partitions() {
+async fn unsubscribe_releases_partitions_without_another_poll() {
     let (node, client) = node();
     for protocol in PROTOCOLS {
         let group = format!("{protocol:?}");

@@ -38,7 +38,7 @@ async fn delete(client: &Client) {
 }
 
 #[tokio::test]
-async fn a_round_leaves_out_a_partition_without_a_leader() {
+async fn round_robin_partitioner_skips_leaderless_partitions() {
     let cluster = tokio::task::spawn_blocking(|| {
         let mut cluster =
             Cluster::start(Target::from_env(), &[Role::Combined, Role::Broker], Mode::KRAFT, &[]);
@@ -65,7 +65,7 @@ impl RebalanceListener for Revoked {
 }
 
 #[tokio::test]
-async fn consumers_close_in_time_without_their_broker() {
+async fn close_times_out_when_the_broker_is_down() {
     let mut node = Node::fresh(Target::from_env(), &QUICK_HEARTBEATS);
     let client = client_of(&node);
     create(&client, "orders", 1).await;
@@ -86,7 +86,7 @@ async fn consumers_close_in_time_without_their_broker() {
 }
 
 #[tokio::test]
-async fn a_producer_makes_a_deleted_topic_again() {
+async fn a_producer_auto_creates_a_deleted_topic_again() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     let producer = builder(&node, "").delivery_timeout(SOON).build().unwrap().producer().unwrap();
@@ -102,7 +102,7 @@ async fn a_producer_makes_a_deleted_topic_again() {
 }
 
 #[tokio::test]
-async fn a_group_reads_all_partitions_of_a_topic_that_was_made_again() {
+async fn a_group_reads_all_partitions_of_a_recreated_topic() {
     let node = Node::fresh(Target::from_env(), &QUICK_HEARTBEATS);
     let client = client_of(&node);
     create(&client, "orders", 1).await;
@@ -126,7 +126,7 @@ async fn a_group_reads_all_partitions_of_a_topic_that_was_made_again() {
 }
 
 #[tokio::test]
-async fn commits_carry_the_epoch_of_the_leader() {
+async fn commits_include_the_leader_epoch() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     send(&client, "orders", 0..3).await;
@@ -148,7 +148,7 @@ async fn commits_carry_the_epoch_of_the_leader() {
 }
 
 #[tokio::test]
-async fn a_corrupt_batch_is_an_error_after_the_records_before_it() {
+async fn records_before_a_corrupt_batch_are_delivered_before_the_error() {
     let (node, client) = node();
     let topic = client::NewTopic::new("orders", 1, 1).config("segment.ms", "5500");
     client.admin().create_topics(&[topic]).await.unwrap().all().unwrap();

@@ -1,4 +1,4 @@
-//! The Rust client library with a real node: ours, or Apache Kafka with `MINIKAFKA_TEST_TARGET=apache`.
+//! The Rust client library against a real node: minikafka, or Apache Kafka with `MINIKAFKA_TEST_TARGET=apache`.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 mod acknowledgements;

@@ -13,7 +13,7 @@ fn producer(node: &minikafka_tests::node::Node, key: &str, value: &str) -> clien
 }
 
 #[tokio::test]
-async fn each_codec_carries_keys_values_and_headers() {
+async fn every_codec_preserves_keys_values_and_headers() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     for (at, codec) in Codec::ALL.into_iter().enumerate() {
@@ -55,7 +55,7 @@ async fn records_go_to_the_partition_of_their_key_in_order() {
 }
 
 #[tokio::test]
-async fn a_program_can_choose_the_partitions() {
+async fn custom_partitioner_and_explicit_partition_are_respected() {
     let (node, client) = node();
     create(&client, "orders", 4).await;
     let last = Partitioner::Custom(Arc::new(|_, _, _, partitions| partitions - 1));
@@ -70,7 +70,7 @@ async fn a_program_can_choose_the_partitions() {
 }
 
 #[tokio::test]
-async fn new_partitions_get_records_too() {
+async fn a_metadata_refresh_picks_up_added_partitions() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     let producer = producer(&node, "metadata.max.age.ms", "50");
@@ -86,7 +86,7 @@ async fn new_partitions_get_records_too() {
 }
 
 #[tokio::test]
-async fn a_restart_of_the_node_neither_loses_nor_repeats_nor_reorders() {
+async fn a_broker_restart_does_not_lose_duplicate_or_reorder_records() {
     let (mut node, client) = node();
     create(&client, "orders", 1).await;
     let producer = client.producer().unwrap();
@@ -114,7 +114,7 @@ async fn a_restart_of_the_node_neither_loses_nor_repeats_nor_reorders() {
 }
 
 #[tokio::test]
-async fn a_full_buffer_holds_the_caller_and_a_refusal_reaches_him() {
+async fn a_full_buffer_blocks_send_and_oversized_records_fail() {
     let (node, client) = node();
     let small = client::NewTopic::new("small", 1, 1).config("max.message.bytes", "1000");
     client.admin().create_topics(&[small]).await.unwrap().all().unwrap();
@@ -167,7 +167,7 @@ async fn a_batch_that_is_too_large_is_split() {
 }
 
 #[tokio::test]
-async fn each_level_of_acknowledgement_writes() {
+async fn records_are_written_with_every_acks_setting() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     for (acks, offset) in [("all", Some(0)), ("1", Some(1)), ("0", None)] {
@@ -179,7 +179,7 @@ async fn each_level_of_acknowledgement_writes() {
 }
 
 #[tokio::test]
-async fn new_partitions_are_used_whoever_has_found_them() {
+async fn added_partitions_found_by_one_producer_are_used_by_the_others() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     let builder = Client::builder().bootstrap_servers(node.bootstrap()).partitioner(Partitioner::RoundRobin);
@@ -196,7 +196,7 @@ async fn new_partitions_are_used_whoever_has_found_them() {
 }
 
 #[tokio::test]
-async fn many_batches_without_acknowledgement_all_arrive() {
+async fn all_batches_arrive_with_acks_0() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     let (producer, value) = (producer(&node, "acks", "0"), vec![7u8; 10_000]);
@@ -226,11 +226,11 @@ async fn failures_with_a_frozen_node(settings: &[(&str, &str)], count: usize) ->
 }
 
 #[tokio::test]
-async fn records_without_acknowledgement_do_not_wait_for_ever() {
+async fn delivery_timeout_applies_with_acks_0() {
     assert!(failures_with_a_frozen_node(&[("acks", "0"), ("request.timeout.ms", "1000")], 300).await > 0);
 }
 
 #[tokio::test]
-async fn the_time_of_a_record_also_ends_while_it_is_on_its_way() {
+async fn delivery_timeout_applies_to_batches_in_flight() {
     assert_eq!(failures_with_a_frozen_node(&[("request.timeout.ms", "60000")], 8).await, 8);
 }

@@ -1,4 +1,4 @@
-//! What the keys of Java's clients do, in programs and in the files of tools.
+//! The effect of the Java client's properties, both in the library and in the configuration files of the tools.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ fn builder(node: &Node) -> ClientBuilder {
 }
 
 #[tokio::test]
-async fn without_retries_nothing_is_sent_twice() {
+async fn requests_are_not_resent_when_retries_is_0() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     let once = builder(&node).retries(0u32).request_timeout(Duration::from_secs(1)).build().unwrap();
@@ -35,7 +35,7 @@ async fn without_retries_nothing_is_sent_twice() {
 }
 
 #[tokio::test]
-async fn a_consumer_creates_its_topic_only_if_it_may() {
+async fn a_consumer_creates_its_topic_only_with_allow_auto_create_topics() {
     let (node, client) = node();
     let mut consumers = [("refused", false), ("allowed", true)].map(|(topic, may)| {
         let builder = builder(&node).group_id(topic).allow_auto_create_topics(may);
@@ -55,7 +55,7 @@ async fn a_consumer_creates_its_topic_only_if_it_may() {
 }
 
 #[tokio::test]
-async fn a_record_waits_for_its_topic_as_long_as_it_may_block() {
+async fn send_to_a_missing_topic_times_out_after_max_block() {
     let node = Node::fresh(Target::from_env(), &[("auto.create.topics.enable", "false")]);
     let builder =
         builder(&node).max_block(Duration::from_millis(2300)).retry_backoff_max(Duration::from_millis(100));
@@ -64,7 +64,7 @@ async fn a_record_waits_for_its_topic_as_long_as_it_may_block() {
 }
 
 #[tokio::test]
-async fn many_configurations_are_described_in_their_order() {
+async fn describe_configs_keeps_the_order_of_many_resources() {
     let (node, client) = node();
     create(&client, "t-1500", 1).await;
     let resources: Vec<_> = (0..2100).map(|number| client::Resource::Topic(format!("t-{number}"))).collect();
@@ -82,7 +82,7 @@ fn run(tool: &str, address: &str, words: &str, text: &str) -> Ran {
 }
 
 #[test]
-fn a_tool_names_the_keys_that_it_leaves_out() {
+fn a_tool_warns_about_ignored_properties() {
     let node = Node::fresh(Target::Ours, &[]);
     let text = "client.di=me\nsasl.password=swordfish\ninterceptor.classes=a.Mine\nkey.serializer=a.Mine\n";
     let listed = run("kafka-topics", &node.bootstrap(), "--list --command-config", text);
@@ -95,7 +95,7 @@ fn a_tool_names_the_keys_that_it_leaves_out() {
 }
 
 #[test]
-fn a_tool_names_the_protocol_that_a_listener_needs() {
+fn a_tool_suggests_the_security_protocol_that_the_listener_needs() {
     let (authority, [tls, sasl, both]) = (Authority::new(), free_ports());
     let mut node = Node::prepared(Target::from_env(), &[]);
     let [tls, sasl, both] = [tls, sasl, both].map(|port| format!("localhost:{port}"));

@@ -60,7 +60,7 @@ async fn committed(client: &Client, topic: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn records_count_together_or_not_at_all() {
+async fn a_transaction_commits_or_aborts_all_its_records() {
     let node = Node::fresh(Target::from_env(), &[]);
     let reader = client(&node, "");
     create(&reader, "a", 1).await;
@@ -89,7 +89,7 @@ async fn records_count_together_or_not_at_all() {
 }
 
 #[tokio::test]
-async fn a_later_producer_replaces_the_earlier_one() {
+async fn a_new_producer_fences_the_old_one() {
     let node = Node::fresh(Target::from_env(), &[]);
     let reader = client(&node, "");
     create(&reader, "a", 1).await;
@@ -107,7 +107,7 @@ async fn a_later_producer_replaces_the_earlier_one() {
 }
 
 #[tokio::test]
-async fn offsets_belong_to_the_transaction() {
+async fn offsets_are_committed_and_aborted_with_their_transaction() {
     let node = Node::fresh(Target::from_env(), &[]);
     let reader = client(&node, "");
     create(&reader, "a", 1).await;
@@ -139,7 +139,7 @@ async fn offsets_belong_to_the_transaction() {
 }
 
 #[tokio::test]
-async fn who_takes_over_waits_for_offsets_of_an_open_transaction() {
+async fn a_consumer_waits_for_offsets_that_are_pending_in_a_transaction() {
     let node = Node::fresh(Target::from_env(), &[]);
     let reader = Client::builder().bootstrap_servers(node.bootstrap()).group_id("g");
     let reader = reader.set("auto.offset.reset", "earliest").unwrap().build().unwrap();
@@ -161,7 +161,7 @@ async fn who_takes_over_waits_for_offsets_of_an_open_transaction() {
 }
 
 #[tokio::test]
-async fn many_partitions_and_batches_are_one_transaction() {
+async fn a_transaction_can_span_many_partitions_and_batches() {
     let node = Node::fresh(Target::from_env(), &[]);
     let reader = client(&node, "");
     create(&reader, "many", 20).await;

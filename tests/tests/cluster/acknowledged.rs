@@ -1,5 +1,5 @@
-//! Acknowledged records must survive: while leaderships move to another broker and back, while logs are damaged or cut
-//! during a node's downtime, and while disks are replaced.
+//! Acknowledged records must survive leader changes, logs that are damaged or truncated while their broker is down, and
+//! replaced disks.
 
 use std::fs;
 use std::path::Path;
@@ -105,7 +105,7 @@ fn delete_records(cluster: &Cluster, leader: usize, topic: &str, offset: i64) {
 }
 
 #[test]
-fn deleted_records_stay_away_after_a_crash() {
+fn deleted_records_do_not_reappear_after_a_crash() {
     let mut cluster = cluster(&[]);
     cluster.create_assigned(2, "t", &[&[2, 3]]);
     cluster.wait_partition(2, "t", 0, |view| view.isr == [2, 3]);
@@ -122,10 +122,10 @@ fn deleted_records_stay_away_after_a_crash() {
     assert_eq!(cluster.wire(leader).log_start("t", 0).expect("an answer to ListOffsets"), 2);
 }
 
-/// The leader accepted writes alone and then restarted, so it does not know what is committed. Its only follower comes
-/// back without its disk, and the log no longer starts at 0.
+/// The leader accepts writes as the only member of the ISR and then restarts, so it does not know the high watermark.
+/// Its only follower returns with an empty disk, and the leader's log start offset is above 0.
 #[test]
-fn a_replaced_broker_rejoins() {
+fn a_follower_with_an_empty_disk_rejoins_the_isr() {
     let mut cluster = cluster(&[("min.insync.replicas", "2"), ("broker.session.timeout.ms", "2000")]);
     cluster.create_assigned(2, "t", &[&[2, 3]]);
     cluster.wait_partition(2, "t", 0, |view| view.isr == [2, 3]);
@@ -164,7 +164,7 @@ fn zero(cluster: &Cluster, id: usize, topic: &str, which: &[usize]) {
 }
 
 #[test]
-fn a_damaged_replica_gets_from_others_what_it_lost() {
+fn a_damaged_replica_refetches_its_lost_records() {
     let mut cluster = cluster(&[]);
     let good = write_thirty(&cluster, "t", &[2, 3, 4]);
     cluster.node_mut(2).kill();
@@ -182,7 +182,7 @@ fn a_damaged_replica_gets_from_others_what_it_lost() {
 
 /// All replicas lose their power at once, and each of them loses some records.
 #[test]
-fn the_last_copy_of_a_record_is_not_thrown_away() {
+fn the_last_copy_of_a_record_is_kept_when_all_replicas_are_damaged() {
     // What is known to be committed decides who leads.
     let mut cluster = cluster(&[("replica.high.watermark.checkpoint.interval.ms", "100")]);
     write_thirty(&cluster, "t", &[2, 3, 4]);
@@ -253,14 +253,14 @@ const TO_DIE: [(&str, &str); 3] =
     [("min.insync.replicas", "2"), ("auto.leader.rebalance.enable", "false"), ("log.retention.ms", "-1")];
 
 #[test]
-fn a_last_known_leader_that_lost_records_does_not_take_them_from_others() {
+fn a_last_known_leader_that_lost_records_does_not_truncate_the_other_replicas() {
     let roles = [Role::Combined; 3];
     kill_and_harm(Cluster::start(Target::from_env(), &roles, Mode::from_env(), &TO_DIE), &[1, 2, 3]);
 }
 
-/// Without eligible leader replicas the last member stays in the in-sync set, whatever it has.
+/// Without eligible leader replicas, the last member stays in the ISR even if it has lost records.
 #[test]
-fn the_last_in_sync_that_lost_records_does_not_take_them_from_others() {
+fn the_last_isr_member_that_lost_records_does_not_truncate_the_other_replicas() {
     let roles = [Role::Combined; 3];
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &roles, Mode::from_env(), &TO_DIE);
     let without = ["--feature", "eligible.leader.replicas.version=0"];
@@ -271,7 +271,7 @@ fn the_last_in_sync_that_lost_records_does_not_take_them_from_others() {
 
 /// Here the controller and one of the brokers are Apache Kafka.
 #[test]
-fn a_last_known_leader_hands_over_beside_apache_kafka() {
+fn a_leader_that_lost_records_resigns_in_a_cluster_with_apache_kafka() {
     let targets = [Target::Apache, Target::Ours, Target::Ours, Target::Apache];
     let mut cluster = Cluster::prepared(&targets, &APART, Mode::from_env(), &TO_DIE);
     cluster.format();
@@ -279,9 +279,9 @@ fn a_last_known_leader_hands_over_beside_apache_kafka() {
     kill_and_harm(cluster, &[2, 3]);
 }
 
-/// In ZooKeeper mode, too, the last member stays in the in-sync set. It leaves the set with a new registration.
+/// In ZooKeeper mode, the last member also stays in the ISR. It leaves the ISR when it registers again.
 #[test]
-fn the_last_in_sync_hands_over_in_zookeeper_mode() {
+fn the_last_isr_member_that_lost_records_resigns_in_zookeeper_mode() {
     let roles = [Role::Combined; 3];
     kill_and_harm(Cluster::start(Target::Ours, &roles, Mode::ZOOKEEPER, &TO_DIE), &[1, 2, 3]);
 }
@@ -296,9 +296,9 @@ fn died_after_the_others() -> (Cluster, Vec<u8>) {
     (cluster, good)
 }
 
-/// The start removes the damage. The node dies again before it has heard from the others.
+/// Log recovery removes the damaged batches, and the broker is killed again before it can contact the other replicas.
 #[test]
-fn damage_is_remembered_until_the_others_are_heard() {
+fn a_replica_remembers_removed_damage_across_another_crash() {
     let (mut cluster, good) = died_after_the_others();
     zero(&cluster, 2, "t", &[10, 11, 20]);
     cluster.node_mut(2).start();
@@ -313,7 +313,7 @@ fn damage_is_remembered_until_the_others_are_heard() {
 }
 
 #[test]
-fn the_others_go_on_when_the_disk_of_the_last_leader_is_lost() {
+fn other_replicas_take_over_when_the_last_leader_loses_its_disk() {
     let (mut cluster, good) = died_after_the_others();
     fs::remove_dir_all(cluster.node(2).data()).expect("the data can be removed");
     cluster.format_node(2);
@@ -323,9 +323,10 @@ fn the_others_go_on_when_the_disk_of_the_last_leader_is_lost() {
     assert_eq!(cluster.produce("t", 0, "goes on"), 30);
 }
 
-/// An unclean election chooses any living replica. If two replicas are behind, the one with more records leads in the end.
+/// An unclean election may choose any live replica. If two replicas are behind, the one with the longer log ends up as
+/// the leader.
 #[test]
-fn an_unclean_election_ends_with_the_fuller_replica() {
+fn after_an_unclean_election_the_longest_log_becomes_the_leader() {
     let cluster = cluster(&[
         ("unclean.leader.election.enable", "true"),
         ("broker.session.timeout.ms", "2000"),
@@ -352,7 +353,7 @@ fn an_unclean_election_ends_with_the_fuller_replica() {
     assert_eq!(cluster.produce("t", 0, "goes on"), 20);
 }
 
-/// Both replicas stop in order. Then the log of one is cut or deleted. This replica starts first.
+/// Both replicas shut down cleanly. The log of one is then truncated or deleted, and that replica starts first.
 #[test]
 fn a_replica_that_lost_records_while_it_was_down_does_not_lead() {
     let mut cluster = cluster(&[("min.insync.replicas", "2")]);
@@ -375,7 +376,7 @@ fn a_replica_that_lost_records_while_it_was_down_does_not_lead() {
 
 /// The only broker of a topic is down while the topic is deleted.
 #[test]
-fn a_new_topic_does_not_get_the_log_start_of_an_old_one() {
+fn a_recreated_topic_does_not_inherit_the_old_log_start_offset() {
     let mut cluster = cluster(&[]);
     write_thirty(&cluster, "t", &[2]);
     delete_records(&cluster, 2, "t", 20);
@@ -393,7 +394,7 @@ fn a_new_topic_does_not_get_the_log_start_of_an_old_one() {
 
 /// After an unclean election, the old leader truncates its log below its log start.
 #[test]
-fn a_lower_log_start_is_on_the_disk_before_new_records() {
+fn a_lowered_log_start_offset_is_checkpointed_before_new_records_are_appended() {
     let mut cluster =
         cluster(&[("unclean.leader.election.enable", "true"), ("broker.session.timeout.ms", "2000")]);
     write_thirty(&cluster, "t", &[2, 3]);
@@ -411,9 +412,9 @@ fn a_lower_log_start_is_on_the_disk_before_new_records() {
     assert!(kept.is_ok_and(|kept| !kept.contains("t 0 38")), "a crash would delete the new record");
 }
 
-/// Only the checkpoint proves the loss, and the node soon writes another one.
+/// The high watermark checkpoint is the only evidence of the loss, and the broker overwrites it soon after startup.
 #[test]
-fn a_lost_end_is_remembered_until_the_others_are_heard() {
+fn a_replica_remembers_a_lost_log_tail_across_another_crash() {
     let (mut cluster, good) = died_after_the_others();
     let data = cluster.node(2).data();
     fs::write(data.join("replication-offset-checkpoint"), "0\n1\nt 0 30\n")
@@ -427,9 +428,10 @@ fn a_lost_end_is_remembered_until_the_others_are_heard() {
     assert!(cluster.wait_identical(&[2, 3, 4], "t", 0) == good, "records are gone");
 }
 
-/// A batch has a wrong leader epoch, or a segment has lost its end although the next one is there.
+/// One log has a batch with a wrong leader epoch. In the other, a segment has lost its tail although the next segment
+/// exists.
 #[test]
-fn damage_that_no_checksum_shows_is_fetched_again() {
+fn damage_that_checksums_cannot_detect_is_refetched() {
     let mut cluster = cluster(&[]);
     let [epoch, hole] = ["epoch", "hole"].map(|topic| write_thirty(&cluster, topic, &[2, 3]));
     cluster.node_mut(3).kill();
@@ -449,9 +451,9 @@ fn damage_that_no_checksum_shows_is_fetched_again() {
     );
 }
 
-/// Compaction may have left the gap. Then no other log is better for it.
+/// Compaction also leaves gaps, so a gap does not prove that another replica has a better log.
 #[test]
-fn a_gap_does_not_make_the_last_leader_give_way_to_a_shorter_log() {
+fn a_gap_in_its_log_does_not_make_the_last_leader_yield_to_a_shorter_log() {
     let mut cluster = cluster(&[("replica.high.watermark.checkpoint.interval.ms", "600000")]);
     let size = write_thirty(&cluster, "t", &[2, 3]).len() / 30;
     cluster.node_mut(3).stop();

@@ -22,7 +22,10 @@ const TARGETS: [Target; 4] = [Target::Ours, Target::Ours, Target::Ours, Target::
 const LOST: usize = 4;
 const LOST_BYTES: usize = 300_000;
 
-minikafka_tests::in_both_modes!(each_follows_the_other, each_cuts_off_what_the_other_does_not_have);
+minikafka_tests::in_both_modes!(
+    minikafka_and_apache_kafka_replicate_from_each_other,
+    minikafka_and_apache_kafka_truncate_to_the_log_of_the_other
+);
 
 fn cluster(mode: Mode) -> Cluster {
     let mut cluster = prepared(mode);
@@ -49,7 +52,7 @@ fn produce_unreplicated(wire: &mut Wire, topic: &str, value: &str) {
     assert_eq!(answer.responses[0].partition_responses[0].error_code, 0, "{topic}");
 }
 
-fn each_follows_the_other(mode: Mode) {
+fn minikafka_and_apache_kafka_replicate_from_each_other(mode: Mode) {
     let mut cluster = cluster(mode);
     cluster.create_assigned(2, "by-ours", &[&[2, 3, APACHE], &[3, APACHE, 2], &[APACHE, 2, 3]]);
     cluster.create_assigned(APACHE, "by-apache", &[&[2, APACHE], &[APACHE, 3], &[APACHE, 2]]);
@@ -101,7 +104,7 @@ fn each_follows_the_other(mode: Mode) {
     settled(&cluster);
 }
 
-fn each_cuts_off_what_the_other_does_not_have(mode: Mode) {
+fn minikafka_and_apache_kafka_truncate_to_the_log_of_the_other(mode: Mode) {
     let mut cluster = cluster(mode);
     cluster.create_assigned(2, "ours-first", &[&[2, APACHE]]);
     cluster.create_assigned(2, "apache-first", &[&[APACHE, 3]]);
@@ -130,10 +133,10 @@ fn each_cuts_off_what_the_other_does_not_have(mode: Mode) {
     }
 }
 
-/// Apache Kafka opens a directory of minikafka, with the file next to the metadata log that Apache Kafka does not know.
-/// Then minikafka opens it again.
+/// Apache Kafka opens a data directory of minikafka, which has an extra checkpoint file next to the metadata log. Then
+/// minikafka opens it again.
 #[test]
-fn a_node_changes_hands_within_a_cluster() {
+fn a_node_can_switch_to_apache_kafka_and_back() {
     let roles = [Role::Combined, Role::Combined, Role::Combined];
     let mut cluster = Cluster::start(Target::Ours, &roles, Quorum::Static, &[]);
     cluster.create_assigned(1, "shared", &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]]);
@@ -211,7 +214,7 @@ fn administer(cluster: &mut Cluster, topic: &str) {
 }
 
 #[test]
-fn either_kind_is_the_controller_of_both() {
+fn either_implementation_can_be_the_zookeeper_mode_controller() {
     let mut cluster = prepared(Mode::ZOOKEEPER);
     // The first broker becomes the controller.
     cluster.node_mut(APACHE).start();

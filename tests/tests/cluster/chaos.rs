@@ -1,5 +1,5 @@
-//! Brokers and controllers are killed, frozen or disconnected under load, or their disks are filled, emptied or damaged. The
-//! observations of the clients must keep all rules.
+//! Brokers and controllers are killed, frozen or disconnected under load, or their disks are filled, emptied or
+//! damaged. The history that the clients observe must satisfy all invariants.
 //!
 //! `cargo xtask soak chaos` runs these tests for longer, with the environment variables of [`soak`].
 
@@ -8,13 +8,13 @@ use minikafka_tests::chaos::soak::{self, Kind};
 use minikafka_tests::cluster::Mode;
 
 minikafka_tests::in_both_modes!(
-    faults_under_load,
+    faults_under_load_violate_no_invariant,
     process_faults_lose_no_records,
     disk_accidents_lose_only_removed_records
 );
 
-/// The mix of all faults. In the short form, a broker with separate controllers loses everything.
-fn faults_under_load(mode: Mode) {
+/// A mix of all faults. The default round uses separate controllers, and one broker loses all its data.
+fn faults_under_load_violate_no_invariant(mode: Mode) {
     soak::run(mode, &[51], Kind::in_mix);
 }
 

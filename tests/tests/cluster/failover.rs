@@ -14,17 +14,17 @@ const SESSION: &str = "60000";
 const LIMIT: Duration = Duration::from_secs(20);
 
 minikafka_tests::in_both_modes!(
-    a_killed_broker_is_not_waited_for_until_its_session_ends,
-    a_frozen_broker_is_not_waited_for_until_its_session_ends,
-    a_rolling_restart_is_no_error_for_anyone,
+    a_killed_broker_fails_over_before_its_session_expires,
+    a_frozen_broker_fails_over_before_its_session_expires,
+    a_rolling_restart_causes_no_client_errors,
 );
 
-fn a_killed_broker_is_not_waited_for_until_its_session_ends(mode: Mode) {
+fn a_killed_broker_fails_over_before_its_session_expires(mode: Mode) {
     strike_each(Fault::Kill, mode);
 }
 
 /// The connections of a frozen broker stay open.
-fn a_frozen_broker_is_not_waited_for_until_its_session_ends(mode: Mode) {
+fn a_frozen_broker_fails_over_before_its_session_expires(mode: Mode) {
     strike_each(Fault::Freeze, mode);
 }
 
@@ -43,7 +43,7 @@ fn strike_each(fault: Fault, mode: Mode) {
     }
 }
 
-fn a_rolling_restart_is_no_error_for_anyone(mode: Mode) {
+fn a_rolling_restart_causes_no_client_errors(mode: Mode) {
     let mut scene = Scene::start(Target::Ours, COMBINED, mode, &Settings::Dev.properties());
     let mut times = Rolled::default();
     scene.roll(&mut times);

@@ -1,4 +1,5 @@
-//! Tests that followers pay nothing for idle partitions and miss nothing in them, and that they hear of commits at once.
+//! Follower fetches skip idle partitions without missing changes to them, and followers learn of a new high watermark
+//! immediately.
 
 use std::time::Instant;
 
@@ -50,9 +51,9 @@ fn idle_partitions_are_not_read_until_they_change() {
     assert_eq!(cluster.partition(1, "idle", 7).expect("a partition").isr, ALL);
 }
 
-/// Without the news, a record would reach the consumer only at the end of the follower's long poll.
+/// Otherwise, a consumer would see a record only when the follower's long poll times out.
 #[test]
-fn a_follower_that_serves_consumers_hears_of_a_commit_at_once() {
+fn a_follower_that_serves_consumers_learns_the_high_watermark_immediately() {
     let settings = [
         ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector"),
         ("replica.fetch.wait.max.ms", "25000"),

@@ -115,7 +115,7 @@ fn create(wire: &mut Wire, partitions: usize) {
 }
 
 #[test]
-fn one_silent_broker_costs_no_election() {
+fn fencing_a_broker_with_many_partitions_causes_no_controller_election() {
     if Target::from_env() != Target::Ours {
         return;
     }

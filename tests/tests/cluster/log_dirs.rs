@@ -83,7 +83,7 @@ fn folders(cluster: &Cluster, id: usize, topic: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_replica_moves_between_directories_over_a_kill() {
+fn a_move_between_log_directories_survives_a_kill() {
     let mut cluster = cluster();
     let mut tools = Tools::start();
     cluster.create_assigned(1, "moved", &[&[1, 2]]);
@@ -151,7 +151,7 @@ fn a_replica_moves_between_directories_over_a_kill() {
 }
 
 #[test]
-fn a_directory_that_fails_gives_its_leaderships_away() {
+fn partitions_in_a_failed_log_directory_get_new_leaders() {
     let mut cluster = cluster();
     // Node 1 has two replicas, one in each directory.
     for topic in ["first", "second"] {
@@ -189,7 +189,7 @@ fn a_directory_that_fails_gives_its_leaderships_away() {
 
 /// A move ends with syncs under the lock of the partition.
 #[test]
-fn a_replica_that_moves_on_a_slow_disk_is_always_described() {
+fn describe_log_dirs_always_lists_a_replica_that_moves_on_a_slow_disk() {
     let cluster = cluster();
     cluster.create_assigned(1, "moved", &[&[1]]);
     assert_eq!(cluster.produce("moved", 0, "before"), 0);
@@ -208,7 +208,7 @@ fn bytes_read(cluster: &Cluster, id: usize) -> usize {
 }
 
 #[test]
-fn a_clean_restart_does_not_read_what_was_copied() {
+fn a_clean_restart_does_not_reread_the_future_replica() {
     const RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
     const COPIED: i64 = 8 << 20;
     let mut cluster = cluster();
@@ -235,7 +235,7 @@ fn a_clean_restart_does_not_read_what_was_copied() {
 }
 
 #[test]
-fn a_topic_that_comes_later_is_made_in_the_directory_that_was_chosen() {
+fn a_new_replica_is_created_in_the_log_directory_that_was_requested_earlier() {
     let cluster = cluster();
     for (topic, wanted) in [("first", 0), ("second", 1), ("third", 1), ("fourth", 0)] {
         for id in 1..=3 {

@@ -24,7 +24,11 @@ use protocol::messages::{
 };
 use protocol::versions::ApiKey;
 
-in_both_modes!(old_requests_are_served, old_formats_are_converted, markers_do_not_stop_an_old_consumer);
+in_both_modes!(
+    request_versions_that_kafka_4_removed_are_served,
+    message_formats_0_and_1_are_converted_on_produce_and_fetch,
+    an_old_consumer_reads_past_transaction_markers
+);
 
 /// The bytes of fields: integers and strings.
 macro_rules! fields {
@@ -83,7 +87,7 @@ fn start(mode: Mode) -> (Cluster, Wire) {
     (cluster, wire)
 }
 
-fn old_requests_are_served(mode: Mode) {
+fn request_versions_that_kafka_4_removed_are_served(mode: Mode) {
     let (cluster, mut wire) = start(mode);
     assert_eq!(wire.produce("t", 0, batch(&["a", "b"])).expect("a response"), (ErrorCode::NONE, 0));
     let mut ask = |key, version, body| call(&mut wire, key, version, body);
@@ -152,7 +156,7 @@ fn two_records(mut builder: BatchBuilder) -> Bytes {
     builder.build().freeze()
 }
 
-fn old_formats_are_converted(mode: Mode) {
+fn message_formats_0_and_1_are_converted_on_produce_and_fetch(mode: Mode) {
     let (_cluster, mut wire) = start(mode);
     let mut codecs = Vec::new();
     for version in 0..=2 {
@@ -184,7 +188,7 @@ fn old_formats_are_converted(mode: Mode) {
     }
 }
 
-fn markers_do_not_stop_an_old_consumer(mode: Mode) {
+fn an_old_consumer_reads_past_transaction_markers(mode: Mode) {
     let (_cluster, mut wire) = start(mode);
     let id = TransactionalId(minikafka_tests::cluster::text("x"));
     let init = InitProducerIdRequest::default()
@@ -250,7 +254,7 @@ fn produced(partition: i32, batch: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_fetch_of_version_4_gets_a_topic_with_zstd() {
+fn fetch_v4_can_read_a_zstd_topic_and_v3_cannot() {
     let (_node, mut wire) = node(1, &[("compression.type", "zstd")]);
     wire.produce("t", 0, batch(&["a"])).expect("a response");
     let response = call(&mut wire, ApiKey::FETCH, 4, fields![-1, 0, 1, 1000, 0i8, t0(), 0i64, 1000]);
@@ -259,7 +263,7 @@ fn a_fetch_of_version_4_gets_a_topic_with_zstd() {
 }
 
 #[test]
-fn a_large_batch_behind_a_busy_partition_has_its_turn() {
+fn an_old_fetch_does_not_starve_a_partition_with_a_large_batch() {
     let (_node, mut wire) = node(2, &[]);
     wire.produce("t", 0, batch(&["small"])).expect("a response");
     wire.produce("t", 1, batch(&[[b'x'; 5000]])).expect("a response");
@@ -271,7 +275,7 @@ fn a_large_batch_behind_a_busy_partition_has_its_turn() {
 }
 
 #[test]
-fn unread_conversions_stay_within_the_memory_for_requests() {
+fn unread_down_converted_responses_stay_within_the_memory_limit() {
     let budget = [("queued.max.request.bytes", "33554432"), ("socket.request.max.bytes", "2000000")];
     let (node, mut wire) = node(1, &budget);
     for _ in 0..8 {
@@ -291,7 +295,7 @@ fn unread_conversions_stay_within_the_memory_for_requests() {
 }
 
 #[test]
-fn heavy_conversions_do_not_stop_light_ones() {
+fn large_format_conversions_do_not_block_small_ones() {
     let (node, mut wire) = node(9, &[]);
     let (heavy, rounds) = (produced(0, &dense(15_000_000)), 200);
     let _streams = [1, 2, 3, 4, 5, 6, 7, 8].map(|partition: i32| {
@@ -309,7 +313,7 @@ fn heavy_conversions_do_not_stop_light_ones() {
 }
 
 #[test]
-fn a_message_that_is_too_large_is_not_unpacked() {
+fn an_oversized_message_is_rejected_before_decompression() {
     let (_node, mut wire) = node(1, &[("message.max.bytes", "100")]);
     let mut records = produced(0, &dense(200_000));
     // To unpack it, the broker would first check it.
@@ -319,7 +323,7 @@ fn a_message_that_is_too_large_is_not_unpacked() {
 }
 
 #[test]
-fn quotas_hold_back_an_old_consumer() {
+fn quotas_throttle_an_old_consumer() {
     // A quota allows ten seconds of its rate at once: 10 bytes, or 5 ms.
     for (key, value, unpacked) in
         [("consumer_byte_rate", 1.0, 1000), ("request_percentage", 0.05, 15_000_000)]

@@ -1,5 +1,5 @@
-//! Nodes and the ZooKeeper server lose power under load. The environment variables are those of [`soak`].
-//! A copy of a running node has files of different ages too.
+//! Nodes and the ZooKeeper server lose power under load. The environment variables are those of [`soak`]. This file
+//! also tests copies of running nodes, whose files have different ages, as they do after a power loss.
 
 use std::fs;
 use std::process::Stdio;
@@ -16,9 +16,9 @@ use minikafka_tests::wait::wait_for;
 /// The short form: one round for each kind of durability. The first also loses power at the first start.
 const FEW_ROUNDS: &[u64] = &[0, 1, 2];
 
-minikafka_tests::in_both_modes!(outages_under_load);
+minikafka_tests::in_both_modes!(power_loss_under_load_violates_no_invariant);
 
-fn outages_under_load(mode: Mode) {
+fn power_loss_under_load_violates_no_invariant(mode: Mode) {
     soak::run(mode, FEW_ROUNDS, |_| Kind::Machines(Faults::Power));
 }
 

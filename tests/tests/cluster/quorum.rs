@@ -61,7 +61,7 @@ fn other_broker(cluster: &Cluster, than: usize) -> usize {
 }
 
 #[test]
-fn three_combined_nodes() {
+fn combined_nodes_survive_the_loss_of_the_active_controller() {
     let mut cluster = Cluster::start(Target::from_env(), &COMBINED, Quorum::Static, &[]);
     for id in 1..=3 {
         create_and_use(&cluster, id, &format!("by-{id}"));
@@ -154,7 +154,7 @@ fn commit(cluster: &Cluster, group: &str) -> usize {
 }
 
 #[test]
-fn brokers_and_a_controller_apart() {
+fn brokers_keep_serving_while_a_separate_controller_is_down() {
     let roles = [Role::Controller, Role::Broker, Role::Broker];
     let mut cluster = Cluster::start(Target::from_env(), &roles, Quorum::Static, &[]);
     create_and_use(&cluster, 2, "by-2");
@@ -225,7 +225,7 @@ fn remove_controller(tools: &mut Tools, cluster: &Cluster, asked: usize, id: usi
 }
 
 #[test]
-fn voters_come_and_go() {
+fn voters_can_be_added_removed_and_replaced() {
     let extra = [("metadata.log.max.record.bytes.between.snapshots", "2000")];
     let mut cluster = Cluster::start(Target::from_env(), &COMBINED, Quorum::Dynamic(1), &extra);
     let mut tools = Tools::start();
@@ -268,7 +268,7 @@ fn voters_come_and_go() {
 }
 
 #[test]
-fn an_apache_kafka_controller_as_third_voter() {
+fn an_apache_kafka_controller_can_vote_and_lead_in_the_quorum() {
     let (targets, roles) =
         ([Target::Apache, Target::Ours, Target::Ours], [Role::Controller, Role::Combined, Role::Combined]);
     for quorum in [Quorum::Static, Quorum::Dynamic(3)] {
@@ -312,7 +312,7 @@ fn an_apache_kafka_controller_as_third_voter() {
 }
 
 #[test]
-fn a_broker_without_rights_says_why_it_waits() {
+fn an_unauthorized_broker_logs_why_it_cannot_register() {
     let extra = [("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")];
     let mut cluster =
         Cluster::prepared(&[Target::Ours; 2], &[Role::Controller, Role::Broker], Quorum::Static, &extra);

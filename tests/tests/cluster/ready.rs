@@ -1,7 +1,8 @@
-//! Tests that a client gets no retriable error after CreateTopics has returned, or when a group joins as soon as the
-//! port accepts connections.
+//! A client gets no retriable error after CreateTopics has returned, or when a group joins as soon as the port accepts
+//! connections.
 //!
-//! Apache Kafka does not guarantee this. With Apache Kafka, these tests only count the errors.
+//! Apache Kafka does not guarantee this. Against Apache Kafka, these tests print the number of errors and are then
+//! skipped.
 
 use std::time::{Duration, Instant};
 
@@ -38,7 +39,7 @@ fn judge(what: &str, unexpected: &[String]) {
 }
 
 #[test]
-fn ten_thousand_requests_right_after_create_topics() {
+fn produce_and_fetch_succeed_immediately_after_create_topics() {
     let mut node = Node::fresh(Target::from_env(), &[]);
     let topics = if node.target() == Target::Ours { TOPICS } else { TOPICS / 20 };
     let address = node.bootstrap();
@@ -69,7 +70,7 @@ fn ten_thousand_requests_right_after_create_topics() {
 }
 
 #[test]
-fn a_group_that_joins_the_moment_the_port_accepts() {
+fn a_group_can_join_as_soon_as_the_port_accepts_connections() {
     let mut node = Node::prepared(Target::from_env(), &[]);
     node.format();
     let rounds = if node.target() == Target::Ours { 10 } else { 2 };

@@ -24,9 +24,9 @@ const RATE: usize = 1 << 20;
 const DATA: usize = 6 << 20;
 
 minikafka_tests::in_both_modes!(
-    data_moves_with_its_replicas,
+    a_reassignment_copies_the_log_and_deletes_the_old_replica,
     a_throttled_move_obeys_the_rate,
-    deletions_wait_for_all_live_replicas,
+    delete_records_waits_for_all_live_replicas,
 );
 
 fn cluster(mode: Mode) -> Cluster {
@@ -106,7 +106,7 @@ fn wait_gone(cluster: &Cluster, id: usize, topic: &str) {
     wait_for(&format!("{topic} still lies on node {id}"), || !is_left());
 }
 
-fn data_moves_with_its_replicas(mode: Mode) {
+fn a_reassignment_copies_the_log_and_deletes_the_old_replica(mode: Mode) {
     let cluster = cluster(mode);
     cluster.create_assigned(1, "moved", &[&[1, 2]]);
     fill(&cluster, 1, "moved");
@@ -212,7 +212,7 @@ fn delete_records(wire: &mut Wire, topic: &str, offset: i64, timeout_ms: i32) ->
     }
 }
 
-fn deletions_wait_for_all_live_replicas(mode: Mode) {
+fn delete_records_waits_for_all_live_replicas(mode: Mode) {
     let cluster = cluster(mode);
     cluster.create_assigned(1, "short", &[&[1, 2, 3]]);
     let mut wire = cluster.wire(1);

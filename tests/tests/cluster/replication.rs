@@ -26,10 +26,10 @@ const APART: [Role; 4] = [Role::Controller, Role::Broker, Role::Broker, Role::Br
 const PARTITIONS: i32 = 3;
 
 minikafka_tests::in_both_modes!(
-    a_leader_dies_under_load,
+    killing_a_leader_under_load_loses_and_duplicates_no_records,
     a_consumer_reads_from_the_replica_in_its_rack,
-    the_in_sync_set_shrinks_and_grows_back,
-    a_tail_that_no_other_replica_has_is_cut_off,
+    the_isr_shrinks_and_expands_as_followers_fail_and_return,
+    a_former_leader_truncates_its_unreplicated_records,
     the_only_broker_reports_a_new_topic_before_its_next_heartbeat,
 );
 
@@ -158,7 +158,7 @@ fn follow_group(client: &mut Program, wanted: &BTreeSet<(i32, i64)>, next: &mut 
     }
 }
 
-fn a_leader_dies_under_load(mode: Mode) {
+fn killing_a_leader_under_load_loses_and_duplicates_no_records(mode: Mode) {
     let mut extra = settings("2000", "3000");
     extra.push(("controller.quorum.election.timeout.ms", "500"));
     let mut cluster = Cluster::start(Target::from_env(), &[Role::Combined; 3], mode, &extra);
@@ -305,7 +305,7 @@ fn a_consumer_reads_from_the_replica_in_its_rack(mode: Mode) {
     follow_group(&mut reader, &acknowledged.keys().copied().collect(), &mut next);
 }
 
-fn the_in_sync_set_shrinks_and_grows_back(mode: Mode) {
+fn the_isr_shrinks_and_expands_as_followers_fail_and_return(mode: Mode) {
     let mut cluster = Cluster::start(Target::from_env(), &APART, mode, &settings("2000", "2000"));
     create(&cluster, 2, "set", 1);
     let leader = cluster.wait_partition(2, "set", 0, |view| view.isr == [2, 3, 4]).leader.expect("a leader");
@@ -345,7 +345,7 @@ fn the_in_sync_set_shrinks_and_grows_back(mode: Mode) {
     assert!(cluster.wait_identical(&[2, 3, 4], "set", 0) == log, "the log changed");
 }
 
-fn a_tail_that_no_other_replica_has_is_cut_off(mode: Mode) {
+fn a_former_leader_truncates_its_unreplicated_records(mode: Mode) {
     // Followers are frozen only for a moment, and must stay in the ISR.
     let mut settings = settings("6000", "30000");
     settings.push(("replica.fetch.max.bytes", "1"));
@@ -387,7 +387,8 @@ fn a_tail_that_no_other_replica_has_is_cut_off(mode: Mode) {
     cut.expect("the returned leader says that it truncates");
 }
 
-/// Without the report, the controller always holds the answer for two seconds. So one faster answer proves the report.
+/// If the broker did not report the new topic, the controller would always delay the response by two seconds. So a
+/// single faster response proves that it does.
 fn the_only_broker_reports_a_new_topic_before_its_next_heartbeat(mode: Mode) {
     let rare = [
         ("broker.heartbeat.interval.ms", "60000"),

@@ -1,4 +1,5 @@
-//! A static quorum grows from one voter to three. If the new voters start first, they begin a second quorum.
+//! A static quorum grows from one voter to three. If the new voters start first, they form a second quorum, which the
+//! nodes must detect.
 
 use std::fs;
 
@@ -38,7 +39,7 @@ fn ends(cluster: &mut Cluster, id: usize, from: usize) {
 
 /// The new quorum is in the same epoch as the old voter, or in a later one.
 #[test]
-fn the_old_voter_ends_and_keeps_its_log() {
+fn the_old_voter_exits_and_keeps_its_log() {
     for new_restarts in 0..2 {
         let mut cluster = grown(0);
         let before = cluster.log_bytes(1, "__cluster_metadata", 0);
@@ -67,9 +68,9 @@ fn the_old_voter_ends_and_keeps_its_log() {
     }
 }
 
-/// The old voter has the higher epoch, and forces an election. Whoever loses it ends.
+/// The old voter has the higher epoch and forces an election. The nodes that lose it exit.
 #[test]
-fn no_node_follows_the_other_quorum() {
+fn a_node_exits_instead_of_following_the_other_quorum() {
     let mut cluster = grown(4);
     let before = cluster.log_bytes(1, "__cluster_metadata", 0);
     start(&mut cluster, &[2, 3]);
@@ -85,9 +86,9 @@ fn no_node_follows_the_other_quorum() {
     assert!(cluster.log_bytes(1, "__cluster_metadata", 0).starts_with(&before));
 }
 
-/// A broker has only a copy of the metadata, but with the new one it would give up its replicas.
+/// A broker has only a copy of the metadata. But if it accepted the new, empty log, it would drop its replicas.
 #[test]
-fn a_broker_ends_if_its_controller_has_lost_the_log() {
+fn a_broker_exits_if_its_controller_has_lost_the_metadata_log() {
     let mut cluster = Cluster::start(Target::Ours, &[Role::Controller, Role::Broker], Mode::KRAFT, &[]);
     assert_eq!(create_topic(&mut cluster.wire(2), "t", 1, 1).expect("an answer"), ErrorCode::NONE);
     [2, 1].into_iter().for_each(|id| cluster.node_mut(id).stop());
@@ -108,9 +109,9 @@ fn names_the_other(cluster: &Cluster, id: usize, other: usize, epoch: i32) {
     cluster.node(id).output().wait(0, WAIT_TIMEOUT, says_so).expect("it logs an error");
 }
 
-/// Node 1 still takes itself for the only voter. Neither leader follows the other, so no log is compared.
+/// Node 1 is still configured as the only voter. Neither leader follows the other, so their logs are never compared.
 #[test]
-fn a_leader_names_another_leader_of_its_epoch() {
+fn a_leader_logs_an_error_about_another_leader_in_its_epoch() {
     let timers =
         [("controller.quorum.election.timeout.ms", "300"), ("controller.quorum.fetch.timeout.ms", "4000")];
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &[Role::Combined; 3], Mode::KRAFT, &timers);
@@ -135,9 +136,9 @@ fn a_leader_names_another_leader_of_its_epoch() {
     }
 }
 
-/// The leader refuses each Fetch of a later epoch, so no log is compared.
+/// The leader rejects every Fetch with a later epoch, so the logs are never compared.
 #[test]
-fn a_broker_names_a_leader_of_an_older_epoch() {
+fn a_broker_logs_an_error_about_a_leader_with_an_older_epoch() {
     let mut cluster =
         Cluster::prepared(&[Target::Ours; 2], &[Role::Controller, Role::Broker], Mode::KRAFT, &[]);
     cluster.format();

@@ -1,4 +1,4 @@
-//! A node names the peers that it cannot reach, with their addresses.
+//! A node logs a warning with the address of each peer that it cannot reach.
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::node::ports::free_port;
@@ -12,7 +12,7 @@ fn is_named(node: &Node, peer: &str, port: u16) {
 }
 
 #[test]
-fn a_voter_and_a_leader_are_named() {
+fn an_unreachable_voter_or_partition_leader_is_logged_once() {
     let closed = free_port();
     let roles = [Role::Combined, Role::Combined, Role::Controller];
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &roles, Mode::KRAFT, &[]);
@@ -26,9 +26,9 @@ fn a_voter_and_a_leader_are_named() {
     is_named(cluster.node(cluster.controller()), "of the quorum", cluster.node(3).controller_port());
 }
 
-/// The address takes connections, but nobody answers.
+/// The controller accepts connections but never responds.
 #[test]
-fn a_silent_controller_is_named() {
+fn an_unresponsive_controller_is_logged_once() {
     let mut cluster =
         Cluster::prepared(&[Target::Ours; 2], &[Role::Controller, Role::Broker], Mode::KRAFT, &[]);
     cluster.format();

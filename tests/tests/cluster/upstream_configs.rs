@@ -30,7 +30,7 @@ const COMPACTED: &[(&str, &str)] =
     &[("cleanup.policy", "compact"), ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")];
 
 #[test]
-fn on_one_node() {
+fn config_acl_and_quota_scenarios_behave_as_in_kafka_4_4() {
     let properties = [
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("super.users", "User:ANONYMOUS"),

@@ -14,7 +14,7 @@ use protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
 use uuid::Uuid;
 
 #[test]
-fn on_one_node() {
+fn fetch_and_retention_scenarios_behave_as_in_kafka_4_4() {
     let properties = [
         ("log.initial.task.delay.ms", "0"),
         ("log.retention.ms", "3600000"),

@@ -10,7 +10,7 @@ use protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, ListParti
 
 /// The scenarios share a cluster in which broker 3 is down, and controller 4 is an observer.
 #[test]
-fn with_a_broker_down() {
+fn reassignment_and_quorum_scenarios_behave_as_in_kafka_4_4() {
     let roles = [Role::Combined, Role::Broker, Role::Broker, Role::Controller];
     let mut cluster = Cluster::start(Target::from_env(), &roles, Quorum::Dynamic(1), &[]);
     cluster.create_assigned(1, "probe", &[&[1, 3]]);

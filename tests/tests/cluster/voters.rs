@@ -33,7 +33,7 @@ fn followers(leader: usize) -> [usize; 2] {
 /// Of three controllers, one is behind, one has a new disk, and the third is down. No controller may become the leader,
 /// and no record may be lost.
 #[test]
-fn a_replaced_disk_elects_nobody_who_lags() {
+fn a_voter_with_a_new_disk_does_not_elect_a_lagging_voter() {
     let target = Target::from_env();
     let mut cluster = Cluster::start(target, &QUORUM, Quorum::Static, &[]);
     let leader = cluster.quorum(4).leader;
@@ -129,7 +129,7 @@ fn refusals(target: Target, quorum: Quorum) -> Vec<(&'static str, Answer)> {
 }
 
 #[test]
-fn refusals_are_those_of_apache_kafka() {
+fn voter_changes_are_rejected_with_the_errors_of_apache_kafka() {
     for quorum in [Quorum::Dynamic(1), Quorum::Static] {
         let (ours, theirs) = (refusals(Target::Ours, quorum), refusals(Target::Apache, quorum));
         for (what, answer) in &theirs {
@@ -148,9 +148,9 @@ fn directory_of(cluster: &Cluster, id: usize) -> Uuid {
     parse_base64_id(line.expect("every directory has an id")).expect("it is an id")
 }
 
-/// A new controller that is down does not block others, and a running one is added at the first attempt.
+/// Adding a controller that is down fails quickly, and a running controller is added at the first attempt.
 #[test]
-fn a_controller_that_is_down_holds_up_no_other() {
+fn adding_an_unreachable_voter_does_not_block_adding_others() {
     let roles = [Role::Combined; 4];
     let mut cluster = Cluster::prepared(&[Target::from_env(); 4], &roles, Quorum::Dynamic(1), &[]);
     cluster.format();
@@ -182,10 +182,10 @@ fn a_controller_that_is_down_holds_up_no_other() {
     }
 }
 
-/// If a log is cut after a change of leaders, the next start must not treat it as a log that lost records, even after a
-/// loss of power. So the file with the synced offset must be lowered, and synced, before the cut.
+/// When the metadata log is truncated after a leader change, the next startup must not conclude that it has lost
+/// records, even after a power loss. So the recovery point must be lowered and synced before the truncation.
 #[test]
-fn the_synced_end_is_lowered_before_the_log_is_cut() {
+fn the_recovery_point_is_lowered_before_the_metadata_log_is_truncated() {
     if Target::from_env() == Target::Apache {
         return;
     }
@@ -227,7 +227,7 @@ fn the_synced_end_is_lowered_before_the_log_is_cut() {
 
 /// KIP-1186 and KIP-1312.
 #[test]
-fn a_controller_joins_by_itself_also_with_a_new_disk_and_can_be_forgotten() {
+fn a_controller_auto_joins_even_with_a_new_disk_and_can_be_unregistered() {
     let extra = [("controller.quorum.auto.join.enable", "true")];
     let mut cluster = Cluster::prepared(&[Target::Ours; 4], &QUORUM, Quorum::Dynamic(1), &extra);
     let format = |cluster: &Cluster, id: usize| {

@@ -1,5 +1,5 @@
-//! Tests that no client waits for a node that does not answer: a controller that hangs, a follower that hangs,
-//! and a long log of offsets.
+//! Unrelated requests are not delayed by a controller that hangs, a follower that hangs, or a large offsets topic that
+//! is being loaded.
 
 use std::time::{Duration, Instant};
 
@@ -34,7 +34,7 @@ fn start(brokers: usize, extra: &[(&str, &str)]) -> Cluster {
 }
 
 #[test]
-fn an_unknown_topic_does_not_hold_up_a_producer() {
+fn requests_that_need_a_hung_controller_do_not_delay_produce() {
     let cluster = start(1, &[]);
     let mut wire = cluster.wire(2);
     assert_eq!(create_topic(&mut wire, "known", 1, 1).expect("an answer"), ErrorCode::NONE);
@@ -70,7 +70,7 @@ fn an_unknown_topic_does_not_hold_up_a_producer() {
 }
 
 #[test]
-fn offsets_are_told_while_a_follower_hangs() {
+fn offset_fetch_responds_while_a_follower_hangs() {
     let cluster = start(2, &[("offsets.topic.replication.factor", "2")]);
     let mut wire = cluster.wire(2);
     assert_eq!(create_topic(&mut wire, "topic", 1, 1).expect("an answer"), ErrorCode::NONE);

@@ -1,7 +1,8 @@
-//! Applications of other projects that need transactions, without a change, and copiers with every client library. The application
-//! and the brokers are killed with -9 again and again. In the end, every record was copied exactly once.
+//! Runs unmodified transactional applications of other projects, and a program that copies records with each client
+//! library. The application and the brokers are killed with -9 repeatedly. In the end, every record must have been
+//! copied exactly once.
 //!
-//! These tests take minutes: `cargo xtask applications` downloads the applications, and runs the tests.
+//! These tests take minutes. `cargo xtask applications` downloads the applications and runs them.
 
 use minikafka_tests::clients::behaviour::ClientTest;
 use minikafka_tests::clients::program::Program;
@@ -30,13 +31,13 @@ macro_rules! applications {
 
             #[tokio::test]
             #[ignore = "run by `cargo xtask applications`"]
-            async fn on_one_node() {
+            async fn is_exactly_once_on_one_node() {
                 $test($application, Nodes::one(), Extent::SHORT).await;
             }
 
             #[tokio::test]
             #[ignore = "run by `cargo xtask applications`"]
-            async fn on_three_nodes() {
+            async fn is_exactly_once_on_three_nodes() {
                 $test($application, Nodes::three(Mode::KRAFT), Extent::$extent).await;
             }
         }
@@ -90,21 +91,21 @@ fn groups_grow_and_shrink(clients: &[Client], nodes: usize) {
     assert!(failed.is_empty(), "{failed:#?}");
 }
 
-/// `clients.rs` has the same on one node.
+/// `clients.rs` runs the same test on one node.
 #[test]
 #[ignore = "run by `cargo xtask applications`"]
-fn groups_of_every_client_on_three_nodes() {
+fn groups_of_every_client_rebalance_on_three_nodes() {
     groups_grow_and_shrink(CLIENTS, 3);
 }
 
 #[test]
 #[ignore = "run by `cargo xtask applications`"]
-fn more_kinds_of_groups_on_one_node() {
+fn groups_of_additional_clients_rebalance_on_one_node() {
     groups_grow_and_shrink(MORE_CLIENTS, 1);
 }
 
 #[test]
 #[ignore = "run by `cargo xtask applications`"]
-fn more_kinds_of_groups_on_three_nodes() {
+fn groups_of_additional_clients_rebalance_on_three_nodes() {
     groups_grow_and_shrink(MORE_CLIENTS, 3);
 }

@@ -121,7 +121,7 @@ fn cluster() -> Cluster {
 }
 
 #[test]
-fn groups_outlive_their_coordinator() {
+fn groups_keep_consuming_after_their_coordinator_is_killed() {
     let mut cluster = cluster();
     for (topic, client) in [("java", "java-848"), ("librdkafka", "confluent-kafka-848")] {
         let mut readers = Readers::new(&cluster, topic, &[client, client]);
@@ -143,7 +143,7 @@ fn groups_outlive_their_coordinator() {
 }
 
 #[test]
-fn a_group_changes_its_protocol_while_it_runs() {
+fn a_running_group_migrates_between_the_classic_and_consumer_protocols() {
     let cluster = cluster();
     let mut readers = Readers::new(&cluster, "changes", &["java", "java-848"]);
     readers.write(&cluster);
@@ -162,10 +162,10 @@ fn a_group_changes_its_protocol_while_it_runs() {
     readers.settle("the classic protocol again");
 }
 
-/// A Java consumer that hears of a new leader after its last poll commits nothing for that partition when it closes. Tests of
-/// Apache Kafka rely on a broker that stops without telling.
+/// If a Java consumer learns of a new leader after its last poll, it commits nothing for that partition when it closes.
+/// Apache Kafka's tests rely on a broker that stops without announcing the new leader.
 #[test]
-fn without_a_controlled_shutdown_no_fetch_hears_of_the_next_leader() {
+fn a_waiting_fetch_gets_no_leader_error_without_controlled_shutdown() {
     let settings = [("controlled.shutdown.enable", "false")];
     let mut cluster = Cluster::start(Target::from_env(), &[Role::Combined; 3], Mode::KRAFT, &settings);
     cluster.create_assigned(1, "t", &[&[2, 3]]);

@@ -98,7 +98,7 @@ fn letters(cluster: &Cluster, count: usize) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rejected_and_used_up_records_reach_the_queue_wherever_it_is() {
+async fn rejected_and_exhausted_records_reach_the_dead_letter_topic_on_any_broker() {
     for queue_on in [Some(2), Some(3), None] {
         let cluster = cluster(queue_on);
         work(&cluster, &["accept", "reject", "release"], 4).await;
@@ -111,7 +111,7 @@ async fn rejected_and_used_up_records_reach_the_queue_wherever_it_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_letter_waits_for_its_queue_and_outlives_its_broker() {
+async fn a_pending_dead_letter_record_survives_a_broker_crash() {
     let mut cluster = cluster(Some(3));
     cluster.node_mut(3).stop();
     work(&cluster, &["reject"], 1).await;
@@ -124,7 +124,7 @@ async fn a_letter_waits_for_its_queue_and_outlives_its_broker() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_topic_that_is_no_queue_gets_nothing() {
+async fn a_topic_that_is_not_enabled_for_dead_letters_gets_no_records() {
     let cluster = cluster(Some(2));
     assert_eq!(
         cluster.wire(2).set_config((2, QUEUE), "errors.deadletterqueue.group.enable", None),
@@ -137,7 +137,7 @@ async fn a_topic_that_is_no_queue_gets_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_that_cannot_be_created_does_not_stop_its_group() {
+async fn a_dead_letter_topic_that_cannot_be_created_does_not_block_the_group() {
     let cluster = cluster(None);
     cluster.create_assigned(2, "dlq_work", &[&[2]]);
     work(&cluster, &["reject"], 1).await;
@@ -146,7 +146,7 @@ async fn a_queue_that_cannot_be_created_does_not_stop_its_group() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_letter_that_the_queue_refuses_takes_no_others_with_it() {
+async fn a_rejected_dead_letter_record_does_not_fail_the_others() {
     let cluster = cluster(Some(2));
     assert_eq!(cluster.wire(2).set_config((2, QUEUE), "cleanup.policy", Some("compact")), ErrorCode::NONE);
     let mut batch = BatchBuilder::new(0);
@@ -162,7 +162,7 @@ async fn a_letter_that_the_queue_refuses_takes_no_others_with_it() {
 }
 
 #[test]
-fn a_group_cannot_name_a_queue_that_would_get_nothing() {
+fn a_dead_letter_topic_cannot_be_configured_while_the_feature_is_off() {
     let node = Node::fresh(Target::Ours, &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
     assert_eq!(

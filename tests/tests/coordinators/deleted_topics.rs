@@ -1,4 +1,5 @@
-//! Committed offsets belong to one topic, not to its name. Their records have the format of their mode.
+//! Committed offsets are deleted with their topic, and are stored in the record version that Apache Kafka uses in the
+//! same mode.
 
 use minikafka_tests::cluster::{Cluster, Mode, Role, text};
 use minikafka_tests::in_both_modes;
@@ -44,7 +45,7 @@ fn delete(cluster: &Cluster, topic: &str) {
     until("a deletion", || is_done(cluster.wire(1).delete_topic(topic).ok()?).then_some(()));
 }
 
-fn offsets_go_with_a_topic_that_was_deleted_while_no_coordinator_ran(mode: Mode) {
+fn offsets_are_removed_if_their_topic_was_deleted_while_the_coordinator_was_down(mode: Mode) {
     let mut cluster = Cluster::start(Target::from_env(), &[Role::Combined, Role::Broker], mode, &[]);
     cluster.create_assigned(1, OFFSETS, &[&[2]]);
     let mut wire = coordinator(&cluster.node(2).bootstrap());
@@ -89,6 +90,6 @@ fn offsets_have_the_version_that_apache_kafka_writes_in_this_mode(mode: Mode) {
 }
 
 in_both_modes!(
-    offsets_go_with_a_topic_that_was_deleted_while_no_coordinator_ran,
+    offsets_are_removed_if_their_topic_was_deleted_while_the_coordinator_was_down,
     offsets_have_the_version_that_apache_kafka_writes_in_this_mode,
 );

@@ -1,4 +1,4 @@
-//! Groups that have expired keep no memory.
+//! The memory of expired groups is released.
 
 use minikafka_tests::cluster::text;
 use minikafka_tests::node::process::data_kib;
@@ -12,7 +12,7 @@ use crate::group_requests::coordinator;
 
 #[test]
 #[cfg_attr(not(target_env = "gnu"), ignore = "only the allocator of glibc is asked")]
-fn the_system_gets_the_memory_of_expired_groups_back() {
+fn memory_of_expired_groups_is_returned_to_the_os() {
     let settings = [("offsets.retention.check.interval.ms", "500"), ("offsets.topic.num.partitions", "4")];
     let node = Node::fresh(Target::from_env(), &settings);
     let mut wire = coordinator(&node.bootstrap());

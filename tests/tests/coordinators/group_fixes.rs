@@ -101,7 +101,7 @@ impl Group {
 }
 
 #[test]
-fn scenarios_on_one_node() {
+fn group_scenarios_behave_as_in_kafka_4_4() {
     let node = Node::fresh(Target::from_env(), PROPERTIES);
     let scenarios = [consumer::SCENARIOS, migration::SCENARIOS, streams::SCENARIOS].concat();
     let results = scenarios.into_iter().enumerate().map(|(number, scenario)| {

@@ -1,4 +1,5 @@
-//! Nobody is shut out of a group: not after a fence, not by a large group, not by a pattern that is valid.
+//! Coordinators accept valid requests in edge cases: a fenced member that rejoins, a join next to a very large group,
+//! RE2 patterns, and offsets for a share group that does not exist yet.
 
 use minikafka_tests::cluster::text;
 use minikafka_tests::node::{Node, Target};
@@ -40,7 +41,7 @@ fn a_fenced_member_joins_again_with_epoch_0() {
 }
 
 #[test]
-fn one_group_or_one_connection_leaves_memory_for_other_members() {
+fn one_group_or_connection_cannot_use_all_member_memory() {
     const MEMORY: &str = "4194304";
     let topics: Vec<String> = (0..100).map(|number| format!("{number:0200}")).collect();
     for is_one_group in [true, false] {
@@ -60,7 +61,7 @@ fn one_group_or_one_connection_leaves_memory_for_other_members() {
 }
 
 #[test]
-fn transactions_are_listed_by_a_pattern_of_re2() {
+fn list_transactions_filters_by_an_re2_pattern() {
     let (_node, mut wire) = node(&[]);
     for id in ["a.b", "a-1", "café"] {
         let find = FindCoordinatorRequest::default().with_key(text(id)).with_key_type(1);
@@ -89,7 +90,7 @@ fn transactions_are_listed_by_a_pattern_of_re2() {
 }
 
 #[test]
-fn new_start_offsets_create_a_share_group() {
+fn altering_start_offsets_creates_the_share_group() {
     let (_node, mut wire) = node(&[]);
     assert_eq!(wire.create_topic("t", 1).expect("an answer"), ErrorCode::NONE);
     let partition = AlterShareGroupOffsetsRequestPartition::default().with_start_offset(8);

@@ -1,5 +1,5 @@
-//! A proxy holds the EndTxn of a Java producer for seconds. The producer repeats the request, and begins its next transaction.
-//! Then the proxy lets the old request go. With transactions v1, it would decide the second transaction (KAFKA-17754).
+//! A proxy delays the EndTxn request of a Java producer. The producer retries it and begins its next transaction, and
+//! then the delayed request arrives. With transaction protocol v1, it would end the second transaction (KAFKA-17754).
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -93,6 +93,6 @@ async fn a_late_commit_does_not_commit_the_next_transaction() {
 }
 
 #[tokio::test]
-async fn a_late_abort_does_not_tear_the_next_transaction() {
+async fn a_late_abort_does_not_abort_part_of_the_next_transaction() {
     assert_eq!(committed_after_a_late("abort").await, ["second 1", "second 2"]);
 }

@@ -40,7 +40,7 @@ const ACK_TIMEOUT_MS: u32 = 6_000;
 
 #[test]
 #[ignore = "shows a fault of librdkafka: run it when its version changes"]
-fn librdkafka_writes_twice_after_an_epoch_of_its_own() {
+fn librdkafka_duplicates_records_after_bumping_its_own_epoch() {
     let target = Target::from_env();
     let mut cluster = cluster(target);
     let mut command = std::process::Command::new(setup::fetched("python/bin/python"));

@@ -1,5 +1,5 @@
-//! Share groups with the Java client and with franz-go. Members and brokers are killed with -9 while they work. In the end, the group has
-//! finished every record, and each was processed by somebody.
+//! Share groups with the Java client and with franz-go. Members and brokers are killed with -9 while they work. In the
+//! end, every record must have been processed at least once, and the group must have no lag.
 
 mod upstream;
 
@@ -185,8 +185,7 @@ async fn fill(client: &Client, numbers: Range<usize>) {
     }
 }
 
-/// How many records the group has finished, and how many it has left. `None` while nobody can tell. Apache Kafka 4.1 does not
-/// tell what is left.
+/// The sum of the group's start offsets, and its total lag. `None` while no broker responds.
 fn progress(addresses: &[String]) -> Option<(i64, i64)> {
     let mut wire = addresses.iter().find_map(|address| Wire::connect(address).ok())?;
     let topic = DescribeShareGroupOffsetsRequestTopic {
@@ -244,28 +243,28 @@ async fn every_record_is_processed(member: fn() -> Command, mut nodes: Nodes) {
 }
 
 #[tokio::test]
-async fn java_on_one_node() {
+async fn java_processes_every_record_on_one_node() {
     every_record_is_processed(java_member, Nodes::one()).await;
 }
 
 #[tokio::test]
-async fn java_on_three_nodes() {
+async fn java_processes_every_record_on_three_nodes() {
     every_record_is_processed(java_member, Nodes::three()).await;
 }
 
 #[tokio::test]
-async fn franz_go_on_one_node() {
+async fn franz_go_processes_every_record_on_one_node() {
     every_record_is_processed(go_member, Nodes::one()).await;
 }
 
 #[tokio::test]
-async fn franz_go_on_three_nodes() {
+async fn franz_go_processes_every_record_on_three_nodes() {
     every_record_is_processed(go_member, Nodes::three()).await;
 }
 
 /// A member asks for an exact number of records, and keeps them beyond the lock duration by renewing their locks.
 #[test]
-fn a_member_keeps_exactly_what_it_wants() {
+fn a_member_can_limit_its_records_and_renew_their_locks() {
     if Target::from_env() == Target::Apache {
         // Apache Kafka 4.1 cannot do this.
         return;
@@ -333,9 +332,10 @@ fn join_and_fetch(wire: &mut Wire, member: &str, topic_id: Uuid, min_bytes: i32)
     acquired.map(|range| (range.first_offset, range.last_offset)).collect()
 }
 
-/// A member that has left the group may still have its session, and with it the leader remembers the group.
+/// A member that has left the group may still have a share session, which keeps the group's state in the leader's
+/// memory.
 #[test]
-fn a_deleted_group_begins_anew_although_a_session_is_open() {
+fn a_deleted_group_loses_its_state_even_with_an_open_session() {
     if Target::from_env() == Target::Apache {
         // Apache Kafka 4.1 goes on with the old group.
         return;
@@ -355,7 +355,7 @@ fn a_deleted_group_begins_anew_although_a_session_is_open() {
 }
 
 #[test]
-fn a_fetch_whose_member_has_left_takes_no_records() {
+fn a_waiting_fetch_of_a_disconnected_member_acquires_no_records() {
     let node = Node::fresh(Target::Ours, &[]);
     prepare(&node.bootstrap());
     let connect = || Wire::connect(&node.bootstrap()).expect("a connection");
@@ -395,7 +395,7 @@ fn a_fetch_whose_member_has_left_takes_no_records() {
 }
 
 #[test]
-fn a_session_does_not_collect_partitions_that_do_not_exist() {
+fn a_share_session_cannot_accumulate_unknown_partitions() {
     let node = Node::fresh(Target::Ours, &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
     let errors = [0, 1, 2].map(|epoch| {
@@ -419,7 +419,7 @@ fn a_session_does_not_collect_partitions_that_do_not_exist() {
 }
 
 #[test]
-fn deleted_records_are_no_lag() {
+fn deleted_records_do_not_count_as_lag() {
     if Target::from_env() == Target::Apache {
         // Apache Kafka 4.1 does not tell the lag.
         return;

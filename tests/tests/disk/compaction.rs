@@ -1,4 +1,5 @@
-//! Tests compaction beside retention, absent replicas and crashes. It must go on, and never change what a consumer gets.
+//! Compaction together with retention, offline replicas and crashes. It must keep making progress, and must never
+//! change the state that a consumer ends up with.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -106,7 +107,7 @@ fn clean_several_times(cluster: &Cluster, id: usize) {
     }
 }
 
-fn markers_and_tombstones_wait_for_an_absent_replica(mode: Mode) {
+fn markers_and_tombstones_are_kept_while_a_replica_is_offline(mode: Mode) {
     let mut cluster =
         Cluster::start(Target::Ours, &[Role::Combined, Role::Broker, Role::Broker], mode, &EAGER);
     cluster.create_assigned(1, "t", &[&[1, 2, 3]]);
@@ -175,12 +176,12 @@ fn a_restarted_replica_fetches_only_what_it_missed(mode: Mode) {
 }
 
 in_both_modes!(
-    markers_and_tombstones_wait_for_an_absent_replica,
+    markers_and_tombstones_are_kept_while_a_replica_is_offline,
     a_restarted_replica_fetches_only_what_it_missed
 );
 
 #[test]
-fn a_crash_does_not_open_a_transaction_whose_marker_is_gone() {
+fn recovery_does_not_reopen_a_transaction_whose_marker_was_compacted() {
     let mut cluster = Cluster::start(Target::Ours, &[Role::Combined], Mode::KRAFT, &EAGER);
     cluster.create_assigned(1, "t", &[&[1]]);
     put_in_transaction(&cluster, 0, "aborted");
@@ -208,9 +209,9 @@ fn a_crash_does_not_open_a_transaction_whose_marker_is_gone() {
     assert_eq!(response.topics[0].partitions[0].offset, last + 1, "the last stable offset");
 }
 
-/// A cleaning of `windows` takes a second, and retention would remove one of its segments several times in a second.
+/// Cleaning `windows` takes a second, and retention would delete one of its segments several times per second.
 #[test]
-fn retention_does_not_keep_logs_from_being_compacted() {
+fn retention_does_not_starve_compaction() {
     let slow = [
         ("log.cleanup.policy", "compact,delete"),
         ("log.retention.bytes", "50000"),

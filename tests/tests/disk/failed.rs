@@ -57,7 +57,7 @@ fn sh(dir: &Path, script: &str) {
     assert!(Command::new("sh").args(["-c", script]).current_dir(dir).status().unwrap().success(), "{script}");
 }
 
-/// The volume is a sparse image in a pool that runs full, so a write succeeds and its sync fails.
+/// The volume is a sparse image on a file system that fills up, so a write succeeds but its sync fails.
 #[test]
 fn a_batch_whose_sync_failed_is_on_the_disk_after_recovery() {
     Need::LoopDevices.require();

@@ -1,5 +1,6 @@
-//! Tests a disk that is full or broken. No acknowledged record may be lost. The directory of that disk goes offline,
-//! every client learns of it, and the other directory keeps working. If the metadata cannot be written, the node ends.
+//! Tests a disk that is full or broken. No acknowledged record may be lost. The log directory on that disk goes
+//! offline, clients get an error for it, and the other directory keeps working. If the metadata log cannot be written,
+//! the node exits.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -143,7 +144,7 @@ impl Disks {
 }
 
 #[test]
-fn a_full_disk_takes_its_directory_down_and_nothing_else() {
+fn a_full_disk_takes_only_its_own_directory_offline() {
     let mut disks = Disks::start(Some(6));
     let from = disks.node.output().len();
     let mut wire = disks.wire();
@@ -168,7 +169,7 @@ fn a_full_disk_takes_its_directory_down_and_nothing_else() {
 }
 
 #[test]
-fn a_broken_disk_takes_its_directory_down_whoever_finds_it() {
+fn a_read_or_write_error_takes_the_directory_offline() {
     let mut disks = Disks::start(None);
     for (calls, padding) in [("pwrite64", 100), ("sendfile", 20_000), ("pread64", 100)] {
         let mut wire = disks.wire();
@@ -194,7 +195,7 @@ fn a_broken_disk_takes_its_directory_down_whoever_finds_it() {
 }
 
 #[test]
-fn a_sync_that_fails_takes_the_directory_down() {
+fn a_failed_sync_takes_the_directory_offline() {
     let mut disks = Disks::start(None);
     disks.node.set("log.flush.interval.messages", Some("1"));
     disks.node.restart();
@@ -217,7 +218,7 @@ fn limit_files(node: &Node, files: Option<u64>) {
 }
 
 #[test]
-fn a_node_that_cannot_open_files_keeps_its_directories() {
+fn running_out_of_file_descriptors_takes_no_directory_offline() {
     let mut disks = Disks::start(None);
     // Each batch of a million bytes starts a new segment, and checkpoints are written all the time.
     disks.node.set("log.segment.bytes", Some("1048576"));
@@ -257,7 +258,7 @@ fn a_node_that_cannot_open_files_keeps_its_directories() {
 }
 
 #[test]
-fn without_its_metadata_the_node_ends_and_says_why() {
+fn a_metadata_log_error_stops_the_node_with_a_clear_message() {
     let mut disks = Disks::start(None);
     for (calls, error, errno) in
         [("fdatasync,fsync", "EIO", "os error 5"), ("pwrite64", "ENOSPC", "os error 28")]

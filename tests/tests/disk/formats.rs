@@ -79,22 +79,22 @@ fn same_view(name: &str) {
 }
 
 #[test]
-fn a_directory_closed_by_apache_kafka() {
+fn a_directory_of_a_stopped_apache_kafka_shows_the_same_data() {
     same_view("4.1.2-kraft-clean");
 }
 
 #[test]
-fn a_directory_left_by_a_killed_apache_kafka() {
+fn a_directory_of_a_killed_apache_kafka_shows_the_same_data() {
     same_view("4.1.2-kraft-killed");
 }
 
 #[test]
-fn a_fresh_directory_of_apache_kafka_4_1_goes_on_in_ours() {
+fn a_directory_moves_from_kafka_4_1_to_minikafka_and_back() {
     goes_on_in_ours(minikafka_tests::setup::KAFKA);
 }
 
 #[test]
-fn a_fresh_directory_of_apache_kafka_4_4_goes_on_in_ours() {
+fn a_directory_moves_from_kafka_4_4_to_minikafka_and_back() {
     goes_on_in_ours(minikafka_tests::setup::NEW_KAFKA);
 }
 
@@ -136,7 +136,7 @@ fn levels_and_users(node: &Node) -> (Numbers<i16>, Numbers<i32>) {
 
 /// Since 4.4, `kafka-storage format` writes no `bootstrap.checkpoint` (KIP-1170).
 #[test]
-fn a_directory_formatted_by_apache_kafka_4_4() {
+fn a_directory_formatted_by_kafka_4_4_keeps_its_features_and_scram_users() {
     let dirs = [(); 3].map(|()| TempDir::new().expect("a directory"));
     let name = "format-4.4.0-release-4.1-scram";
     let apache = recorded(Target::Apache, name, dirs[0].path()).started();

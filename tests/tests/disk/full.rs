@@ -83,7 +83,7 @@ fn wait_for_the_remedy_in_the_log(cluster: &Cluster) {
     wait_for("the remedy", || cluster.node(2).output().text(0).contains("delete records or topics"));
 }
 
-fn a_leader_below_its_reserve_rejects_only_records_and_resumes_by_itself(mode: Mode) {
+fn a_leader_below_its_reserve_rejects_only_produce_until_space_is_freed(mode: Mode) {
     let (cluster, _disk) = with_a_reserve(mode);
     cluster.create_assigned(1, "t", &[&[2]]);
     cluster.produce("t", 0, "first");
@@ -144,7 +144,7 @@ fn a_corrupt_batch_is_repaired_without_room_for_a_second_copy(mode: Mode) {
 }
 
 in_both_modes!(
-    a_leader_below_its_reserve_rejects_only_records_and_resumes_by_itself,
+    a_leader_below_its_reserve_rejects_only_produce_until_space_is_freed,
     a_follower_below_its_reserve_pauses_and_still_deletes_records,
     a_corrupt_batch_is_repaired_without_room_for_a_second_copy,
 );
@@ -181,6 +181,6 @@ fn compaction_frees_space_although_most_of_the_reserve_is_in_use() {
 }
 
 #[test]
-fn an_alert_rule_watches_the_metric() {
+fn the_alert_rules_use_the_reserve_metric() {
     assert!(fs::read_to_string(setup::root().join("docker/monitoring/alerts.yml")).unwrap().contains(METRIC));
 }

@@ -103,7 +103,7 @@ fn assert_waits(wire: &mut Wire) {
 }
 
 #[test]
-fn requests_of_many_connections_and_of_one_share_their_syncs() {
+fn concurrent_produce_requests_share_their_syncs() {
     let it = Synced::start("1");
     let _slow = Injection::slow_syncs(it.node.pid());
     for (connections, each) in [(16, 1), (1, 16)] {
@@ -115,7 +115,7 @@ fn requests_of_many_connections_and_of_one_share_their_syncs() {
 }
 
 #[test]
-fn a_log_is_synced_every_so_many_messages() {
+fn a_log_is_synced_after_flush_messages_records() {
     let it = Synced::start("3");
     let syncs_after = |offset| {
         assert_eq!(it.produce(0), (ErrorCode::NONE, offset));
@@ -196,7 +196,7 @@ fn an_offset_commit_waits_for_its_sync() {
 }
 
 #[test]
-fn a_failed_sync_fails_all_that_waited_for_it() {
+fn a_failed_sync_fails_every_request_that_waited_for_it() {
     let it = Synced::start("1");
     let other = it.node.data().with_file_name("other");
     let _broken = Injection::begin(it.node.pid(), &other, "fsync,fdatasync", "EIO:delay_enter=300ms");
@@ -226,7 +226,7 @@ fn a_sole_replica_serves_all_its_records_at_once_after_a_crash() {
 }
 
 #[test]
-fn a_commit_waits_for_the_syncs_of_the_leader_and_of_the_follower() {
+fn acks_all_waits_for_the_syncs_of_leader_and_follower() {
     let settings = [("log.flush.interval.messages", "1"), ("replica.lag.time.max.ms", "600000")];
     let cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], Mode::from_env(), &settings);
     cluster.create_assigned(1, "t", &[&[1, 2]]);

@@ -1,4 +1,5 @@
-//! A replica loses a part of its log while its node is down. It gets that part again, and nobody else loses it.
+//! A replica loses part of its log while its broker is down. It must refetch that part, and the other replicas must
+//! keep it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -114,27 +115,27 @@ fn harm_a_replica(mode: Mode, leads: bool, end: fn(&mut Node)) {
 }
 
 #[test]
-fn a_follower_fetches_again_what_it_has_lost() {
+fn a_follower_refetches_the_records_that_it_lost() {
     harm_a_replica(Mode::KRAFT, false, Node::stop);
 }
 
 #[test]
-fn a_leader_gives_way_to_a_whole_log() {
+fn a_stopped_leader_that_lost_records_yields_to_a_complete_replica() {
     harm_a_replica(Mode::KRAFT, true, Node::stop);
 }
 
 #[test]
-fn a_killed_leader_gives_way_to_a_whole_log() {
+fn a_killed_leader_that_lost_records_yields_to_a_complete_replica() {
     harm_a_replica(Mode::KRAFT, true, Node::kill);
 }
 
 #[test]
-fn a_leader_gives_way_to_a_whole_log_in_zookeeper_mode() {
+fn a_leader_that_lost_records_yields_to_a_complete_replica_in_zookeeper_mode() {
     harm_a_replica(Mode::ZOOKEEPER, true, Node::stop);
 }
 
 #[test]
-fn the_only_copy_serves_the_rest_and_tells_of_its_loss_once() {
+fn a_sole_replica_serves_its_remaining_records_and_logs_the_loss_once() {
     let mut node = Node::fresh(Target::Ours, &[ROLL, ("log.retention.ms", "-1")]);
     let connect = |node: &Node| Wire::connect(&node.bootstrap()).expect("the node listens");
     for (topic, _) in HARMS {
@@ -161,7 +162,7 @@ fn the_only_copy_serves_the_rest_and_tells_of_its_loss_once() {
 }
 
 #[test]
-fn recovery_logs_its_progress_and_what_it_cuts() {
+fn recovery_logs_its_progress_and_truncations() {
     let mut node = Node::fresh(Target::Ours, &[ROLL, ("log.retention.ms", "-1")]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("the node listens");
     assert_eq!(wire.create_topic("t", 1).expect("a response"), ErrorCode::NONE);
@@ -230,7 +231,7 @@ fn a_segment_that_is_removed_under_a_running_broker_fails_only_its_own_reads() {
 }
 
 #[test]
-fn a_folder_that_was_moved_away_and_linked_is_served() {
+fn a_partition_directory_can_be_a_symlink() {
     let mut node = Node::fresh(Target::Ours, &[ROLL, ("log.retention.ms", "-1")]);
     let mut wire = Wire::connect(&node.bootstrap()).unwrap();
     wire.create_topic("t", 1).unwrap();

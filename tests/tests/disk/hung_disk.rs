@@ -1,6 +1,6 @@
-//! Tests a disk that hangs. Clients of the other directory must notice nothing. Clients of the hanging directory wait
-//! until it continues, and after a long time it counts as failed. These tests need a file system that can be frozen;
-//! without one they check nothing.
+//! Tests a disk that hangs. Clients of the other log directory must not be affected. Clients of the hanging directory
+//! wait until it responds again, and after a timeout the directory goes offline. Most of these tests need root to
+//! freeze a file system, or strace to block a system call.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -102,9 +102,10 @@ fn longest<'scope>(
     })
 }
 
-/// The fetch allows no wait. Still it must not look as if an acknowledged record were gone while the disk may only be slow.
+/// The fetch has no wait time. Even so, it must not return an empty response while the disk may only be slow, because
+/// that would look as if an acknowledged record were lost.
 #[test]
-fn a_slow_disk_does_not_look_empty() {
+fn a_fetch_waits_for_a_slow_disk_instead_of_returning_nothing() {
     let it = Disks::start(&[]);
     let (mut producer, mut consumer) = (it.wire(), it.wire());
     assert_eq!(producer.produce(it.hanging, 0, batch(&["value"])).expect("an answer").0, ErrorCode::NONE);
@@ -118,7 +119,7 @@ fn a_slow_disk_does_not_look_empty() {
 }
 
 #[test]
-fn a_slow_disk_does_not_send_a_group_to_another_coordinator() {
+fn an_offset_commit_waits_for_a_slow_disk_before_it_fails() {
     let it = Disks::start(&[]);
     let coordinator = FindCoordinatorRequest::default().with_key(StrBytes::from_static_str("group-0"));
     while it.wire().call(3, &coordinator).expect("an answer to FindCoordinator").error_code != 0 {}
@@ -153,7 +154,7 @@ fn a_slow_disk_does_not_send_a_group_to_another_coordinator() {
 }
 
 #[test]
-fn a_disk_that_hangs_holds_up_only_its_own_clients() {
+fn a_hung_disk_delays_only_its_own_clients() {
     let it = Disks::start(&[]);
     let coordinator = FindCoordinatorRequest::default().with_key(StrBytes::from_static_str("group-0"));
     while it.wire().call(3, &coordinator).expect("an answer to FindCoordinator").error_code != 0 {}
@@ -217,7 +218,7 @@ fn a_disk_that_hangs_holds_up_only_its_own_clients() {
 }
 
 #[test]
-fn a_disk_that_hangs_for_long_counts_as_failed() {
+fn a_disk_that_hangs_beyond_the_timeout_goes_offline() {
     // The configured time is too short. The minimum of 10 s applies.
     let mut it = Disks::start(&[("replica.lag.time.max.ms", "1000")]);
     let mut wire = it.wire();
@@ -255,7 +256,7 @@ fn a_disk_that_hangs_for_long_counts_as_failed() {
 }
 
 #[test]
-fn a_disk_that_hangs_when_it_is_read_counts_as_failed() {
+fn a_disk_whose_reads_hang_goes_offline() {
     let temporary = tempfile::Builder::new().prefix("minikafka-test-").tempdir().expect("a directory");
     let root = temporary.path().canonicalize().expect("it is there");
     let node = Node::at(Target::Ours, &root, &[("replica.lag.time.max.ms", "1000")]);
@@ -308,9 +309,9 @@ fn a_node_whose_disk_hangs_is_not_ready() {
     assert_eq!(wire.produced(sent).expect("an answer to Produce").0, ErrorCode::NONE);
 }
 
-/// The hanging thread may have been the one that wakes other clients.
+/// The blocked thread may be the one that should wake the waiting fetches.
 #[test]
-fn a_consumer_hears_of_records_though_their_producer_hangs_elsewhere() {
+fn a_waiting_fetch_is_woken_while_the_producer_blocks_on_another_disk() {
     let it = Disks::start(&[]);
     let (mut producer, mut consumer) = (it.wire(), it.wire());
     let partition = FetchPartition::default().with_partition_max_bytes(1 << 20);
@@ -335,7 +336,7 @@ fn a_consumer_hears_of_records_though_their_producer_hangs_elsewhere() {
 }
 
 #[test]
-fn a_disk_that_hangs_at_the_start_is_named() {
+fn a_disk_that_hangs_at_startup_is_logged() {
     let mut it = Disks::start(&[]);
     it.node.stop();
     it.disk.hang();
@@ -349,7 +350,7 @@ fn a_disk_that_hangs_at_the_start_is_named() {
 
 /// Broker 1 follows in both of its directories, and nobody writes.
 #[test]
-fn an_idle_disk_that_hangs_does_not_delay_the_fail_over_on_the_other() {
+fn an_idle_hung_disk_does_not_delay_failover_on_the_other_disk() {
     let settings = [("replica.lag.time.max.ms", "600000"), ("auto.leader.rebalance.enable", "false")];
     let mut cluster =
         Cluster::prepared(&[Target::Ours; 2], &[Role::Combined, Role::Broker], Mode::KRAFT, &settings);
@@ -378,9 +379,10 @@ fn an_idle_disk_that_hangs_does_not_delay_the_fail_over_on_the_other() {
     assert!(!has_old(), "the deletion has waited for the disk");
 }
 
-/// A pipe takes the place of the file that a new leader writes first. So the directory responds, and then the change hangs.
+/// A named pipe replaces the first file that a new leader writes. So the directory looks healthy, and then the leader
+/// change blocks.
 #[test]
-fn a_disk_that_hangs_within_a_change_does_not_delay_the_fail_over_on_the_other() {
+fn a_disk_that_hangs_during_a_leader_change_does_not_delay_the_other_disk() {
     let settings = [("replica.lag.time.max.ms", "600000"), ("auto.leader.rebalance.enable", "false")];
     let mut cluster =
         Cluster::prepared(&[Target::Ours; 2], &[Role::Combined, Role::Broker], Mode::KRAFT, &settings);
@@ -486,7 +488,7 @@ fn a_disk_that_hangs_while_a_log_is_deleted_does_not_delay_the_other() {
 }
 
 #[test]
-fn a_move_waits_for_the_deletion_of_a_folder_with_its_name() {
+fn a_replica_move_waits_for_a_pending_deletion_in_the_target_directory() {
     let temporary = tempfile::Builder::new().prefix("minikafka-test-").tempdir().expect("a directory");
     let (node, other) = with_two_dirs(temporary.path());
     let mut wire = Wire::connect(&node.bootstrap()).expect("the node listens");
@@ -512,7 +514,7 @@ fn a_move_waits_for_the_deletion_of_a_folder_with_its_name() {
     assert_eq!(write(&mut wire, "t", 3), 1);
 }
 
-/// The writer has the lock of its partition.
+/// The blocked writer holds the lock of its partition.
 #[test]
 fn the_deletion_of_a_topic_whose_writer_hangs_does_not_delay_the_other_disk() {
     let it = Disks::start(&[("replica.lag.time.max.ms", "600000")]);

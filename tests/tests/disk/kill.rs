@@ -50,7 +50,7 @@ struct Run {
 }
 
 #[test]
-fn kill_under_load() {
+fn acknowledged_records_survive_kills_under_load() {
     let mut random = Random::from_env("kill_under_load");
     let number = |name: &str| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());
     let mut run = Run::start(&mut random);

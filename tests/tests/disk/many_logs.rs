@@ -1,4 +1,4 @@
-//! A node with so many logs that it opens most of them after its start.
+//! A node with so many logs that it opens most of them lazily, after startup.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -24,7 +24,7 @@ fn write_to_all(node: &Node, offset: i64) {
 }
 
 #[test]
-fn a_start_writes_no_leader_epochs_and_every_log_is_checked_and_served() {
+fn lazily_opened_logs_are_checked_and_served_without_rewriting_leader_epochs() {
     let mut node = Node::prepared(Target::Ours, &[]);
     node.set_open_files(256);
     node.format();
@@ -69,7 +69,7 @@ fn a_start_writes_no_leader_epochs_and_every_log_is_checked_and_served() {
 
 /// The checkpoints still have the offsets of the deleted topic.
 #[test]
-fn a_topic_that_is_made_again_writes_each_checkpoint_once() {
+fn recreating_a_topic_does_not_rewrite_checkpoints_for_each_partition() {
     const PARTITIONS: i32 = 300;
     Need::Linux.require();
     let mut node = Node::fresh(Target::Ours, &[]);

@@ -1,4 +1,4 @@
-//! Tests logs with messages of the formats 0 and 1, which must be served, and with a later format, which must be left alone.
+//! Logs with message formats 0 and 1 must be served. A log with an unknown, newer format must be left untouched.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -82,7 +82,7 @@ fn kcat_reads_old_messages_before_and_after_their_compaction() {
     assert_eq!(kcat(&node, "beginning"), lines([34, 36, 39, 40, 42, 44, 45]));
 }
 
-fn a_follower_copies_old_messages(mode: Mode) {
+fn a_follower_replicates_old_message_formats_unchanged(mode: Mode) {
     let mut cluster = Cluster::start(Target::from_env(), &[Role::Combined, Role::Broker], mode, &[]);
     cluster.create_assigned(1, "t", &[&[1, 2]]);
     cluster.node_mut(2).stop();
@@ -98,7 +98,7 @@ fn a_follower_copies_old_messages(mode: Mode) {
     assert!(cluster.wait_identical(&[1, 2], "t", 0).starts_with(OLD));
 }
 
-in_both_modes!(a_follower_copies_old_messages);
+in_both_modes!(a_follower_replicates_old_message_formats_unchanged);
 
 /// The offset of the group `g`, as soon as it has a coordinator.
 fn committed(node: &Node) -> i64 {
@@ -119,7 +119,7 @@ fn committed(node: &Node) -> i64 {
 }
 
 #[test]
-fn offsets_in_old_messages_count() {
+fn committed_offsets_in_old_message_formats_are_loaded() {
     let mut node = stopped(&[("offsets.topic.num.partitions", "1")]).started();
     assert_eq!(committed(&node), -1);
     node.stop();
@@ -136,7 +136,7 @@ fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 #[test]
-fn a_later_format_ends_the_start() {
+fn an_unknown_message_format_fails_startup_and_changes_no_file() {
     let mut node = stopped(&[]);
     // With a second directory, the node could start without the first one.
     let other = tempfile::tempdir().expect("a directory");

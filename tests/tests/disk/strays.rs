@@ -1,4 +1,5 @@
-//! A start without the metadata makes strays of all logs. They are taken back when the metadata returns.
+//! A node that starts without its metadata log marks all its logs as stray. They are restored when the metadata is
+//! back.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -36,7 +37,7 @@ fn after_a_start_without_metadata(meanwhile: fn(&Cluster)) -> Cluster {
 }
 
 #[test]
-fn a_stray_replaces_a_topic_that_took_its_name_meanwhile() {
+fn a_restored_stray_log_replaces_a_newer_topic_with_the_same_name() {
     let mut cluster = after_a_start_without_metadata(|cluster| {
         cluster.create_assigned(1, "t", &[&[1]]);
         assert_eq!(cluster.produce("t", 0, "of another topic id"), 0);
@@ -48,7 +49,7 @@ fn a_stray_replaces_a_topic_that_took_its_name_meanwhile() {
 }
 
 #[test]
-fn a_stray_is_taken_back_unless_a_newer_log_has_records() {
+fn a_stray_log_is_restored_unless_a_newer_log_has_records() {
     for (has_records, next_offset, strays_left) in [(false, 2, 0), (true, 1, 1)] {
         let mut cluster = after_a_start_without_metadata(|_| {});
         let data = cluster.node(1).data();

@@ -10,7 +10,7 @@ use protocol::ErrorCode;
 use crate::alone;
 
 #[test]
-fn auto_created_topics_are_there_when_metadata_names_them() {
+fn an_auto_created_topic_is_usable_as_soon_as_metadata_returns() {
     let _alone = alone();
     let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a folder");
     let node = Node::at(Target::Ours, folder.path(), &[]);

@@ -99,7 +99,7 @@ fn ask(stream: &mut TcpStream, bytes: &[u8]) -> Option<usize> {
 }
 
 #[test]
-fn counts_and_lengths_that_lie() {
+fn forged_counts_and_lengths_use_bounded_memory() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[]);
     let patterns: [&[u8]; 5] = [
@@ -127,7 +127,7 @@ fn counts_and_lengths_that_lie() {
 }
 
 #[test]
-fn fields_that_grow_in_memory() {
+fn many_tiny_fields_use_bounded_memory() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[]);
     // A flexible Metadata request that has only unknown tagged fields.
@@ -161,7 +161,7 @@ fn put_uvarint(out: &mut BytesMut, mut value: u32) {
 }
 
 #[test]
-fn large_frames_that_are_held_open() {
+fn a_claimed_frame_size_is_not_allocated_up_front() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[]);
     let claim = [&104_857_600i32.to_be_bytes()[..], &[0, 0, 0, 9]].concat();
@@ -173,7 +173,7 @@ fn large_frames_that_are_held_open() {
 }
 
 #[test]
-fn large_frames_that_are_sent() {
+fn large_frames_stay_within_the_request_memory_limit() {
     let _alone = alone();
     let limits = [("socket.request.max.bytes", "20000000"), ("queued.max.request.bytes", "40000000")];
     let node = Node::fresh(Target::Ours, &limits);
@@ -189,7 +189,7 @@ fn large_frames_that_are_sent() {
 }
 
 #[test]
-fn small_fetches_that_wait_and_keep_much() {
+fn waiting_fetches_are_completed_early_when_memory_is_short() {
     let _alone = alone();
     let limits = [("socket.request.max.bytes", "2000000"), ("queued.max.request.bytes", "16000000")];
     let node = Node::fresh(Target::Ours, &limits);
@@ -214,7 +214,7 @@ fn small_fetches_that_wait_and_keep_much() {
 }
 
 #[test]
-fn bytes_that_come_one_by_one() {
+fn requests_sent_byte_by_byte_use_bounded_memory() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[]);
     let clients = count(5000, 500);
@@ -232,7 +232,7 @@ fn bytes_that_come_one_by_one() {
 }
 
 #[test]
-fn answers_that_nobody_reads() {
+fn unread_responses_use_bounded_memory() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[("queued.max.request.bytes", "120000000")]);
     // The configuration of a broker, many times in one answer: some MB.
@@ -256,7 +256,7 @@ fn answers_that_nobody_reads() {
 }
 
 #[test]
-fn connections_in_a_flood() {
+fn a_connection_flood_uses_bounded_memory() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[]);
     let connections = count(10_000, 2_000);
@@ -316,7 +316,7 @@ fn bomb(codec: Codec, bytes: usize) -> Bytes {
 }
 
 #[test]
-fn batches_that_decompress_without_end() {
+fn decompression_bombs_are_rejected() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("the node accepts connections");
@@ -337,7 +337,7 @@ fn batches_that_decompress_without_end() {
 }
 
 #[test]
-fn a_forged_batch_is_refused_or_the_same() {
+fn a_corrupted_batch_is_rejected_unless_only_broker_assigned_fields_differ() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("the node accepts connections");
@@ -368,7 +368,7 @@ fn a_forged_batch_is_refused_or_the_same() {
 }
 
 #[test]
-fn names_of_topics_that_are_paths() {
+fn topic_names_cannot_escape_the_log_directory() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[]);
     let outside = || {
@@ -413,7 +413,7 @@ fn names_of_topics_that_are_paths() {
 }
 
 #[test]
-fn no_answer_has_bytes_of_another_topic() {
+fn no_response_leaks_records_of_another_topic() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[]);
     let canary = |topic: usize| format!("canary-{topic}-").repeat(40);
@@ -446,7 +446,7 @@ fn no_answer_has_bytes_of_another_topic() {
 }
 
 #[test]
-fn ids_without_number() {
+fn many_producer_ids_fetch_sessions_and_members_use_bounded_memory() {
     let _alone = alone();
     // Memory for 102,400 partitions in fetch sessions.
     let limits = [("group.max.size", "50"), ("queued.max.request.bytes", "419430400")];
@@ -654,7 +654,7 @@ fn expensive() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 #[test]
-fn requests_that_ask_for_much_work() {
+fn expensive_requests_use_bounded_memory() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[]);
     for (api, bytes) in expensive() {

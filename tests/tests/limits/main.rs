@@ -1,4 +1,5 @@
-//! What a client can cost a node and the other clients. These tests measure, so only one of them runs at a time.
+//! Limits on the resources that one client can take from a node and from other clients. These tests take measurements,
+//! so they run one at a time.
 
 mod auto_creation;
 mod hostile;

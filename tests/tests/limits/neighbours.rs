@@ -79,7 +79,7 @@ fn dense() -> Bytes {
 }
 
 #[test]
-fn producers_of_highly_compressed_batches() {
+fn highly_compressed_batches_do_not_slow_down_other_producers() {
     const IN_FLIGHT: usize = 20;
     let request = produce_request("dense", 0, dense());
     judge("4 producers of 15 MB in a few KB", 20, |address, stop| {
@@ -125,7 +125,7 @@ fn send_slowly(address: &str, stop: &AtomicBool) {
 }
 
 #[test]
-fn large_frames_that_come_slowly() {
+fn slowly_sent_large_frames_do_not_slow_down_other_producers() {
     judge("2 clients that send 100 MiB slowly", 100_000, |address, stop| {
         std::thread::scope(|scope| {
             (0..2).for_each(|_| drop(scope.spawn(|| send_slowly(address, stop))));
@@ -134,7 +134,7 @@ fn large_frames_that_come_slowly() {
 }
 
 #[test]
-fn fetches_that_wait_on_many_connections() {
+fn many_waiting_fetches_do_not_slow_down_other_producers() {
     Need::OpenFiles.require();
     raise_open_files();
     judge("2,000 parked fetches", 100_000, |address, stop| {
@@ -156,7 +156,7 @@ fn fetches_that_wait_on_many_connections() {
 }
 
 #[test]
-fn idle_connections_beside_many_partitions() {
+fn idle_connections_leave_file_descriptors_for_partitions() {
     const PARTITIONS: i32 = 100;
     let _alone = alone();
     let mut node = Node::prepared(Target::Ours, &[]);

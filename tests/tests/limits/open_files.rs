@@ -26,7 +26,7 @@ fn fetch_of_all() -> FetchRequest {
 }
 
 #[test]
-fn partitions_and_slow_readers_do_not_use_up_the_files() {
+fn many_partitions_and_slow_readers_do_not_exhaust_file_descriptors() {
     let _alone = crate::alone();
     let mut node = Node::prepared(Target::Ours, &[]);
     node.format();

@@ -13,7 +13,7 @@ fn is_ours() -> bool {
 }
 
 #[test]
-fn system_calls_of_a_produce() {
+fn a_produce_needs_one_file_write_and_one_socket_write() {
     let _alone = alone();
     let mut node = Node::fresh(Target::from_env(), &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
@@ -50,7 +50,7 @@ fn system_calls_of_a_produce() {
 }
 
 #[test]
-fn system_calls_of_a_fetch() {
+fn a_fetch_sends_records_with_sendfile() {
     let _alone = alone();
     let mut node = Node::fresh(Target::from_env(), &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");

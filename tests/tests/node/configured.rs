@@ -46,7 +46,7 @@ fn set_config(wire: &mut Wire, kind: i8, resource: &str, key: &'static str, valu
 }
 
 #[test]
-fn each_listener_tells_its_own_address() {
+fn each_listener_advertises_its_own_address() {
     let node = Node::prepared(Target::from_env(), &[]);
     let [inside, outside] = free_ports();
     let controller = node.controller_port();
@@ -102,7 +102,7 @@ fn replicas_spread_over_the_log_directories() {
 }
 
 #[test]
-fn topics_are_created_only_where_it_is_allowed() {
+fn auto_creation_needs_both_the_broker_setting_and_the_request_flag() {
     let node = Node::fresh(Target::from_env(), &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.code();
@@ -119,7 +119,7 @@ fn topics_are_created_only_where_it_is_allowed() {
 
 /// The controller has other defaults than the broker.
 #[test]
-fn topics_created_by_themselves_have_the_defaults_of_the_broker() {
+fn auto_created_topics_use_the_defaults_of_the_broker() {
     let roles = [Role::Controller, Role::Broker, Role::Broker];
     let mut cluster = Cluster::prepared(&[Target::from_env(); 3], &roles, Mode::from_env(), &[]);
     for id in [2, 3] {
@@ -147,7 +147,7 @@ fn topics_created_by_themselves_have_the_defaults_of_the_broker() {
 }
 
 #[test]
-fn a_replication_factor_that_cannot_be_is_told() {
+fn auto_creation_with_too_high_a_replication_factor_fails_and_is_logged() {
     let node = Node::fresh(Target::from_env(), &[("default.replication.factor", "3")]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
     let answer = metadata(&mut wire, "auto", true);

@@ -1,4 +1,4 @@
-//! Tests `minikafka dev`: where it keeps its data, and how soon a cluster of several brokers is ready.
+//! Tests `minikafka dev`: how it keeps its data, how soon a cluster of several brokers is ready, and its dashboard.
 
 use std::fs;
 use std::path::Path;
@@ -73,9 +73,9 @@ fn synced_end(dir: &Path) -> Option<i64> {
 /// The directory below the parent, and the arguments and the environment that select it.
 type Start<'a> = (&'a str, &'a [&'a str], &'a [(&'a str, &'a str)]);
 
-/// Data that is kept must be synced, whichever way selects its directory.
+/// The metadata log in a persistent data directory must be synced, however that directory was configured.
 #[test]
-fn metadata_that_stays_is_synced() {
+fn a_persistent_metadata_log_is_synced() {
     if Target::from_env() == Target::Apache {
         return;
     }
@@ -102,9 +102,9 @@ fn metadata_that_stays_is_synced() {
     }
 }
 
-/// The first broker leaves last. So it has all acknowledged records of every topic with a replica on it.
+/// The first broker shuts down last, so it has all acknowledged records of every topic with a replica on it.
 #[test]
-fn one_broker_goes_on_with_the_data_of_three() {
+fn one_broker_can_start_from_the_data_of_three() {
     if Target::from_env() == Target::Apache {
         return;
     }
@@ -133,7 +133,7 @@ fn one_broker_goes_on_with_the_data_of_three() {
 
 /// After all brokers were killed, a start without some of them is refused, because they may have the newest records.
 #[test]
-fn fewer_brokers_than_were_killed_are_refused() {
+fn a_restart_with_fewer_brokers_is_refused_after_a_kill() {
     if Target::from_env() == Target::Apache {
         return;
     }
@@ -169,7 +169,8 @@ fn the_address_of_the_built_in_zookeeper_is_printed() {
     assert!(Steered::start(&[]).ready["zookeeper"].is_null());
 }
 
-/// The sessions of killed brokers are in the data of ZooKeeper. A start on other ports must not wait for their end.
+/// ZooKeeper's data still contains the sessions of the killed brokers. A restart on other ports must not wait for them
+/// to expire.
 #[test]
 fn zookeeper_mode_starts_at_once_after_a_kill() {
     if Target::from_env() == Target::Apache {
@@ -193,7 +194,7 @@ fn zookeeper_mode_starts_at_once_after_a_kill() {
 /// Three brokers must be ready without waiting for any timeout. The time is only printed, because
 /// it depends on the machine.
 #[test]
-fn three_brokers_serve_at_once() {
+fn three_brokers_are_ready_without_waiting_for_a_timeout() {
     if Target::from_env() == Target::Apache {
         return;
     }
@@ -216,9 +217,9 @@ fn three_brokers_serve_at_once() {
     dev.stop();
 }
 
-/// A browser gets a page at the address that clients use. The tests in a real browser are among those of steering.
+/// The dashboard is served on the port that Kafka clients use. `steering/page.rs` tests it in a real browser.
 #[test]
-fn the_page_is_only_for_its_own_site() {
+fn the_dashboard_rejects_foreign_hosts_and_writes() {
     if Target::from_env() == Target::Apache {
         return;
     }
@@ -240,9 +241,9 @@ fn look(broker: &str, path: &str) -> Value {
     serde_json::from_str(&answer.body).unwrap_or_else(|error| panic!("{error}: {answer:?}"))
 }
 
-/// A node has 1,000 places for fetch sessions, and they are for Kafka's clients.
+/// A node can cache only 1,000 fetch sessions, which must remain available to Kafka clients.
 #[test]
-fn the_page_leaves_no_fetch_sessions() {
+fn the_dashboard_opens_no_fetch_sessions() {
     if Target::from_env() == Target::Apache {
         return;
     }

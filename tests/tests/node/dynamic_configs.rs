@@ -12,7 +12,7 @@ fn every_dynamic_key_can_be_changed_and_changed_back() {
 }
 
 #[test]
-fn changes_act_at_once() {
+fn dynamic_changes_take_effect_without_a_restart() {
     let quick = [("log.retention.check.interval.ms", "100"), ("log.initial.task.delay.ms", "100")];
     let mut node = Node::fresh(Target::from_env(), &quick);
     parity::see_changes_act(&node);

@@ -27,7 +27,7 @@ impl Drop for Running {
 }
 
 #[test]
-fn many_logs_are_made_with_few_threads() {
+fn many_logs_can_be_created_under_a_low_thread_limit() {
     if Target::from_env() != Target::Ours {
         return;
     }

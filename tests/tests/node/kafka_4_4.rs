@@ -1,4 +1,5 @@
-//! What Apache Kafka has got since 4.1 for one node: levels of loggers, cordons, ranges of hosts, and limits of records.
+//! Single-node features that Apache Kafka added after 4.1: logger levels, cordoned log directories, CIDR ranges in
+//! ACLs, and a limit on decompressed records.
 
 use std::fs;
 
@@ -58,7 +59,7 @@ fn the_levels_of_loggers_change_at_run_time() {
 }
 
 #[test]
-fn a_key_without_a_meaning_is_accepted_and_one_that_would_not_keep_its_promise_is_not() {
+fn ineffective_dynamic_configs_are_accepted_and_unsupported_ones_are_rejected() {
     let node = Node::fresh(Target::Ours, &[]);
     assert_eq!(wire(&node).set_config(BROKER, "num.io.threads", Some("9")), ErrorCode::NONE);
     wait_for_line(&node, "num.io.threads is stored, but has no effect here");

@@ -18,7 +18,7 @@ use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use protocol::messages::{FetchRequest, MetadataRequest};
 
 in_both_modes!(
-    a_restarted_broker_has_caught_up_when_it_is_in_the_isr,
+    the_caught_up_probe_passes_only_when_the_broker_is_back_in_the_isr,
     leader_hints_name_the_listener_of_the_client
 );
 
@@ -37,7 +37,7 @@ fn wait_for_status(address: &str, path: &str, status: u16) {
     }
 }
 
-fn a_restarted_broker_has_caught_up_when_it_is_in_the_isr(mode: Mode) {
+fn the_caught_up_probe_passes_only_when_the_broker_is_back_in_the_isr(mode: Mode) {
     let mut cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], mode, &[]);
     let configs = format!("kafka-configs --bootstrap-server {} --alter", cluster.node(1).bootstrap());
     let alter = |change: &str| run(Path::new("."), &format!("{configs} {change}")).unwrap();
@@ -169,7 +169,7 @@ async fn a_renewed_certificate_is_loaded_and_survives_a_configuration_change() {
 }
 
 #[test]
-fn the_jobs_provision_a_cluster_and_refuse_to_strand_replicas() {
+fn the_jobs_provision_topics_and_users_and_detect_undrained_brokers() {
     let acls = [
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("allow.everyone.if.no.acl.found", "true"),

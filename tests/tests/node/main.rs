@@ -1,4 +1,4 @@
-//! One node: its start, configuration and metrics, and its responses beside Apache Kafka's.
+//! Tests of a single node: startup, configuration, metrics, and its responses compared with Apache Kafka's.
 
 mod configured;
 mod dev;

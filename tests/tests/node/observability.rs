@@ -67,7 +67,7 @@ const REQUESTS: &str = "kafka_network_requestmetrics_requests_total";
 const ERRORS: &str = "kafka_network_requestmetrics_errors_total";
 
 #[test]
-fn metrics_say_what_was_done() {
+fn metrics_match_the_requests_that_were_sent() {
     let Some((node, address)) = observed(&[]) else { return };
     let node = node.started();
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
@@ -183,7 +183,7 @@ fn until_ready<T>(mut ask: impl FnMut() -> (i16, T)) -> T {
 }
 
 #[test]
-fn metrics_of_groups_and_transactions() {
+fn group_and_transaction_metrics_have_kafkas_names_and_correct_values() {
     let Some((node, address)) = observed(&[]) else { return };
     let node = node.started();
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
@@ -260,7 +260,7 @@ fn metrics_of_groups_and_transactions() {
 
 /// `dev` has metrics by default. Its log lines can be JSON, with one line for each request.
 #[test]
-fn lines_as_json_and_the_request_log() {
+fn json_logging_writes_one_line_for_each_request() {
     if !is_ours() {
         return;
     }
@@ -321,7 +321,7 @@ fn lines_as_json_and_the_request_log() {
 }
 
 #[test]
-fn waiting_requests_are_told_from_work() {
+fn a_waiting_fetch_is_counted_as_remote_time() {
     use protocol::messages::FetchRequest;
     use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 
@@ -359,7 +359,7 @@ fn waiting_requests_are_told_from_work() {
 }
 
 #[test]
-fn bad_requests_are_answered_and_bounded() {
+fn the_metrics_listener_rejects_bad_requests_and_limits_connections() {
     let Some((node, address)) = observed(&[]) else { return };
     let _node = node.started();
     let status = |request: &str| exchange(&address, request.as_bytes()).expect("an answer").status;
@@ -385,9 +385,9 @@ fn bad_requests_are_answered_and_bounded() {
     wait_for(&address, "/health/live", 200, "live");
 }
 
-/// The log of a partition opens only when this test releases one of its files.
+/// One of the partition's files is a named pipe, so its log cannot be loaded until the test writes to it.
 #[test]
-fn not_ready_while_logs_are_loaded() {
+fn a_node_is_not_ready_while_it_loads_its_logs() {
     let Some((mut node, address)) = observed(&[]) else { return };
     node.start();
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
@@ -416,7 +416,7 @@ fn not_ready_while_logs_are_loaded() {
 }
 
 #[test]
-fn not_ready_with_a_failed_directory() {
+fn a_node_with_a_failed_log_directory_is_not_ready() {
     let second = tempfile::tempdir().expect("a temporary directory");
     let first = tempfile::tempdir().expect("a temporary directory");
     let path = |dir: &tempfile::TempDir, name: &str| dir.path().join(name);
@@ -517,7 +517,7 @@ const NEVER_FAIL: [&str; 4] =
     ["ListGroups", "DescribeLogDirs", "ListPartitionReassignments", "DescribeShareGroupOffsets"];
 
 #[test]
-fn every_api_that_is_served_counts_its_errors() {
+fn every_supported_api_counts_its_errors() {
     let Some((node, address)) = observed(&[]) else { return };
     let mut node = node.started();
     parity::answers(&node);

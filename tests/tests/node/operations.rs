@@ -168,7 +168,7 @@ fn first_write(cluster: &Cluster, broker: usize, topic: &str, leader: usize) -> 
     until("a write", || write().filter(|(error, _)| *error == ErrorCode::NONE)).1
 }
 
-fn producer_ids_are_not_granted_again_after_a_restore(mode: Mode) {
+fn producer_ids_are_not_reused_after_a_restore(mode: Mode) {
     let mut cluster = three_brokers(mode);
     cluster.create_assigned(1, "t", &[&[1]]);
     let backup = back_up(&metadata_dir(&mut cluster));
@@ -179,8 +179,8 @@ fn producer_ids_are_not_granted_again_after_a_restore(mode: Mode) {
     assert_eq!(BROKERS.map(|broker| first_write(&cluster, broker, "t", 1)), [4, 5, 6]);
 }
 
-/// The same backup is restored twice, and broker 1 has no log that could tell it so.
-fn producer_ids_of_an_absent_broker_are_not_granted_again(mode: Mode) {
+/// The same backup is restored twice, and broker 1 has no log from which it could detect that.
+fn producer_ids_on_an_offline_broker_are_not_reused_after_a_restore(mode: Mode) {
     let mut cluster = three_brokers(mode);
     cluster.create_assigned(1, "t", &[&[3]]);
     let backup = back_up(&metadata_dir(&mut cluster));
@@ -246,14 +246,14 @@ fn a_late_broker_does_not_replace_records_written_since_the_restore(mode: Mode) 
 
 in_both_modes!(
     a_late_broker_does_not_replace_records_written_since_the_restore,
-    producer_ids_of_an_absent_broker_are_not_granted_again,
+    producer_ids_on_an_offline_broker_are_not_reused_after_a_restore,
     logs_with_later_epochs_than_the_restored_metadata_keep_their_records,
     a_replica_that_left_the_isr_after_the_backup_does_not_truncate_the_others,
-    producer_ids_are_not_granted_again_after_a_restore,
+    producer_ids_are_not_reused_after_a_restore,
 );
 
 #[test]
-fn a_broker_does_not_grant_producer_ids_that_only_another_broker_has_in_its_logs() {
+fn producer_ids_in_the_logs_of_another_broker_are_not_reused_after_a_restore() {
     let mut cluster = three_brokers(Mode::KRAFT);
     cluster.create_assigned(1, "one", &[&[1]]);
     cluster.create_assigned(1, "two", &[&[2]]);
@@ -269,7 +269,7 @@ fn a_broker_does_not_grant_producer_ids_that_only_another_broker_has_in_its_logs
 }
 
 #[test]
-fn the_producer_id_of_an_idle_transactional_id_is_not_granted_again() {
+fn the_producer_id_of_an_idle_transactional_id_is_not_reused_after_a_restore() {
     let init = |cluster: &Cluster, id| {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(TransactionalId(text(id))))
@@ -287,7 +287,7 @@ fn the_producer_id_of_an_idle_transactional_id_is_not_granted_again() {
     assert_ne!(init(&cluster, "new"), old);
 }
 
-/// Nobody announces the restore, and no record has the later leader epochs. Only the share coordinator knows them.
+/// The restore is not announced, and no record has the later leader epochs. Only the share coordinator knows them.
 #[test]
 fn a_share_partition_does_not_stay_fenced_after_a_restore() {
     let mut cluster = three_brokers(Mode::KRAFT);
@@ -332,7 +332,7 @@ fn a_share_partition_does_not_stay_fenced_after_a_restore() {
 }
 
 #[test]
-fn a_damaged_leader_epoch_on_a_stale_replica_is_not_taken_for_a_restore() {
+fn a_damaged_leader_epoch_on_a_stale_replica_is_not_mistaken_for_a_restore() {
     let mut cluster = three_brokers(Mode::KRAFT);
     cluster.create_assigned(1, "t", &[&BROKERS]);
     cluster.produce("t", 0, "whole");

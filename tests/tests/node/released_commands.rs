@@ -16,17 +16,17 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 #[test]
-fn commit_dbc5723d() {
+fn commands_behave_as_in_release_dbc5723d() {
     replay("dbc5723d");
 }
 
 #[test]
-fn commit_d7f57077() {
+fn commands_behave_as_in_release_d7f57077() {
     replay("d7f57077");
 }
 
 #[test]
-fn commit_4f5e2ac2() {
+fn commands_behave_as_in_release_4f5e2ac2() {
     replay("4f5e2ac2");
 }
 
@@ -38,7 +38,7 @@ fn output_of(command: &str) -> String {
 }
 
 #[test]
-fn an_outdated_upgrade_changes_no_level_and_can_be_rejected() {
+fn an_outdated_feature_upgrade_is_ignored_or_rejected_as_configured() {
     for (accepts, expected) in [(true, "0\n2\n"), (false, "1\n2\n")] {
         let script = format!(
             "serve dev --host 127.0.0.1 --port 0 --override feature.accept.outdated.upgrades={accepts}
@@ -50,7 +50,7 @@ fn an_outdated_upgrade_changes_no_level_and_can_be_rejected() {
 }
 
 #[test]
-fn a_group_under_both_encodings_uses_the_name_that_has_offsets_for_its_topic() {
+fn a_non_ascii_group_id_from_a_file_uses_the_encoding_that_has_offsets() {
     let script = "serve dev --host 127.0.0.1 --port 0
         consume() { tool console-consumer --from-beginning --max-messages $1 --topic ${@:2}; }
         for topic in old both; do
@@ -229,7 +229,7 @@ impl Drop for Session {
 }
 
 #[test]
-fn only_an_inventory_may_grow() {
+fn replay_accepts_extra_output_only_for_inventory_steps() {
     let steps = parse("$ exact\n  a\n= 1\n? inventory\n  .id:number\n");
     for (step, code, output, is_same) in [
         (0, 1, "a\n", true),

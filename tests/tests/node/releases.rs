@@ -1,7 +1,7 @@
-//! Data folders of other releases. Those of our own releases open with all their content, and those that are too new
-//! stay as they are.
+//! Data directories of other releases. Those of earlier minikafka releases open with all their content, and those that
+//! are too new are left untouched.
 //!
-//! `tests/testdata/releases/make.py` has made our folders, and says what is in them.
+//! `tests/testdata/releases/make.py` created the minikafka directories, and describes their content.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -216,7 +216,7 @@ fn compacted_logs_of_format_4_open() {
 }
 
 #[test]
-fn a_replica_of_format_4_that_was_killed_during_a_refetch_becomes_whole() {
+fn a_format_4_replica_that_was_killed_during_a_refetch_completes_it() {
     let folder = Folder::of_format(4, "refetching-3");
     let [leader, follower] = [1, 3].map(|node| folder.path.join(format!("{node}/events-0")));
     let whole = segments(&leader);
@@ -269,7 +269,7 @@ fn a_copy_of_a_running_node_of_format_4_opens() {
 }
 
 #[test]
-fn a_first_voter_that_is_behind_loses_nothing() {
+fn migration_loses_no_metadata_if_the_first_voter_is_behind() {
     for name in ["behind-a-stop", "behind-a-stop-opened-1", "behind-a-restart-opened-2"] {
         Folder::of_format(1, name).opens(&[], &["orders"]);
     }
@@ -279,7 +279,7 @@ fn a_first_voter_that_is_behind_loses_nothing() {
 }
 
 #[test]
-fn any_one_of_the_voters_is_enough() {
+fn migration_needs_the_metadata_log_of_only_one_voter() {
     for (name, kept) in [("dev-3-killed", 1), ("dev-3-stopped", 2), ("dev-3-snapshots-killed", 3)] {
         let folder = Folder::of_format(1, name);
         for node in (1..=3).filter(|node| *node != kept) {
@@ -289,9 +289,9 @@ fn any_one_of_the_voters_is_enough() {
     }
 }
 
-/// Each step of the migration is a rename. The test leaves a folder as it is after each of them.
+/// Each step of the migration is a rename. The test recreates the state of the directory after each step.
 #[test]
-fn an_interrupted_migration_goes_on() {
+fn an_interrupted_migration_resumes() {
     for moved in 0..=4 {
         let folder = Folder::of_format(1, "behind-a-topic");
         let rename = |from: PathBuf, to: PathBuf| {
@@ -317,9 +317,9 @@ fn an_interrupted_migration_goes_on() {
     }
 }
 
-/// Clients have created one topic under the three voters, and another one under the first node alone.
+/// One topic was created while all three voters ran, and another while only the first node ran.
 #[test]
-fn the_user_chooses_between_two_histories() {
+fn diverged_metadata_logs_fail_startup_until_the_user_keeps_one() {
     for (kept, topic) in [(1, "alone"), (2, "late")] {
         let folder = Folder::of_format(1, "two-histories");
         let before = files(&folder.path);
@@ -367,7 +367,7 @@ fn a_folder_of_apache_kafka_4_4_opens() {
 }
 
 #[test]
-fn a_folder_of_a_newer_release_stays_as_it_is() {
+fn a_folder_of_a_newer_release_fails_startup_and_is_not_modified() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = Node::at(Target::Ours, dir.path(), &[]);
     node.format();
@@ -383,7 +383,7 @@ fn a_folder_of_a_newer_release_stays_as_it_is() {
 }
 
 #[test]
-fn a_file_of_an_unknown_version_stays_as_it_is() {
+fn a_file_of_an_unknown_version_fails_startup_and_is_not_modified() {
     for (file, known, unknown, named) in [
         ("meta.properties", "version=1", "version=2", "unknown version 2"),
         ("__cluster_metadata-0/quorum-state", "\"data_version\":1", "\"data_version\":2", "data_version 2"),

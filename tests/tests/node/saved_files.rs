@@ -1,4 +1,5 @@
-//! Files as editors and spreadsheets save them, given to a node and to the tools.
+//! The node and the tools read files as editors and spreadsheets save them: in UTF-16, with byte order marks, or with
+//! CRLF line endings.
 
 use std::fs;
 
@@ -17,7 +18,7 @@ fn run(node: &Node, tool: &str, words: &str) -> String {
 }
 
 #[test]
-fn a_node_and_its_tools_read_what_windows_writes() {
+fn utf16_byte_order_marks_and_crlf_are_accepted_in_input_files() {
     let node = Node::prepared(Target::Ours, &[]);
     let text = fs::read_to_string(node.config()).expect("the file can be read");
     let text = format!("log.retention.hours=-1\nbroker.rack=east # zone a\n{text}");
@@ -62,7 +63,7 @@ fn a_node_and_its_tools_read_what_windows_writes() {
 }
 
 #[test]
-fn data_stays_in_the_folder_that_java_makes_of_a_name_in_utf8() {
+fn a_log_directory_whose_utf8_name_java_decoded_as_latin1_is_still_used() {
     let node = Node::prepared(Target::Ours, &[]);
     let folder = |name: &str| node.data().with_file_name(name);
     let (meant, made) = (folder("données"), folder("donnÃ©es"));

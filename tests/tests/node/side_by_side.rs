@@ -1,8 +1,7 @@
-//! The answers of minikafka must be those of Apache Kafka. The only differences are those that
-//! `tests/compat/README.md` explains.
+//! minikafka's responses must equal Apache Kafka's, except for the differences that `tests/compat/README.md` explains.
 //!
-//! With `MINIKAFKA_TEST_TARGET=apache` the test runs with Apache Kafka. There must be no difference, or with
-//! `MINIKAFKA_RECORD=1` the test records the expected answers.
+//! With `MINIKAFKA_TEST_TARGET=apache`, the test runs against Apache Kafka and allows no difference. Add
+//! `MINIKAFKA_RECORD=1` to record the expected responses instead.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -14,7 +13,7 @@ use minikafka_tests::node::{Node, Target};
 use minikafka_tests::setup;
 
 #[test]
-fn responses_are_those_of_apache_kafka() {
+fn responses_match_apache_kafka() {
     let target = Target::from_env();
     // By default, Apache Kafka assigns partitions on another thread, and may respond before that.
     let settings = [

@@ -23,9 +23,9 @@ fn told(port: u16) -> Vec<(String, i32)> {
     answer.brokers.iter().map(|b| (b.host.to_string(), b.port)).collect()
 }
 
-/// The modules of Testcontainers use these listeners, some with a comma at the end.
+/// The Testcontainers modules configure these listeners, some of them with a trailing comma.
 #[test]
-fn three_listeners_on_every_address() {
+fn wildcard_listeners_and_trailing_commas_are_accepted() {
     let node = Node::prepared(Target::from_env(), &[]);
     let [port, inside, quiet] = free_ports();
     let controller = node.controller_port();
@@ -48,7 +48,7 @@ fn three_listeners_on_every_address() {
 }
 
 #[test]
-fn localhost_is_reached_by_ipv4() {
+fn a_localhost_listener_accepts_ipv4_connections() {
     let node = Node::prepared(Target::from_env(), &[]);
     let (port, controller) = (free_port(), node.controller_port());
     node.set("listeners", Some(&format!("PLAINTEXT://localhost:{port},CONTROLLER://127.0.0.1:{controller}")));
@@ -58,10 +58,10 @@ fn localhost_is_reached_by_ipv4() {
     assert_eq!(told(port), [("localhost".to_owned(), i32::from(port))]);
 }
 
-/// Apache Kafka removes the clean-shutdown mark at the beginning of a start. After such a stop, its
-/// next start reads every byte.
+/// Apache Kafka removes the clean shutdown marker early in startup. If it is stopped then, its next startup recovers
+/// every log.
 #[test]
-fn stopped_while_it_starts_is_stopped_cleanly() {
+fn stopping_during_startup_keeps_the_clean_shutdown_marker() {
     if Target::from_env() == Target::Apache {
         return;
     }
@@ -85,10 +85,10 @@ fn stopped_while_it_starts_is_stopped_cleanly() {
     }
 }
 
-/// At one start the disk of a log directory is not mounted, and at the next one the directory is not configured. In
-/// both cases no acknowledged record may be lost.
+/// The disk of a log directory is not mounted at one startup, and the directory is not configured at the next. No
+/// acknowledged record may be lost in either case.
 #[test]
-fn a_log_directory_that_is_missing_for_one_start_loses_nothing() {
+fn a_temporarily_missing_log_directory_loses_no_records() {
     if Target::from_env() == Target::Apache {
         return;
     }
@@ -171,7 +171,7 @@ impl Dev {
 }
 
 #[test]
-fn dev_keeps_its_data_whatever_the_number_of_brokers() {
+fn data_is_kept_when_the_number_of_brokers_changes() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     for (at, options) in
         [&[][..], &["--brokers", "3"], &["--brokers", "1"], &["--brokers", "2"], &[]].iter().enumerate()

@@ -117,7 +117,7 @@ fn format(place: &WorkDir, file: &str, cluster: &str, options: &str) -> (i32, St
 }
 
 #[test]
-fn failed_starts_say_what_kafka_says() {
+fn startup_errors_have_the_messages_of_apache_kafka() {
     let place = WorkDir::new();
     place.properties("good.properties", &[]);
     place.properties("other.properties", &[("log.dirs", "other")]);
@@ -151,7 +151,7 @@ fn failed_starts_say_what_kafka_says() {
 }
 
 #[test]
-fn a_broker_without_its_zookeeper_gives_up() {
+fn startup_fails_if_zookeeper_is_unreachable() {
     let place = WorkDir::new();
     let keys =
         "broker.id=1\nzookeeper.connect=127.0.0.1:1\nzookeeper.connection.timeout.ms=300\nlog.dirs=z\n";
@@ -162,7 +162,7 @@ fn a_broker_without_its_zookeeper_gives_up() {
 }
 
 #[test]
-fn formatting_says_what_kafka_says() {
+fn storage_format_prints_the_messages_of_apache_kafka() {
     let place = WorkDir::new();
     place.properties("s.properties", &[]);
     let already = "Log directory good is already formatted. Use --ignore-formatted to ignore this directory and \
@@ -187,7 +187,7 @@ fn formatting_says_what_kafka_says() {
 }
 
 #[test]
-fn formatting_a_dynamic_quorum() {
+fn formatting_a_dynamic_quorum_requires_a_choice_of_initial_voters() {
     let place = WorkDir::new();
     let dynamic = [("controller.quorum.voters", ""), ("controller.quorum.bootstrap.servers", "127.0.0.1:9")];
     let file = |name: &str| {
@@ -226,7 +226,7 @@ fn formatting_a_dynamic_quorum() {
 }
 
 #[test]
-fn a_node_stops_in_order_and_nobody_else_gets_its_directory() {
+fn a_node_locks_its_directory_and_shuts_down_cleanly_on_signals() {
     let place = WorkDir::new();
     place.properties("s.properties", &[("no.such.key", "1")]);
     assert_eq!(format(&place, "s.properties", CLUSTER, "").0, 0);
@@ -264,7 +264,7 @@ fn a_signal_that_was_ignored_stays_ignored() {
 }
 
 #[test]
-fn dev_removes_its_directory() {
+fn dev_removes_its_temporary_directory() {
     let place = WorkDir::new();
     let mut killed = place.start("dev --port 0");
     assert_eq!(temporary_dirs(place.0.path()), 1);
@@ -297,7 +297,7 @@ fn dev_runs_a_node_that_is_only_a_controller() {
 }
 
 #[test]
-fn dev_keeps_given_data() {
+fn dev_keeps_the_directory_given_with_data() {
     let place = WorkDir::new();
     for _ in 0..2 {
         let mut node = place.start("dev --port 0 --data data");
@@ -313,7 +313,7 @@ fn dev_keeps_given_data() {
 }
 
 #[test]
-fn dev_does_not_mix_modes() {
+fn dev_rejects_a_data_directory_of_the_other_mode() {
     let place = WorkDir::new();
     let refused = |version: i32, options: &str| {
         let text = format!("version={version}\ncluster.id={CLUSTER}\nnode.id=1\nbroker.id=1\n");
@@ -333,7 +333,7 @@ fn dev_does_not_mix_modes() {
 
 /// `dev` can run a directory that `start` has made, but only with a single broker.
 #[test]
-fn dev_takes_the_directory_of_a_node() {
+fn dev_can_run_a_formatted_directory_with_one_broker() {
     let place = WorkDir::new();
     place.properties("s.properties", &[]);
     assert_eq!(format(&place, "s.properties", CLUSTER, "").0, 0);
@@ -345,7 +345,7 @@ fn dev_takes_the_directory_of_a_node() {
 }
 
 #[test]
-fn dev_of_several_brokers_is_one_cluster() {
+fn dev_with_several_brokers_starts_and_stops_as_one_cluster() {
     let place = WorkDir::new();
     let mut ids = Vec::new();
     for _ in 0..2 {

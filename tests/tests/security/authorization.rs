@@ -1,8 +1,8 @@
-//! Who may do what, on a running node with the StandardAuthorizer.
+//! Authorization on a running node with the StandardAuthorizer.
 //!
-//! The tests have one principal, `User:ANONYMOUS`, and tell clients apart by their addresses: the administrator comes from
-//! [`ADMIN`], and the client under test from 127.0.0.1. At first no ACL exists, so everybody may do everything
-//! (`allow.everyone.if.no.acl.found`). The first ACLs name every resource. From then on, only ACLs count.
+//! The tests have one principal, `User:ANONYMOUS`, and tell clients apart by their addresses: the administrator
+//! connects from [`ADMIN`], and the client under test from 127.0.0.1. At first no ACL exists, so everything is allowed
+//! (`allow.everyone.if.no.acl.found`). The first ACLs cover every resource, so from then on only ACLs grant access.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
@@ -162,9 +162,9 @@ fn hex(text: &str) -> Vec<u8> {
     (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).expect("hex")).collect()
 }
 
-/// Every API with no ACL, with the fewest that are needed, and with one of them denied.
+/// Sends each API without ACLs, with the minimal ACLs, and with one of those denied.
 #[test]
-fn every_api_asks_for_the_rights_of_apache_kafka() {
+fn every_api_requires_the_same_acls_as_apache_kafka() {
     let (node, mut admin) = guarded_node(&[]);
     let ids = prepare(&mut admin);
     let controller = format!("127.0.0.1:{}", node.controller_port());
@@ -204,9 +204,10 @@ fn every_api_asks_for_the_rights_of_apache_kafka() {
     assert!(different.is_empty(), "{different:#?}");
 }
 
-/// Reading a request to its end must come before the first append. Else a bad end would hide what the client may not write.
+/// The whole request must be parsed before the first append. Otherwise, a malformed tail could make the broker skip the
+/// authorization of what came before it.
 #[test]
-fn a_malformed_request_writes_nothing_without_rights() {
+fn a_malformed_produce_request_cannot_bypass_authorization() {
     let (node, mut admin) = guarded_node(&[]);
     assert_eq!(admin.create_topic("t", 1).expect("an answer").code(), 0);
     let mut request = produce_request("t", 0, batch(&["x"]));
@@ -232,9 +233,9 @@ fn a_malformed_request_writes_nothing_without_rights() {
     assert_eq!((error.code(), offset), (0, 0), "the records before are those of the client without rights");
 }
 
-/// No quota counts the requests of followers, and everybody can claim to be one.
+/// Follower fetches are exempt from quotas, and any client can claim to be a follower.
 #[test]
-fn a_false_follower_has_the_quotas_of_its_client() {
+fn claiming_to_be_a_follower_does_not_bypass_quotas() {
     let (node, mut admin) = guarded_node(&[]);
     assert_eq!(admin.create_topic("t", 1).expect("an answer").code(), 0);
     create(&mut admin, vec![acl("Topic t literal Write", CLIENT, Permission::Allow)]);
@@ -258,7 +259,7 @@ fn a_false_follower_has_the_quotas_of_its_client() {
 }
 
 #[test]
-fn a_fetch_that_waits_loses_its_right_with_the_acl() {
+fn deleting_an_acl_applies_to_a_waiting_fetch() {
     let (node, mut admin) = guarded_node(&[]);
     assert_eq!(admin.create_topic("t", 1).expect("an answer").code(), 0);
     create(&mut admin, vec![acl("Topic t literal Read", CLIENT, Permission::Allow)]);
@@ -279,9 +280,10 @@ fn a_fetch_that_waits_loses_its_right_with_the_acl() {
     assert_eq!(answer.responses[0].partitions[0].error_code, 29, "{answer:?}");
 }
 
-/// The controller listener is open while the log is read. At its beginning there is no ACL, so everybody could do everything.
+/// The controller listener is open while the metadata log is replayed. The start of the log has no ACLs, which would
+/// allow everything.
 #[test]
-fn the_acls_of_the_past_allow_nothing_after_a_restart() {
+fn requests_are_not_authorized_against_a_partly_replayed_metadata_log() {
     let mut node = Node::fresh(Target::from_env(), &[STANDARD, ("allow.everyone.if.no.acl.found", "true")]);
     let mut admin = Wire::connect_from(&node.bootstrap(), ADMIN).expect("a connection");
     // A log that is read in several steps.
@@ -303,7 +305,7 @@ fn the_acls_of_the_past_allow_nothing_after_a_restart() {
 }
 
 #[test]
-fn other_classes_are_refused_by_name() {
+fn an_unsupported_authorizer_class_fails_startup() {
     if Target::from_env() != Target::Ours {
         return;
     }
@@ -312,7 +314,7 @@ fn other_classes_are_refused_by_name() {
     assert!(said.contains("org.example.Mine is not supported"), "{said}");
 }
 
-/// The tool of Apache Kafka and the one of minikafka say the same, and the node does what they tell it.
+/// Apache Kafka's tool and minikafka's print the same output, and their changes take effect.
 #[test]
 fn kafka_acls_adds_lists_and_removes() {
     let (node, _admin) = guarded_node(&[]);

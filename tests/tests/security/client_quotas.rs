@@ -1,5 +1,5 @@
-//! Clients above their quota wait as long as Apache Kafka 4.1.2 makes them wait. The answer comes at once, and the next
-//! request of the connection is served later.
+//! Clients above their quota are throttled for as long as in Apache Kafka 4.1.2. The response is sent immediately, and
+//! the next request on the connection is delayed.
 
 use std::time::{Duration, Instant};
 
@@ -35,7 +35,7 @@ fn near(ms: i32, expected: i32) -> bool {
 }
 
 #[test]
-fn a_producer_may_use_ten_seconds_at_once() {
+fn a_producer_can_burst_ten_seconds_of_its_quota() {
     let node = Node::fresh(Target::from_env(), &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
     wire.create_topic("t", 1).expect("an answer");
@@ -52,7 +52,7 @@ fn a_producer_may_use_ten_seconds_at_once() {
 }
 
 #[test]
-fn a_shorter_window_allows_less_at_once() {
+fn fewer_quota_windows_allow_a_smaller_burst() {
     let node = Node::fresh(Target::from_env(), &[("quota.window.num", "3")]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
     wire.create_topic("t", 1).expect("an answer");
@@ -62,7 +62,7 @@ fn a_shorter_window_allows_less_at_once() {
 }
 
 #[test]
-fn a_consumer_above_its_quota_gets_nothing() {
+fn a_throttled_fetch_returns_no_records() {
     let node = Node::fresh(Target::from_env(), &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
     wire.create_topic("t", 1).expect("an answer");
@@ -83,7 +83,7 @@ fn a_consumer_above_its_quota_gets_nothing() {
 }
 
 #[test]
-fn new_partitions_are_limited() {
+fn the_controller_mutation_quota_limits_partition_creation() {
     let node = Node::fresh(Target::from_env(), &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
     set(&mut wire, "controller_mutation_rate", 1.0);
@@ -104,7 +104,7 @@ fn new_partitions_are_limited() {
 }
 
 #[test]
-fn requests_may_take_a_part_of_the_time() {
+fn the_request_percentage_quota_throttles_requests() {
     let node = Node::fresh(Target::from_env(), &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
     // A thousandth of one thread, so 10 ms in ten seconds.
@@ -115,7 +115,7 @@ fn requests_may_take_a_part_of_the_time() {
 }
 
 #[test]
-fn an_address_may_open_ten_seconds_of_connections_at_once() {
+fn the_connection_rate_quota_allows_a_burst_of_ten_seconds() {
     let node = Node::fresh(Target::from_env(), &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
     set_for(&mut wire, ("ip", "127.0.0.1"), "connection_creation_rate", 2.0);
@@ -133,7 +133,7 @@ fn an_address_may_open_ten_seconds_of_connections_at_once() {
 }
 
 #[test]
-fn requests_that_must_wait_leave_the_memory_to_others() {
+fn throttled_connections_do_not_hold_request_memory() {
     let node = Node::fresh(
         Target::from_env(),
         &[("queued.max.request.bytes", "33554432"), ("socket.request.max.bytes", "2097152")],
@@ -161,9 +161,10 @@ fn opening_fetch(partitions: i32) -> FetchRequest {
     FetchRequest::default().with_replica_id(BrokerId(-1)).with_session_epoch(0).with_topics(vec![topic])
 }
 
-/// Two replicas make the answer to the Produce wait, and the Fetch before it keeps that answer from being looked at.
+/// With two replicas the Produce response has to wait, and the waiting Fetch before it keeps the connection from
+/// reaching that response.
 #[test]
-fn a_producer_pays_although_it_leaves_before_its_answer() {
+fn produced_bytes_count_toward_the_quota_before_the_response_is_sent() {
     let cluster = Cluster::start(Target::from_env(), &[Role::Combined, Role::Broker], Mode::KRAFT, &[]);
     let connect = || Wire::connect(&cluster.nodes[0].bootstrap()).expect("a connection");
     let mut wire = connect();
@@ -184,7 +185,7 @@ fn a_producer_pays_although_it_leaves_before_its_answer() {
 }
 
 #[test]
-fn partitions_that_are_not_in_the_response_cost_nothing() {
+fn partitions_omitted_from_a_fetch_response_use_no_quota() {
     let node = Node::fresh(Target::from_env(), &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
     wire.create_topic("t", 50).expect("an answer");
@@ -209,7 +210,7 @@ fn a_throttled_fetch_opens_no_session() {
 }
 
 #[test]
-fn the_responses_to_share_fetches_count_as_fetched_bytes() {
+fn share_fetch_responses_count_toward_the_consumer_quota() {
     let node = Node::fresh(Target::from_env(), &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
     set(&mut wire, "consumer_byte_rate", 1.0);
@@ -218,7 +219,7 @@ fn the_responses_to_share_fetches_count_as_fetched_bytes() {
 }
 
 #[test]
-fn the_partitions_that_are_really_created_count() {
+fn the_mutation_quota_counts_only_partitions_that_are_created() {
     let node = Node::fresh(Target::from_env(), &[("num.partitions", "20")]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
     set(&mut wire, "controller_mutation_rate", 1.0);
@@ -237,7 +238,7 @@ fn the_partitions_that_are_really_created_count() {
 }
 
 #[test]
-fn automatic_creation_counts_for_the_client_id_that_asks() {
+fn auto_creation_counts_toward_the_mutation_quota_of_the_client() {
     let node = Node::fresh(Target::from_env(), &[("num.partitions", "20")]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
     set_for(&mut wire, ("client-id", "wire"), "controller_mutation_rate", 1.0);
@@ -245,9 +246,9 @@ fn automatic_creation_counts_for_the_client_id_that_asks() {
     assert_eq!(wire.create_topic("b", 1).expect("an answer"), ErrorCode::THROTTLING_QUOTA_EXCEEDED);
 }
 
-/// Without an authorizer, everybody may fetch as a follower.
+/// Without an authorizer, any client may fetch as a follower.
 #[test]
-fn a_fetch_as_a_follower_frees_no_other_request() {
+fn a_follower_fetch_does_not_exempt_later_requests_from_quotas() {
     let node = Node::fresh(Target::from_env(), &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
     wire.create_topic("t", 1).expect("an answer");

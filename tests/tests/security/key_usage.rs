@@ -1,4 +1,4 @@
-//! Certificates count only for what their key usages allow, as in Java.
+//! A certificate is accepted only for the purposes that its key usage extensions allow, as in Java.
 
 use std::fs;
 
@@ -27,7 +27,7 @@ async fn gets_in(port: u16, authority: &Authority, chain: &[&Identity]) -> bool 
 }
 
 #[tokio::test]
-async fn key_usages_count() {
+async fn client_certificates_are_checked_against_their_key_usages() {
     let (authority, port) = (Authority::new(), free_port());
     let node = Node::prepared(Target::from_env(), &[]);
     let both = format!("PLAINTEXT://{},TLS://localhost:{port}", node.bootstrap());

@@ -1,4 +1,5 @@
-//! Who is there: clients of other projects, our own library and tools, and the nodes of a cluster log in with TLS and SASL.
+//! Authentication with TLS and SASL: by third-party clients, by our library and tools, and between the nodes of a
+//! cluster.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -250,7 +251,7 @@ fn complaints(client: &str, secured: &Secured, strangers: &Authority) -> Vec<Str
 }
 
 #[test]
-fn clients_log_in_with_each_protocol_and_hear_why_they_may_not() {
+fn clients_authenticate_with_every_protocol_and_get_clear_errors() {
     let secured = secured();
     let strangers = Authority::new();
     let complaints: Vec<String> = std::thread::scope(|scope| {
@@ -314,9 +315,9 @@ async fn our_library_and_tools_log_in() {
     }
 }
 
-/// Followers, the channel to the controller and the quorum itself all log in.
+/// Followers, the channel to the controller and the quorum's own connections all authenticate.
 #[test]
-fn a_cluster_works_where_every_connection_has_to_log_in() {
+fn a_cluster_works_with_sasl_ssl_on_every_listener() {
     let authority = Authority::new();
     let node = authority.issue("node");
     let login = format!(
@@ -404,7 +405,7 @@ fn change_key(node: &Node, key: &str, value: Option<&str>) -> (i16, String) {
 }
 
 #[test]
-fn a_key_store_that_does_not_fit_is_refused() {
+fn an_invalid_keystore_update_is_rejected() {
     let secured = secured();
     let key = "listener.name.tls.ssl.keystore.location";
     let (code, reason) = set_key(&secured.node, key, &shown(&secured.ann.store));
@@ -421,9 +422,10 @@ fn a_key_store_that_does_not_fit_is_refused() {
     assert_eq!(log_in("confluent-kafka", &secured.way("SSL", None)), "done");
 }
 
-/// Broker 1 gets the new authority while it runs. Node 2, which is its controller and its leader, gets it with a restart.
+/// Broker 1 switches to the new CA while it runs. Node 2, which is its controller and the partition leader, switches
+/// with a restart.
 #[test]
-fn new_certificates_count_for_connections_to_other_nodes() {
+fn updated_certificates_apply_to_connections_between_nodes() {
     let (old, new, ports) = (Authority::new(), Authority::new(), free_ports::<2>());
     let (old_store, new_store) = (shown(&old.issue("node").store), shown(&new.issue("node").store));
     let (trusted, both) = (shown(&old.certificate()), new.certificate().with_file_name("both.pem"));
@@ -471,7 +473,7 @@ fn new_certificates_count_for_connections_to_other_nodes() {
 }
 
 #[test]
-fn the_trust_in_an_authority_ends_with_its_key() {
+fn deleting_a_dynamic_truststore_stops_trusting_its_ca() {
     let (secured, other) = (secured(), Authority::new());
     let mut way = secured.way("SSL", None);
     way.1["key"] = shown(&other.issue("Ann").key).into();
@@ -483,7 +485,7 @@ fn the_trust_in_an_authority_ends_with_its_key() {
     assert_eq!(log_in("ours", &secured.way("SSL", None)), "done");
 }
 
-/// Some set-ups have no authority: the trust store has the certificate of each client.
+/// Some deployments have no CA. Their truststore contains the certificate of each client.
 #[test]
 fn a_trusted_certificate_cannot_sign_others() {
     let mut identities = None;
@@ -520,7 +522,7 @@ fn an_old_librdkafka_logs_in_with_scram() {
 }
 
 #[test]
-fn the_log_names_a_client_that_does_not_log_in() {
+fn a_client_that_skips_sasl_is_logged() {
     let secured = secured();
     let (bootstrap, _) = secured.way("SASL_PLAINTEXT", None);
     let out = minikafka_tests::clients::kcat()
@@ -532,9 +534,9 @@ fn the_log_names_a_client_that_does_not_log_in() {
     secured.node.output().wait(0, Duration::from_secs(30), |line| is_it(line).then_some(())).expect("a line");
 }
 
-/// The password of the key store is a mounted secret.
+/// The keystore password comes from a mounted secret.
 #[test]
-fn large_fetches_in_tls_have_every_byte() {
+fn large_fetches_over_tls_arrive_intact() {
     let secrets = tempfile::tempdir().expect("a directory");
     std::fs::write(secrets.path().join("store"), format!("{STORE_PASSWORD}\n"))
         .expect("a file can be written");
@@ -567,7 +569,7 @@ fn large_fetches_in_tls_have_every_byte() {
 }
 
 #[test]
-fn no_password_is_logged_counted_described_or_stored() {
+fn passwords_never_appear_in_logs_metrics_responses_or_data_files() {
     const OTHERS: [&str; 3] = ["key-of-the-tokens", "set-at-run-time", "only-a-guess"];
     let metrics = format!("127.0.0.1:{}", free_port());
     let mut secured = secured_with(|node, _| {
@@ -647,13 +649,13 @@ fn a_crowd_costs_little_and_goes(listener: usize, bytes: &[u8]) {
 }
 
 #[test]
-fn strangers_send_most_of_the_largest_frame() {
+fn incomplete_sasl_frames_use_little_memory_and_time_out() {
     const SIZE: usize = 40 * 1024;
     a_crowd_costs_little_and_goes(0, &[&(SIZE as u32).to_be_bytes()[..], &[0; SIZE - 1]].concat());
 }
 
 #[test]
-fn strangers_send_most_of_the_largest_client_hello() {
+fn incomplete_tls_handshakes_use_little_memory_and_time_out() {
     const SIZE: usize = 40_000;
     let hello = [&[1, 0][..], &(SIZE as u16).to_be_bytes(), &[0; SIZE - 1]].concat();
     let record = |part: &[u8]| [&[22, 3, 1][..], &(part.len() as u16).to_be_bytes(), part].concat();

@@ -1,7 +1,7 @@
-//! Nothing is opened, compiled or kept for a client before its rights are checked.
+//! A request is authorized before the broker opens a file, compiles a pattern or creates a fetch session for it.
 //!
-//! Everybody is `User:ANONYMOUS`. The first ACLs give all rights to the addresses of the nodes and the administrator, and so take
-//! them from [`STRANGER`].
+//! Every client is `User:ANONYMOUS`. The first ACLs grant all permissions to the address of the nodes and the
+//! administrator, which removes them from [`STRANGER`].
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::process::Command;
@@ -25,7 +25,7 @@ use uuid::Uuid;
 const STRANGER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
 const KEY: &str = "listener.name.tls.ssl.keystore.location";
 
-minikafka_tests::in_both_modes!(only_an_administrator_has_stores_opened);
+minikafka_tests::in_both_modes!(keystore_files_are_opened_only_for_authorized_clients);
 
 fn allow(kind: ResourceType, name: &str, host: &str) -> AclCreation {
     AclCreation::default()
@@ -95,7 +95,7 @@ fn set_store(wire: &mut Wire, path: &str) -> [(i16, String); 2] {
         .map(|(code, message)| (code, message.unwrap_or_default().to_string()))
 }
 
-fn only_an_administrator_has_stores_opened(mode: Mode) {
+fn keystore_files_are_opened_only_for_authorized_clients(mode: Mode) {
     let authority = Authority::new();
     let (_cluster, mut admin, mut stranger) = guarded(mode, &authority);
     let path = |file: &str| shown(&authority.certificate().with_file_name(file));
@@ -115,7 +115,7 @@ fn only_an_administrator_has_stores_opened(mode: Mode) {
 }
 
 #[test]
-fn no_fetch_session_and_no_pattern_without_rights() {
+fn unauthorized_clients_create_no_fetch_session_and_compile_no_pattern() {
     let (_cluster, mut admin, mut stranger) = guarded(Mode::KRAFT, &Authority::new());
     let topic = |topic: &str| {
         FetchTopic::default().with_topic(name(topic)).with_partitions(vec![FetchPartition::default()])

@@ -1,5 +1,5 @@
-//! Logins with tokens. A client that has logged in gets a delegation token, and others log in with it as this client: Apache
-//! Kafka's own tools are the ones that ask. Tokens for OAUTHBEARER come from a server.
+//! Authentication with tokens. An authenticated client requests a delegation token with Apache Kafka's own tools, and
+//! other clients use it to authenticate as its owner. Tokens for OAUTHBEARER come from a token endpoint.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -17,7 +17,7 @@ use minikafka_tests::node::Target;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-minikafka_tests::in_both_modes!(a_delegation_token_stands_for_its_owner);
+minikafka_tests::in_both_modes!(a_delegation_token_authenticates_as_its_owner);
 
 /// The password of all users, and the secret of the cluster. They must never be shown.
 const PASSWORD: &str = "swordfish-of-the-tests";
@@ -72,7 +72,7 @@ fn token_login(id: &str, hmac: &str) -> String {
     format!("{SCRAM} required username=\"{id}\" password=\"{hmac}\" tokenauth=\"true\";")
 }
 
-fn a_delegation_token_stands_for_its_owner(mode: Mode) {
+fn a_delegation_token_authenticates_as_its_owner(mode: Mode) {
     let cluster = cluster(mode);
     let [first, second] = [1, 2].map(|id| cluster.node(id).bootstrap());
     let (files, mut tools) = (Files(tempfile::tempdir().expect("a directory")), Tools::start());
@@ -118,7 +118,7 @@ fn a_delegation_token_stands_for_its_owner(mode: Mode) {
     }
 }
 
-/// The controller logs in to a broker before this one has any metadata.
+/// The controller authenticates to a broker before that broker has any metadata.
 #[test]
 fn brokers_log_in_with_scram_in_zookeeper_mode() {
     let mut cluster = cluster(Mode::ZOOKEEPER);
@@ -225,9 +225,9 @@ impl Issuer {
     }
 }
 
-/// Brokers and clients get their tokens from a server, and check those of others with its key.
+/// Brokers and clients get their tokens from a token endpoint, and brokers validate tokens with its public key.
 #[test]
-fn a_server_issues_tokens_for_brokers_and_clients() {
+fn brokers_and_clients_authenticate_with_tokens_from_an_oauth_endpoint() {
     const HANDLERS: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearer";
     let issuer = Issuer::start();
     let login = format!("{BEARER} required clientId=\"node\" clientSecret=\"{PASSWORD}\";");

@@ -1,4 +1,4 @@
-//! What the log tells of clients that are refused, and what nobody is told.
+//! What a node logs about failed authentication and fatal errors, and which secrets it never reveals.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -60,7 +60,7 @@ fn show(address: &str, claims: &Value) -> Wire {
 }
 
 #[test]
-fn only_the_log_hears_why_a_token_is_refused() {
+fn the_reason_for_a_rejected_token_is_logged_but_not_sent_to_the_client() {
     let (node, [sasl, _]) = protected();
     let last = SaslAuthenticateRequest::default().with_auth_bytes("\u{1}".into());
     let answer = show(&sasl, &json!({ "sub": "ann", "exp": 1 })).call(1, &last).expect("an answer");
@@ -72,7 +72,7 @@ fn only_the_log_hears_why_a_token_is_refused() {
 }
 
 #[test]
-fn each_listener_warns_rarely_of_plain_text() {
+fn warnings_about_plaintext_clients_are_rate_limited_per_listener() {
     let (node, addresses) = protected();
     for address in &addresses {
         for _ in 0..3 {
@@ -94,7 +94,7 @@ fn each_listener_warns_rarely_of_plain_text() {
 }
 
 #[test]
-fn the_lines_of_a_private_key_are_not_described() {
+fn a_multiline_private_key_is_neither_described_nor_logged() {
     let lines = ["MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQg", "qzx="];
     let key = format!("-----BEGIN PRIVATE KEY-----\n{}\n-----END PRIVATE KEY-----", lines.join("\n"));
     let node =

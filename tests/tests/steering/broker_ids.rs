@@ -10,7 +10,7 @@ use crate::snapshots::{download, refusal};
 
 minikafka_tests::steered_in_both_modes!(
     broker_zero_fails_over_and_is_restored,
-    a_data_directory_keeps_its_ids,
+    a_data_directory_keeps_its_broker_ids,
 );
 
 fn of_nodes(kafka: &Steered, field: &str) -> Value {
@@ -63,7 +63,7 @@ fn write_data(words: &[&str]) {
     stop(kafka);
 }
 
-fn a_data_directory_keeps_its_ids(mode: &[&str]) {
+fn a_data_directory_keeps_its_broker_ids(mode: &[&str]) {
     let dir = tempfile::tempdir().unwrap();
     let words = [mode, &["--data", dir.path().to_str().unwrap()]].concat();
     let with = |option, value| [&words[..], &[option, value]].concat();

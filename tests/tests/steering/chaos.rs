@@ -1,13 +1,14 @@
-//! The rules of the chaos harness hold under steered faults. The variables are those of `cluster/chaos.rs`.
+//! The invariants of the chaos harness hold under faults that are injected through the control API. The environment
+//! variables are those of `cluster/chaos.rs`.
 
 use minikafka_tests::chaos::Run;
 
 /// Number of rounds on one cluster.
 const ROUNDS_EACH: usize = 10;
 
-minikafka_tests::steered_in_both_modes!(steered_faults_under_load);
+minikafka_tests::steered_in_both_modes!(injected_faults_under_load_violate_no_invariant);
 
-fn steered_faults_under_load(mode: &[&str]) {
+fn injected_faults_under_load_violate_no_invariant(mode: &[&str]) {
     let number = |name: &str| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());
     let first = number("MINIKAFKA_CHAOS_FIRST").unwrap_or(0);
     let rounds: Vec<u64> = number("MINIKAFKA_CHAOS_ROUNDS").map_or(vec![81], |end| (first..end).collect());

@@ -1,4 +1,4 @@
-//! Time that passes in one call, and sessions that are held.
+//! Advancing the clock through the control API, and holding group sessions so that they do not expire.
 
 mod like_kafka;
 
@@ -20,14 +20,14 @@ use protocol::messages::*;
 use serde_json::{Value, json};
 
 minikafka_tests::steered_in_both_modes!(
-    advances_add_up_and_new_records_are_new,
-    the_ages_of_records_hold_for_nodes_that_were_away,
-    a_node_that_was_alone_and_down_catches_up,
-    compaction_follows_the_ages,
+    advances_accumulate_and_do_not_age_later_records,
+    an_advance_applies_to_nodes_that_were_down_or_frozen,
+    a_single_node_applies_missed_advances_when_it_restarts,
+    an_advance_counts_toward_the_compaction_lag,
     a_topic_is_compacted_on_request,
-    offsets_expire_unless_their_group_lives,
-    transactions_time_out_and_idle_producers_go_on,
-    tokens_end_earlier,
+    an_advance_expires_offsets_unless_the_group_has_members,
+    an_advance_aborts_open_transactions_but_idle_producers_keep_working,
+    an_advance_expires_delegation_tokens,
 );
 
 const TOPIC: &str = "orders";
@@ -88,7 +88,7 @@ fn files(dir: &Path, suffix: &str) -> usize {
     names.filter(|name| name.to_string_lossy().ends_with(suffix)).count()
 }
 
-fn advances_add_up_and_new_records_are_new(mode: &[&str]) {
+fn advances_accumulate_and_do_not_age_later_records(mode: &[&str]) {
     let data = tempfile::tempdir().unwrap();
     let kafka = start("3", &[mode, &["--data", data.path().to_str().unwrap()]].concat(), &[]);
     create(&kafka, NewTopic::new(TOPIC, 2, 3));
@@ -117,7 +117,7 @@ fn advances_add_up_and_new_records_are_new(mode: &[&str]) {
     );
 }
 
-fn the_ages_of_records_hold_for_nodes_that_were_away(mode: &[&str]) {
+fn an_advance_applies_to_nodes_that_were_down_or_frozen(mode: &[&str]) {
     let kafka = start("3", mode, &[]);
     create(&kafka, NewTopic::new(TOPIC, 3, 3).config("segment.ms", "3600000"));
     let partition = (0..3).find(|partition| leader(&kafka, *partition) == 2).unwrap();
@@ -138,7 +138,7 @@ fn the_ages_of_records_hold_for_nodes_that_were_away(mode: &[&str]) {
     assert_eq!(log_start(&kafka, partition), 1);
 }
 
-fn a_node_that_was_alone_and_down_catches_up(mode: &[&str]) {
+fn a_single_node_applies_missed_advances_when_it_restarts(mode: &[&str]) {
     let kafka = start("1", mode, &[]);
     create(&kafka, NewTopic::new(TOPIC, 1, 1));
     produce(&mut wire(&kafka, 1), 0, "old", Some(""));
@@ -154,7 +154,7 @@ fn a_node_that_was_alone_and_down_catches_up(mode: &[&str]) {
     assert_eq!(advance(&kafka, "1d")["segmentsDeleted"], 1);
 }
 
-fn compaction_follows_the_ages(mode: &[&str]) {
+fn an_advance_counts_toward_the_compaction_lag(mode: &[&str]) {
     let kafka = start("3", mode, &[]);
     let topic =
         NewTopic::new(TOPIC, 1, 3).config("cleanup.policy", "compact").config("segment.ms", "3600000");
@@ -266,7 +266,7 @@ fn join(wire: &mut Wire, group: &str, session_ms: i32) -> HeartbeatRequest {
     HeartbeatRequest::default().with_group_id(group).with_member_id(member).with_generation_id(generation)
 }
 
-fn offsets_expire_unless_their_group_lives(mode: &[&str]) {
+fn an_advance_expires_offsets_unless_the_group_has_members(mode: &[&str]) {
     let kafka = start("3", mode, &["offsets.topic.num.partitions=3"]);
     create(&kafka, NewTopic::new(TOPIC, 2, 3));
     // Node 1 stays, because KRaft has its only controller there.
@@ -372,7 +372,7 @@ impl Transactional {
     }
 }
 
-fn transactions_time_out_and_idle_producers_go_on(mode: &[&str]) {
+fn an_advance_aborts_open_transactions_but_idle_producers_keep_working(mode: &[&str]) {
     let kafka = start("3", mode, &[]);
     create(&kafka, NewTopic::new(TOPIC, 1, 3));
     let mut leader = wire(&kafka, leader(&kafka, 0));
@@ -416,7 +416,7 @@ fn logged_in(bootstrap: &str) -> Client {
     keys.iter().fold(builder, |builder, (key, value)| builder.set(key, value).unwrap()).build().unwrap()
 }
 
-fn tokens_end_earlier(mode: &[&str]) {
+fn an_advance_expires_delegation_tokens(mode: &[&str]) {
     let kafka = start(
         "3",
         &[mode, &["--steer", "loopback"]].concat(),
@@ -482,7 +482,7 @@ fn members_stay_while_sessions_are_held() {
 }
 
 #[test]
-fn a_wrong_wish_changes_nothing() {
+fn an_invalid_clock_request_changes_nothing() {
     let kafka = Steered::start(&[]);
     for body in [
         json!({}),

@@ -1,4 +1,4 @@
-//! Disks that are full, slow or failing, and the way back.
+//! Injected disk faults (full, slow or failing), and recovery after they are cleared.
 
 use std::time::{Duration, Instant};
 
@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use crate::leaders::{produce, wire, with_orders};
 
 minikafka_tests::steered_in_both_modes!(
-    the_others_go_on_without_a_full_disk,
-    a_failing_disk_outlives_its_node,
-    a_slow_disk_delays_writes_and_no_end,
+    other_brokers_take_over_from_a_broker_with_a_full_disk,
+    a_failing_disk_prevents_a_restart_until_the_fault_is_cleared,
+    a_slow_disk_delays_writes_but_not_a_kill_or_stop,
 );
 
 const ORDERS: &str = "topics/orders/partitions/0";
@@ -26,7 +26,7 @@ fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
     }
 }
 
-fn the_others_go_on_without_a_full_disk(mode: &[&str]) {
+fn other_brokers_take_over_from_a_broker_with_a_full_disk(mode: &[&str]) {
     let kafka = with_orders(mode, &[]);
     for (offset, node) in [(0, 2), (2, 1)] {
         let disk = format!("nodes/{node}/disk");
@@ -52,7 +52,7 @@ fn the_others_go_on_without_a_full_disk(mode: &[&str]) {
     }
 }
 
-fn a_failing_disk_outlives_its_node(mode: &[&str]) {
+fn a_failing_disk_prevents_a_restart_until_the_fault_is_cleared(mode: &[&str]) {
     let kafka = Steered::start(mode);
     let mut only = wire(&kafka, 1);
     only.create_by_metadata("orders");
@@ -68,7 +68,7 @@ fn a_failing_disk_outlives_its_node(mode: &[&str]) {
     assert_eq!(kafka.call("GET", "nodes/2/disk", &Value::Null).0, 404);
 }
 
-fn a_slow_disk_delays_writes_and_no_end(mode: &[&str]) {
+fn a_slow_disk_delays_writes_but_not_a_kill_or_stop(mode: &[&str]) {
     let kafka = Steered::start(mode);
     wire(&kafka, 1).create_by_metadata("orders");
     kafka.put("nodes/1/disk", json!({"latency": "200ms"}));

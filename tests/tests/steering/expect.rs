@@ -1,4 +1,4 @@
-//! Assertions and waits.
+//! The `expect` route of the control API, which asserts conditions or waits for them.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::groups::coordinator;
 use crate::topics::{assert_refused, client, column, transaction};
 
-minikafka_tests::steered_in_both_modes!(a_wait_ends_with_the_change);
+minikafka_tests::steered_in_both_modes!(a_wait_returns_as_soon_as_its_condition_holds);
 
 /// A wait that has missed its news would still succeed with its last look, so it must end before that.
 pub(crate) fn wait_for(kafka: &Steered, that: Value) -> Value {
@@ -39,7 +39,7 @@ fn wait_across(kafka: &Steered, that: Value, change: impl FnOnce()) {
     });
 }
 
-fn a_wait_ends_with_the_change(mode: &[&str]) {
+fn a_wait_returns_as_soon_as_its_condition_holds(mode: &[&str]) {
     let kafka = Steered::three(mode);
     wait_across(&kafka, json!([{"topic": "orders", "records": 0, "isr": [3, 2, 1]}]), || {
         kafka.put("topics/orders", json!({"partitions": 3, "replicas": 3}));
@@ -57,7 +57,7 @@ fn a_wait_ends_with_the_change(mode: &[&str]) {
 }
 
 #[test]
-fn a_failure_says_what_was_found() {
+fn a_failed_expectation_reports_the_actual_values() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let that = json!([{"node": 1, "state": "running"}, {"topic": "orders", "records": 1, "leader": 1}]);
@@ -90,7 +90,7 @@ fn a_failure_says_what_was_found() {
 }
 
 #[test]
-fn requests_and_hits_are_counted_and_explain_a_failure() {
+fn request_counts_and_rule_hits_can_be_expected() {
     let kafka = Steered::start(&[]);
     for topic in ["orders", "others"] {
         kafka.put(&format!("topics/{topic}"), json!({"partitions": 1}));
@@ -145,7 +145,7 @@ fn requests_and_hits_are_counted_and_explain_a_failure() {
 }
 
 #[test]
-fn what_stays_must_not_change() {
+fn stays_fails_as_soon_as_the_condition_stops_holding() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let (address, that) = (kafka.address(1), json!([{"topic": "orders", "records": 1}]));
@@ -165,7 +165,7 @@ fn what_stays_must_not_change() {
 }
 
 #[test]
-fn a_count_has_no_upper_bound_if_the_journal_lacks_requests() {
+fn an_exact_request_count_is_refused_if_the_request_log_is_incomplete() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let mut wire = Wire::connect(kafka.address(1)).unwrap();
@@ -236,7 +236,7 @@ fn the_lag_is_not_zero_for_records_that_were_not_read() {
 }
 
 #[test]
-fn a_wait_ends_with_a_session_that_ends_by_itself() {
+fn a_wait_returns_when_a_member_session_expires() {
     let kafka = Steered::start(&["--override", "group.min.session.timeout.ms=100"]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     kafka.post("topics/orders/records", json!([{}]));
@@ -267,7 +267,7 @@ fn a_wait_ends_with_a_session_that_ends_by_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn markers_and_aborted_records_are_no_lag() {
+async fn markers_and_aborted_records_do_not_count_as_lag() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     transaction(&kafka, "tx", &["a"]).await.commit().await.unwrap();
@@ -282,7 +282,7 @@ async fn markers_and_aborted_records_are_no_lag() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deleted_and_compacted_records_do_not_count() {
+async fn deleted_and_compacted_records_are_not_counted() {
     let kafka = Steered::start(&["--override", "log.cleaner.backoff.ms=50"]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     kafka.post("topics/orders/records", json!(["a", "b", "c"].map(|value| json!({"value": value}))));
@@ -304,7 +304,7 @@ async fn deleted_and_compacted_records_do_not_count() {
 }
 
 #[test]
-fn conditions_that_hold_one_after_another_do_not_pass() {
+fn all_conditions_must_hold_at_the_same_time() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let mut wire = Wire::connect(kafka.address(1)).unwrap();
@@ -326,7 +326,7 @@ fn conditions_that_hold_one_after_another_do_not_pass() {
 }
 
 #[test]
-fn a_member_without_topics_hides_no_lag() {
+fn lag_is_reported_while_a_member_subscribes_to_no_topic() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 2}));
     kafka.post("topics/orders/records", json!([{"partition": 0}, {"partition": 1}]));

@@ -100,7 +100,7 @@ fn a_producer_gets_only_the_faults_that_its_acks_allow() {
 }
 
 #[test]
-fn an_incomplete_exploration_does_not_pass() {
+fn an_incomplete_exploration_exits_with_an_error() {
     for (script, code, verdict) in [
         ("[ $(run_number) -gt 2 ] || order true", 2, "notTried"),
         ("[ $(run_number) -le 3 ] || { kill $PPID; sleep 600; }; order true", 3, "survived"),
@@ -126,7 +126,7 @@ fn a_failure_is_reported_even_if_its_fault_does_not_fire_again() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_command_can_wait_for_the_end_of_its_daemon() {
+fn a_command_can_wait_for_its_daemon_to_exit() {
     let script =
         "(sleep 600 & echo $! >pids); kill $(cat pids); while kill -0 $(cat pids); do sleep 0.01; done";
     let report = Project::new().explore(&["--timeout", "30s"], script, 2);
@@ -134,7 +134,7 @@ fn a_command_can_wait_for_the_end_of_its_daemon() {
 }
 
 #[test]
-fn a_command_without_a_baseline_gets_an_error() {
+fn exploration_fails_if_the_baseline_run_is_unusable() {
     for (options, script, expected) in [
         (&[][..], "true", "never talked to a cluster"),
         (&LOST_RESPONSE, "true", "never talked to a cluster"),
@@ -168,7 +168,7 @@ fn a_signal_ends_the_run_and_reports_what_was_not_tried() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_daemon_that_the_command_started_is_ended() {
+fn daemons_of_the_command_are_killed_after_the_run() {
     let script = "setsid sh -c 'echo $$ >pids; exec sleep 600' & until [ -s pids ]; do sleep 0.01; done";
     Project::new().explore(&[], script, 2);
 }

@@ -1,4 +1,4 @@
-//! Groups of all kinds, sessions that are ended, and producers that are fenced.
+//! The control API for groups of all types, for expiring their members, and for fencing producers.
 
 mod reading;
 
@@ -23,8 +23,8 @@ use crate::expect::wait_for;
 use crate::topics::{assert_refused, client, column, transaction};
 
 minikafka_tests::steered_in_both_modes!(
-    a_member_that_is_expired_joins_again,
-    a_group_is_given_offsets_rebalanced_and_deleted,
+    an_expired_member_rejoins_and_rereads_uncommitted_records,
+    a_group_can_have_its_offsets_set_be_rebalanced_and_be_deleted,
     a_fenced_producer_cannot_commit
 );
 
@@ -37,7 +37,7 @@ pub(crate) fn coordinator(kafka: &Steered) -> Wire {
     wire
 }
 
-fn a_member_that_is_expired_joins_again(mode: &[&str]) {
+fn an_expired_member_rejoins_and_rereads_uncommitted_records(mode: &[&str]) {
     let kafka = Steered::three(mode);
     kafka.put("topics/orders", json!({"partitions": 2}));
     kafka.post("topics/orders/records", json!([{}, {}, {}]));
@@ -87,7 +87,7 @@ fn event_kinds(kafka: &Steered, group: &str) -> Vec<Value> {
     column(&kafka.get(&format!("events?group={group}"))["events"], "kind")
 }
 
-fn a_group_is_given_offsets_rebalanced_and_deleted(mode: &[&str]) {
+fn a_group_can_have_its_offsets_set_be_rebalanced_and_be_deleted(mode: &[&str]) {
     let kafka = Steered::three(mode);
     kafka.put("topics/orders", json!({"partitions": 1}));
     kafka.post("topics/orders/records", json!([{}, {}, {}]));
@@ -202,7 +202,7 @@ pub(crate) fn beat(wire: &mut Wire, kind: &'static str, epoch: i32) -> (i16, i32
 }
 
 #[test]
-fn groups_of_the_newer_kinds_are_shown_and_expired() {
+fn consumer_share_and_streams_groups_can_be_described_and_expired() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 2}));
     kafka.post("topics/orders/records", json!([{}, {}, {}]));
@@ -242,7 +242,7 @@ fn groups_of_the_newer_kinds_are_shown_and_expired() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_lag_of_a_share_group_ends_with_its_acknowledgements() {
+async fn acknowledgements_reduce_the_lag_of_a_share_group() {
     let beats = ["group.share.min.heartbeat.interval.ms=50", "group.share.heartbeat.interval.ms=50"];
     let kafka = Steered::start(&["--override", beats[0], "--override", beats[1]]);
     kafka.put("topics/orders", json!({"partitions": 1}));

@@ -1,4 +1,4 @@
-//! Clients of HTTP that want too much, or what they may not see.
+//! The HTTP server of `dev`: resource limits, access control and request validation.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -42,7 +42,7 @@ fn wait_for_status(kafka: &Steered, (method, path, body): (&str, &str, Value), w
 }
 
 #[test]
-fn idle_and_half_sent_requests_give_way_and_a_wait_does_not() {
+fn idle_and_incomplete_requests_are_evicted_but_waits_are_not() {
     let kafka = Steered::start(&[]);
     let wait = json!({"that": [{"topic": "orders", "end": 0}], "within": "1m"}).to_string();
     let wait = request("POST", "/v1/expect", &wait);
@@ -59,7 +59,7 @@ fn idle_and_half_sent_requests_give_way_and_a_wait_does_not() {
 }
 
 #[test]
-fn many_waits_leave_room_for_the_order_that_ends_them() {
+fn the_limit_on_waits_leaves_room_for_other_requests() {
     let kafka = Steered::start(&[]);
     let wait = json!({"that": [{"node": 1, "state": "frozen"}], "within": "1m"}).to_string();
     let mut waiting: Vec<_> = (0..200).map(|_| send(&kafka, &request("POST", "/v1/expect", &wait))).collect();
@@ -72,7 +72,7 @@ fn many_waits_leave_room_for_the_order_that_ends_them() {
 }
 
 #[test]
-fn a_large_body_is_refused_early_and_its_sender_hears_why() {
+fn an_oversized_body_is_rejected_early_with_a_reason() {
     let kafka = Steered::start(&[]);
     // The body is no JSON at its end, so a parser that goes so far says something else.
     let many = request("POST", "/v1/expect", &format!(r#"{{"that":[{}"#, "{},".repeat(1_000_000)));
@@ -82,7 +82,7 @@ fn a_large_body_is_refused_early_and_its_sender_hears_why() {
 }
 
 #[test]
-fn events_are_only_for_those_who_may_look() {
+fn events_of_a_protected_cluster_are_shown_only_with_the_control_api_enabled() {
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let protected = ["--override", authorizer, "--override", "allow.everyone.if.no.acl.found=true"];
     for (steer, has_events) in [("off", false), ("loopback", true)] {
@@ -95,7 +95,7 @@ fn events_are_only_for_those_who_may_look() {
 }
 
 #[test]
-fn another_machine_reads_no_protected_record_and_does_not_steer() {
+fn a_remote_host_needs_steer_all_to_read_protected_records_or_inject_faults() {
     Need::Root.require();
     let network = Network::new(1).unwrap();
     let host = Network::address(network::CLIENTS);
@@ -132,7 +132,7 @@ fn another_machine_reads_no_protected_record_and_does_not_steer() {
 }
 
 #[test]
-fn abandoned_waits_give_way() {
+fn waits_of_disconnected_clients_are_released() {
     let kafka = Steered::start(&[]);
     let wait = json!({"that": [{"node": 1, "state": "frozen"}], "within": "10m"}).to_string();
     let waiting: Vec<_> = (0..200).map(|_| send(&kafka, &request("POST", "/v1/expect", &wait))).collect();
@@ -261,7 +261,7 @@ fn silent_connections_do_not_lock_out_another_address() {
 }
 
 #[test]
-fn brokers_share_the_open_files() {
+fn brokers_share_one_connection_limit_derived_from_open_files() {
     let kafka = Steered::with_open_files(512, &["--brokers=2"]);
     let connect = |node| {
         let mut wire = Wire::connect(kafka.address(node)).unwrap();

@@ -1,4 +1,4 @@
-//! The journal of requests, and the events.
+//! The request log and the event log of the control API.
 
 use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::{batch, name, produce_request};
@@ -9,15 +9,15 @@ use serde_json::{Value, json};
 use crate::rules::{add, create, until, wire};
 
 minikafka_tests::steered_in_both_modes!(
-    the_journal_has_the_requests_of_clients,
-    events_go_on_without_the_first_node_and_have_no_doubles,
+    the_request_log_records_client_requests_and_can_be_filtered,
+    each_event_is_logged_once_even_if_the_first_node_is_killed,
 );
 
 pub(crate) fn requests(kafka: &Steered, query: &str) -> Vec<Value> {
     kafka.get(&format!("requests?{query}"))["requests"].as_array().unwrap().clone()
 }
 
-fn the_journal_has_the_requests_of_clients(mode: &[&str]) {
+fn the_request_log_records_client_requests_and_can_be_filtered(mode: &[&str]) {
     let kafka = Steered::three(mode);
     create(&kafka, "orders", 3);
     let since = kafka.get("requests")["next"].as_u64().unwrap();
@@ -61,7 +61,7 @@ fn the_journal_has_the_requests_of_clients(mode: &[&str]) {
 }
 
 #[test]
-fn the_journal_is_bounded() {
+fn the_request_log_is_bounded() {
     let kafka = Steered::start(&[]);
     let mut wire = wire(&kafka, 1);
     for _ in 0..101 {
@@ -79,7 +79,7 @@ fn the_journal_is_bounded() {
     assert!(all[9999]["truncated"].is_null() && all[9999]["topics"] == json!([]));
 }
 
-fn events_go_on_without_the_first_node_and_have_no_doubles(mode: &[&str]) {
+fn each_event_is_logged_once_even_if_the_first_node_is_killed(mode: &[&str]) {
     let kafka = Steered::three(if mode.is_empty() { &["--controllers", "3"] } else { mode });
     let since = kafka.get("events")["next"].as_u64().unwrap();
     create(&kafka, "orders", 3);

@@ -14,11 +14,11 @@ use serde_json::{Value, json};
 
 minikafka_tests::steered_in_both_modes!(
     a_new_leader_serves_at_once,
-    too_few_replicas_refuse_a_producer_until_the_others_return,
-    a_replica_that_is_kept_out_gets_no_records,
+    produce_fails_below_min_isr_until_the_isr_is_restored,
+    a_replica_kept_out_of_the_isr_gets_no_records,
     a_new_coordinator_has_the_offsets_at_once,
     an_unclean_leader_loses_the_records_that_it_lacks,
-    unclean_successors_accept_writes_when_a_kill_or_stop_returns,
+    uncleanly_elected_leaders_accept_writes_as_soon_as_a_kill_or_stop_returns,
 );
 
 const ORDERS: &str = "topics/orders/partitions/0";
@@ -74,7 +74,7 @@ fn a_new_leader_serves_at_once(mode: &[&str]) {
     }
 }
 
-fn too_few_replicas_refuse_a_producer_until_the_others_return(mode: &[&str]) {
+fn produce_fails_below_min_isr_until_the_isr_is_restored(mode: &[&str]) {
     let kafka = with_orders(mode, &["--override", "min.insync.replicas=2"]);
     let mut first = wire(&kafka, 1);
     kafka.put(ORDERS, json!({"leader": 2}));
@@ -92,7 +92,7 @@ fn too_few_replicas_refuse_a_producer_until_the_others_return(mode: &[&str]) {
     assert_eq!(produce(&mut wire(&kafka, 2)), (ErrorCode::NONE, 1));
 }
 
-fn a_replica_that_is_kept_out_gets_no_records(mode: &[&str]) {
+fn a_replica_kept_out_of_the_isr_gets_no_records(mode: &[&str]) {
     // No commit may wait until the replica counts as lagging.
     let kafka = with_orders(mode, &["--override", "replica.lag.time.max.ms=600000"]);
     let mut first = wire(&kafka, 1);
@@ -133,7 +133,7 @@ fn an_unclean_leader_loses_the_records_that_it_lacks(mode: &[&str]) {
     assert_eq!(produce(&mut wire(&kafka, 1)), (ErrorCode::NONE, 1));
 }
 
-fn unclean_successors_accept_writes_when_a_kill_or_stop_returns(mode: &[&str]) {
+fn uncleanly_elected_leaders_accept_writes_as_soon_as_a_kill_or_stop_returns(mode: &[&str]) {
     for state in ["killed", "stopped"] {
         let kafka = Steered::three(mode);
         let configs = json!({"unclean.leader.election.enable": "true"});
@@ -147,7 +147,7 @@ fn unclean_successors_accept_writes_when_a_kill_or_stop_returns(mode: &[&str]) {
 }
 
 #[test]
-fn a_kill_without_its_full_effect_has_a_warning() {
+fn a_kill_returns_a_warning_if_the_node_is_down_or_no_controller_remains() {
     let kafka = with_orders(&[], &[]);
     kafka.put("nodes/3", json!({"state": "stopped"}));
     for (node, warning) in [("nodes/3", "already ended"), ("nodes/1", "without a controller")] {
@@ -188,7 +188,7 @@ fn a_new_coordinator_has_the_offsets_at_once(mode: &[&str]) {
 }
 
 #[test]
-fn what_cannot_be_had_is_explained() {
+fn impossible_leader_and_isr_changes_are_rejected_with_a_reason() {
     let kafka = with_orders(&[], &[]);
     wire(&kafka, 1).create_topic("single", 1).unwrap();
     let other = wire(&kafka, 1).partition("single", 0).unwrap().1 % 3 + 1;

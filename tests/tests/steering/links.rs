@@ -13,7 +13,7 @@ use protocol::messages::{ApiVersionsRequest, BrokerId, CreateTopicsRequest, Meta
 use serde_json::{Value, json};
 
 minikafka_tests::steered_in_both_modes!(
-    dropped_clients_wait_and_nodes_do_not,
+    dropping_client_traffic_stalls_clients_but_not_replication,
     refused_clients_lose_their_connections,
     a_node_that_is_cut_off_loses_its_partitions,
     requests_and_responses_are_cut_separately,
@@ -70,7 +70,7 @@ fn send_order(wire: &mut Wire) -> i32 {
     wire.send(9, &produce_request("orders", 0, batch(&["order"]))).unwrap()
 }
 
-fn dropped_clients_wait_and_nodes_do_not(mode: &[&str]) {
+fn dropping_client_traffic_stalls_clients_but_not_replication(mode: &[&str]) {
     let kafka = Steered::three(&[mode, &PATIENT].concat());
     create_orders(&kafka, &[2, 1, 3]);
     let (mut before, mut leaving) = (wire(&kafka, 2), wire(&kafka, 2));
@@ -124,7 +124,7 @@ fn a_node_that_is_cut_off_loses_its_partitions(mode: &[&str]) {
     }
 }
 
-/// A follower gets a record by a response, and acknowledges it by its next request.
+/// A follower receives a record in a fetch response, and acknowledges it with its next fetch request.
 fn requests_and_responses_are_cut_separately(mode: &[&str]) {
     let kafka = Steered::three(&[mode, &PATIENT].concat());
     let [leader, follower] = others(&kafka);
@@ -159,7 +159,7 @@ fn the_other_voters_replace_a_controller_that_is_cut_off() {
 }
 
 #[test]
-fn a_wrong_link_is_named_and_changes_nothing() {
+fn an_invalid_link_request_is_rejected_and_changes_nothing() {
     let kafka = Steered::start(&[]);
     for (path, body, status, field) in [
         ("nodes/1/link", json!({"clients": "dorp"}), 400, "clients"),

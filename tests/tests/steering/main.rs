@@ -1,4 +1,4 @@
-//! A cluster of `minikafka dev` that tests steer by HTTP.
+//! The control API of `minikafka dev`, with which tests inspect a cluster and inject faults over HTTP.
 
 // A test of both modes is a plain function, in which clippy does not see a test.
 #![allow(clippy::unwrap_used)]

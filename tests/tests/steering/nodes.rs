@@ -1,4 +1,4 @@
-//! Nodes that are killed, frozen and stopped, and the life of the process around them.
+//! Killing, freezing and stopping nodes, the lifetime of the `dev` process, and access to the control API.
 
 mod together;
 
@@ -14,9 +14,9 @@ use protocol::messages::ApiVersionsRequest;
 use serde_json::{Value, json};
 
 minikafka_tests::steered_in_both_modes!(
-    records_outlive_each_kind_of_end,
-    a_frozen_node_is_silent_and_is_steered_at_its_port,
-    the_last_port_stays_open_for_http,
+    records_survive_killing_and_stopping_nodes,
+    a_frozen_node_ignores_kafka_requests_but_serves_the_control_api,
+    the_control_api_stays_reachable_after_the_last_node_is_killed,
 );
 
 fn set(kafka: &Steered, node: i64, state: &str) {
@@ -27,7 +27,7 @@ fn wire(kafka: &Steered, node: i64) -> Wire {
     Wire::connect(kafka.address(node)).expect("it listens")
 }
 
-fn records_outlive_each_kind_of_end(mode: &[&str]) {
+fn records_survive_killing_and_stopping_nodes(mode: &[&str]) {
     let kafka = Steered::three(mode);
     wire(&kafka, 1).create_by_metadata("orders");
     for (offset, state) in (0..).zip(["killed", "stopped", "killed"]) {
@@ -45,7 +45,7 @@ fn records_outlive_each_kind_of_end(mode: &[&str]) {
     }
 }
 
-fn a_frozen_node_is_silent_and_is_steered_at_its_port(mode: &[&str]) {
+fn a_frozen_node_ignores_kafka_requests_but_serves_the_control_api(mode: &[&str]) {
     let kafka = Steered::three(mode);
     let mut before = wire(&kafka, 2);
     before.all_topics().unwrap();
@@ -66,7 +66,7 @@ fn a_frozen_node_is_silent_and_is_steered_at_its_port(mode: &[&str]) {
     set(&kafka, 2, "running");
 }
 
-fn the_last_port_stays_open_for_http(mode: &[&str]) {
+fn the_control_api_stays_reachable_after_the_last_node_is_killed(mode: &[&str]) {
     let kafka = Steered::start(mode);
     assert_eq!(wire(&kafka, 1).create_topic("orders", 1).unwrap(), ErrorCode::NONE);
     wire(&kafka, 1).produce("orders", 0, batch(&["before"])).unwrap();
@@ -78,7 +78,7 @@ fn the_last_port_stays_open_for_http(mode: &[&str]) {
 }
 
 #[test]
-fn three_controllers_outlive_the_active_one() {
+fn a_new_controller_is_elected_when_the_active_one_is_killed() {
     let kafka = Steered::three(&["--controllers", "3", "--racks", "a,b"]);
     let cluster = kafka.get("cluster");
     assert_eq!([0, 1, 2].map(|at| cluster["nodes"][at]["rack"].clone()), ["a", "b", "a"]);
@@ -90,7 +90,7 @@ fn three_controllers_outlive_the_active_one() {
 }
 
 #[test]
-fn the_cluster_ends_when_its_standard_input_closes() {
+fn the_cluster_exits_when_its_standard_input_closes() {
     let mut kafka = Steered::three(&[]);
     set(&kafka, 2, "frozen");
     drop(kafka.child.stdin.take());
@@ -99,7 +99,7 @@ fn the_cluster_ends_when_its_standard_input_closes() {
 }
 
 #[test]
-fn what_is_wrong_is_named() {
+fn invalid_node_requests_are_rejected_with_a_reason() {
     let kafka = Steered::start(&[]);
     for (method, path, body, status, detail) in [
         ("PUT", "nodes/1", json!({"state": "frozn"}), 400, "nearest: frozen"),
@@ -116,7 +116,7 @@ fn what_is_wrong_is_named() {
 }
 
 #[test]
-fn strangers_do_not_steer() {
+fn the_control_api_rejects_foreign_origins_and_is_off_with_an_authorizer() {
     let order = |kafka: &Steered, headers: &str| {
         let request = format!(
             "PUT /v1/nodes/1 HTTP/1.1\r\nConnection: close\r\n{headers}\r\n\r\n{{\"state\":\"running\"}}"

@@ -1,4 +1,4 @@
-//! The page in a real browser, and the two paths that show what a client sees.
+//! The dashboard in a real browser, and the read-only routes `/cluster.json` and `/records.json`.
 
 use client::{Client, Record};
 use minikafka_tests::browser::Browser;
@@ -36,7 +36,7 @@ fn transact(kafka: &Steered, values: &[&str]) {
 }
 
 #[test]
-fn a_visitor_reads_and_writes_records() {
+fn the_dashboard_can_browse_and_produce_records() {
     let kafka = Steered::start(&[]);
     let browser = open(&kafka, 1, "");
     browser.click("#new-topic");
@@ -104,7 +104,7 @@ fn join(wire: &mut Wire) -> StrBytes {
 }
 
 #[test]
-fn a_visitor_finds_and_skips_the_record_that_stops_a_consumer() {
+fn the_dashboard_can_find_and_skip_a_record_that_blocks_a_consumer() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 2}));
     // Each record is followed by a marker, so they have the offsets 0, 2, 4 and 6.
@@ -166,7 +166,7 @@ fn a_visitor_finds_and_skips_the_record_that_stops_a_consumer() {
 }
 
 #[test]
-fn a_visitor_gives_nodes_faults_and_sees_leaders_move() {
+fn the_dashboard_injects_node_faults_and_shows_leader_changes() {
     let kafka = Steered::three(&[]);
     kafka.put("topics/orders", json!({"partitions": 3, "replicas": 3}));
     let browser = open(&kafka, 2, "orders");
@@ -197,7 +197,7 @@ fn a_visitor_gives_nodes_faults_and_sees_leaders_move() {
 }
 
 #[test]
-fn a_visitor_who_may_not_look_sees_what_a_client_sees() {
+fn the_dashboard_is_read_only_without_access_to_the_control_api() {
     let kafka = Steered::start(&[
         "--override",
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -214,7 +214,7 @@ fn a_visitor_who_may_not_look_sees_what_a_client_sees() {
 }
 
 #[test]
-fn the_paths_of_a_client_show_all_of_few_records_and_count_no_markers() {
+fn the_read_only_routes_list_all_records_and_do_not_count_markers() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 12}));
     transact(&kafka, &["order"; 10]);

@@ -1,4 +1,5 @@
-//! The start of a cluster: ready means ready, throw-away data is not synced, and no cluster outlives its parent.
+//! Cluster startup: a ready cluster serves requests without retries, temporary data is not synced, and a cluster exits
+//! with its parent process.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -19,8 +20,8 @@ use serde_json::{Value, json};
 use crate::links::wire;
 
 minikafka_tests::steered_in_both_modes!(
-    only_data_that_is_kept_is_synced,
-    clusters_are_ready_and_end_with_their_parent
+    only_a_persistent_data_directory_is_synced,
+    clusters_are_usable_when_ready_and_exit_with_their_parent
 );
 
 /// The first record, join and transaction. Nothing is tried twice.
@@ -49,7 +50,7 @@ fn use_at_once(addresses: &[&str]) {
     assert_eq!(coordinator(1).call(2, &init).unwrap().error_code, 0, "InitProducerId");
 }
 
-fn only_data_that_is_kept_is_synced(mode: &[&str]) {
+fn only_a_persistent_data_directory_is_synced(mode: &[&str]) {
     let syncs = |kafka: Steered, topics: usize| {
         let strace = Strace::attach(kafka.child.id());
         let mut first = wire(&kafka, 1);
@@ -66,7 +67,7 @@ fn only_data_that_is_kept_is_synced(mode: &[&str]) {
     assert!(!syncs(kept, 1).is_empty());
 }
 
-/// A follower whose first request waited for records would fetch no further partition meanwhile.
+/// If a follower's first fetch waited for records, it could not start to fetch another partition in the meantime.
 #[test]
 fn a_second_topic_does_not_wait_for_the_followers_of_the_first() {
     let timers = ["replica.fetch.wait.max.ms", "replica.lag.time.max.ms", "replica.socket.timeout.ms"];
@@ -90,8 +91,8 @@ impl Drop for Owned {
     }
 }
 
-/// `MINIKAFKA_TEST_CLUSTERS` sets their number.
-fn clusters_are_ready_and_end_with_their_parent(mode: &[&str]) {
+/// `MINIKAFKA_TEST_CLUSTERS` sets the number of clusters.
+fn clusters_are_usable_when_ready_and_exit_with_their_parent(mode: &[&str]) {
     let count = std::env::var("MINIKAFKA_TEST_CLUSTERS").map_or(4, |count| count.parse().unwrap());
     // Only this process has the other end of the clusters' standard input.
     let mut parent = Owned(dying_with_the_test("sleep").arg("600").stdout(Stdio::piped()).spawn().unwrap());

@@ -19,9 +19,9 @@ use protocol::messages::{BrokerId, CreateTopicsRequest, FetchRequest, MetadataRe
 use serde_json::{Value, json};
 
 minikafka_tests::steered_in_both_modes!(
-    every_api_answers_each_fault,
-    errors_are_counted_and_the_first_rule_wins,
-    the_answer_comes_after_the_replication,
+    every_fault_can_be_injected_into_every_api,
+    error_rules_count_their_hits_and_the_first_match_wins,
+    a_rule_on_the_response_fires_after_replication,
     a_lost_response_gives_one_copy_with_idempotence_and_two_without,
 );
 
@@ -93,11 +93,11 @@ fn with_orders(mode: &[&str], brokers: i32) -> Steered {
     kafka
 }
 
-fn every_api_answers_each_fault(mode: &[&str]) {
+fn every_fault_can_be_injected_into_every_api(mode: &[&str]) {
     every_api::answers_each_fault(mode);
 }
 
-fn errors_are_counted_and_the_first_rule_wins(mode: &[&str]) {
+fn error_rules_count_their_hits_and_the_first_match_wins(mode: &[&str]) {
     let kafka = with_orders(mode, 1);
     create(&kafka, "bills", 1);
     let when = json!({"api": "Produce", "topic": "orders", "client": "wi*", "node": 1});
@@ -127,7 +127,7 @@ fn errors_are_counted_and_the_first_rule_wins(mode: &[&str]) {
     assert_eq!(results, [(ErrorCode::NONE, 3), (ErrorCode::KAFKA_STORAGE_ERROR, -1)]);
 }
 
-fn the_answer_comes_after_the_replication(mode: &[&str]) {
+fn a_rule_on_the_response_fires_after_replication(mode: &[&str]) {
     let kafka = with_orders(mode, 3);
     let mut wire = wire(&kafka, 1);
     produce(&mut wire, "orders");
@@ -171,7 +171,7 @@ fn a_lost_response_gives_one_copy_with_idempotence_and_two_without(mode: &[&str]
 }
 
 #[test]
-fn a_hold_keeps_the_order_of_its_connection_and_counts_once() {
+fn a_hold_preserves_request_order_and_counts_as_one_hit() {
     let kafka = with_orders(&[], 1);
     let mut wire = wire(&kafka, 1);
     for (at, before, meanwhile) in [("arrival", 0, 0), ("answer", 3, 4)] {
@@ -188,7 +188,7 @@ fn a_hold_keeps_the_order_of_its_connection_and_counts_once() {
 }
 
 #[test]
-fn a_request_ends_with_its_peer_unless_it_has_acks_0() {
+fn a_delayed_request_is_dropped_on_disconnect_unless_it_has_acks_0() {
     let kafka = with_orders(&[], 1);
     for (acks, at, then, state, records) in [
         (-1, "arrival", json!({"hold": true}), "closed", 0),
@@ -211,7 +211,7 @@ fn a_request_ends_with_its_peer_unless_it_has_acks_0() {
 }
 
 #[test]
-fn no_fetch_carries_records_past_a_new_rule() {
+fn a_waiting_fetch_does_not_bypass_a_new_rule() {
     let kafka = with_orders(&[], 1);
     let partition = FetchPartition::default().with_partition_max_bytes(1000);
     let topic = FetchTopic::default().with_topic(name("orders")).with_partitions(vec![partition]);
@@ -232,7 +232,7 @@ fn no_fetch_carries_records_past_a_new_rule() {
 }
 
 #[test]
-fn a_throttled_client_is_told_and_waits() {
+fn a_throttle_rule_reports_the_time_and_delays_the_next_request() {
     let kafka = Steered::start(&[]);
     let mut wire = wire(&kafka, 1);
     let rule = add(&kafka, json!({"when": {"api": "Metadata"}, "then": {"throttle": "1h"}, "times": 1}));
@@ -249,7 +249,7 @@ fn a_throttled_client_is_told_and_waits() {
 }
 
 #[test]
-fn what_is_wrong_in_a_rule_is_named() {
+fn invalid_rules_are_rejected_with_the_field_and_a_reason() {
     let kafka = with_orders(&[], 1);
     let when = |when: Value| json!({"when": when, "then": {"close": true}});
     for (rule, status, field, detail) in [

@@ -1,4 +1,5 @@
-//! `dev --security-protocol`: the settings that it tells get a client in, and a cluster that nobody could use does not start.
+//! `dev --security-protocol`: the client settings that it prints work, and it refuses to start a cluster that no client
+//! could use.
 
 use std::process::Command;
 
@@ -7,7 +8,7 @@ use minikafka_tests::setup;
 use minikafka_tests::steered::Steered;
 use serde_json::{Value, json};
 
-minikafka_tests::steered_in_both_modes!(each_protocol_tells_settings_that_work);
+minikafka_tests::steered_in_both_modes!(the_printed_client_settings_work_for_each_protocol);
 
 const AUTHORIZER: &str =
     "--override=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
@@ -21,7 +22,7 @@ fn creates_topic(settings: &Value) -> bool {
     tokio::runtime::Runtime::new().unwrap().block_on(create).unwrap().all().is_ok()
 }
 
-fn each_protocol_tells_settings_that_work(mode: &[&str]) {
+fn the_printed_client_settings_work_for_each_protocol(mode: &[&str]) {
     for protocol in ["SSL", "SASL_PLAINTEXT", "SASL_SSL"] {
         let kafka = Steered::three(&[mode, &["--security-protocol", protocol, "--steer=loopback"]].concat());
         assert_eq!(kafka.ready["client"]["java"]["security.protocol"], protocol);

@@ -1,4 +1,4 @@
-//! The situations of `docs/testing-your-application.md`, as unchanged clients of other projects meet them.
+//! The scenarios of `docs/testing-your-application.md`, run with unmodified third-party clients.
 
 use std::io::Write;
 use std::process::Stdio;
@@ -10,17 +10,22 @@ use minikafka_tests::node::WAIT_TIMEOUT;
 use minikafka_tests::steered::Steered;
 use serde_json::{Value, json};
 
-minikafka_tests::steered_in_both_modes!(librdkafka, franz_go, java, a_fenced_producer_cannot_commit);
+minikafka_tests::steered_in_both_modes!(
+    librdkafka_handles_every_documented_scenario,
+    franz_go_handles_every_documented_scenario,
+    java_handles_every_documented_scenario,
+    a_fenced_producer_cannot_commit
+);
 
-fn librdkafka(mode: &[&str]) {
+fn librdkafka_handles_every_documented_scenario(mode: &[&str]) {
     all_situations("confluent-kafka", mode);
 }
 
-fn franz_go(mode: &[&str]) {
+fn franz_go_handles_every_documented_scenario(mode: &[&str]) {
     all_situations("franz-go", mode);
 }
 
-fn java(mode: &[&str]) {
+fn java_handles_every_documented_scenario(mode: &[&str]) {
     all_situations("java", mode);
 }
 

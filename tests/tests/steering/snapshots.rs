@@ -1,4 +1,4 @@
-//! Snapshots, and the reset beneath clients that live on.
+//! Snapshots, and resets while clients stay connected.
 
 mod auto_commit;
 mod leftovers;
@@ -26,11 +26,11 @@ use protocol::{ErrorCode, StrBytes};
 use serde_json::{Value, json};
 
 minikafka_tests::steered_in_both_modes!(
-    the_data_goes_back_and_what_clients_remember_rises,
+    a_reset_restores_the_data_but_raises_epochs_and_producer_ids,
     a_reset_without_a_name_empties_the_cluster,
-    a_member_is_unknown_after_a_reset_and_its_commit_does_not_land,
+    a_member_is_unknown_after_a_reset_and_its_commit_is_rejected,
     a_consumer_without_a_member_id_cannot_commit_removed_records,
-    a_transactional_producer_goes_on,
+    a_transactional_producer_keeps_working_after_a_reset,
     a_cluster_starts_from_an_archive,
 );
 
@@ -76,7 +76,7 @@ fn end_of_epoch(wire: &mut Wire, partition: i32, epoch: i32) -> i64 {
     answer.topics[0].partitions[0].end_offset
 }
 
-fn the_data_goes_back_and_what_clients_remember_rises(mode: &[&str]) {
+fn a_reset_restores_the_data_but_raises_epochs_and_producer_ids(mode: &[&str]) {
     let kafka = Steered::three(&[mode, &["--override", "num.partitions=3"]].concat());
     let (mut first, mut frozen) = (wire(&kafka, 1), wire(&kafka, 2));
     first.create_by_metadata("orders");
@@ -154,7 +154,7 @@ fn a_reset_without_a_name_empties_the_cluster(mode: &[&str]) {
 }
 
 #[test]
-fn an_abandoned_write_to_a_frozen_node_does_not_outlive_a_reset() {
+fn an_abandoned_write_to_a_frozen_node_is_discarded_by_a_reset() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     kafka.post("snapshots", json!({"name": "empty"}));
@@ -231,7 +231,7 @@ fn a_consumer_without_a_member_id_cannot_commit_removed_records(mode: &[&str]) {
 }
 
 #[test]
-fn an_old_position_without_a_leader_epoch_is_lowered_until_the_client_has_fetched_again() {
+fn a_stale_commit_without_a_leader_epoch_is_lowered_until_the_client_fetches_again() {
     let kafka = Steered::start(&[]);
     let mut wire = crate::groups::coordinator(&kafka);
     kafka.put("topics/orders", json!({"partitions": 1}));
@@ -269,7 +269,7 @@ fn warm_group(words: &[&str]) -> (Steered, Wire, (StrBytes, i32)) {
     (kafka, wire, member)
 }
 
-fn a_member_is_unknown_after_a_reset_and_its_commit_does_not_land(mode: &[&str]) {
+fn a_member_is_unknown_after_a_reset_and_its_commit_is_rejected(mode: &[&str]) {
     let (kafka, mut wire, member) = warm_group(mode);
     assert_eq!(commit(&mut wire, &member, 2), ErrorCode::NONE, "a snapshot leaves the live group alone");
     let nobody = (StrBytes::default(), -1);
@@ -303,7 +303,7 @@ fn a_held_write_finishes_before_the_reset() {
     assert_eq!((response.responses[0].partition_responses[0].error_code, end(&mut wire, 0)), (0, 0));
 }
 
-fn a_transactional_producer_goes_on(mode: &[&str]) {
+fn a_transactional_producer_keeps_working_after_a_reset(mode: &[&str]) {
     let kafka = Steered::three(&[mode, &["--override", "transaction.state.log.num.partitions=2"]].concat());
     wire(&kafka, 1).create_by_metadata("orders");
     kafka.post("snapshots", json!({"name": "cold"}));
@@ -389,7 +389,7 @@ fn a_cluster_starts_from_an_archive(mode: &[&str]) {
 }
 
 #[test]
-fn three_controllers_are_reset_without_their_majority() {
+fn a_reset_works_while_a_majority_of_controllers_is_frozen() {
     let kafka = Steered::three(&["--controllers", "3"]);
     let mut first = wire(&kafka, 1);
     first.create_by_metadata("orders");
@@ -403,7 +403,7 @@ fn three_controllers_are_reset_without_their_majority() {
 }
 
 #[test]
-fn names_are_text_and_have_limits() {
+fn snapshot_names_can_be_any_text_and_are_limited_in_length_and_number() {
     let kafka = Steered::start(&[]);
     let take = |name: &str| kafka.call("POST", "snapshots", &json!({"name": name})).0;
     assert_eq!([take("../a b/ü"), take(""), take("a.tar"), take(&"a".repeat(129))], [200, 400, 400, 400]);

@@ -1,4 +1,4 @@
-//! Topics and records: seeding them, and looking at them.
+//! The control API for topics and records: creating topics, and writing and reading their records.
 
 use std::collections::BTreeSet;
 
@@ -13,9 +13,9 @@ use tokio::runtime::Runtime;
 
 minikafka_tests::steered_in_both_modes!(
     a_topic_is_created_changed_and_deleted,
-    a_client_reads_what_is_seeded,
-    looks_answer_while_nodes_are_away,
-    steering_needs_no_acl,
+    a_client_reads_the_records_that_the_control_api_wrote,
+    reads_return_partial_results_while_nodes_are_down,
+    the_control_api_bypasses_acls,
 );
 
 pub(crate) fn client(kafka: &Steered, settings: &[(&str, &str)]) -> Client {
@@ -133,7 +133,7 @@ fn a_topic_is_created_changed_and_deleted(mode: &[&str]) {
     assert_eq!((&again["configs"], &again["partitions"][0]["end"]), (&json!({}), &json!(0)));
 }
 
-fn a_client_reads_what_is_seeded(mode: &[&str]) {
+fn a_client_reads_the_records_that_the_control_api_wrote(mode: &[&str]) {
     let kafka = Steered::three(mode);
     kafka.put("topics/orders", json!({"partitions": 12, "replicas": 3}));
     let headers = json!([{"key": "a", "value": "b"}, {"key": "c", "value": null, "valueBase64": "/w=="}]);
@@ -173,7 +173,7 @@ fn a_client_reads_what_is_seeded(mode: &[&str]) {
     assert_eq!(values(&kafka, "").len(), 2, "a refused request writes nothing");
 }
 
-fn looks_answer_while_nodes_are_away(mode: &[&str]) {
+fn reads_return_partial_results_while_nodes_are_down(mode: &[&str]) {
     let kafka = Steered::three(mode);
     let leaders =
         column(&kafka.put("topics/orders", json!({"partitions": 3, "replicas": 1}))["partitions"], "leader");
@@ -195,7 +195,7 @@ fn looks_answer_while_nodes_are_away(mode: &[&str]) {
     assert_eq!(kafka.get("groups"), json!({"groups": []}));
 }
 
-fn steering_needs_no_acl(mode: &[&str]) {
+fn the_control_api_bypasses_acls(mode: &[&str]) {
     let authorizer = match mode {
         [] => "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         _ => "authorizer.class.name=kafka.security.authorizer.AclAuthorizer",
@@ -225,7 +225,7 @@ fn steering_needs_no_acl(mode: &[&str]) {
 }
 
 #[test]
-fn pages_have_each_record_once_however_they_are_spread() {
+fn paging_returns_each_record_once_across_partitions() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 12}));
     let record = |n: i64| {
@@ -252,7 +252,7 @@ fn pages_have_each_record_once_however_they_are_spread() {
 }
 
 #[test]
-fn a_search_in_much_data_stops_early_and_goes_on() {
+fn a_search_in_a_large_topic_stops_early_and_can_be_continued() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let (mut wire, large) = (Wire::connect(kafka.address(1)).unwrap(), vec![b'x'; 8 << 20]);
@@ -269,7 +269,7 @@ fn a_search_in_much_data_stops_early_and_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn markers_are_no_records_and_transactions_are_marked() {
+async fn records_show_their_transaction_state_and_markers_are_hidden() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let _open = transaction(&kafka, "open", &["a"]).await;

@@ -1,4 +1,4 @@
-//! The built-in ZooKeeper server goes down, and ends sessions.
+//! Faults of the built-in ZooKeeper server: outages and expired sessions.
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ use crate::links::{controller, create_orders, leader_and_isr, others, wire};
 const LONG_SESSIONS: [&str; 3] = ["--zookeeper", "--override", "zookeeper.session.timeout.ms=60000"];
 
 #[test]
-fn data_and_sessions_outlive_a_time_without_the_server() {
+fn data_and_sessions_survive_a_zookeeper_outage() {
     let kafka = Steered::three(&["--zookeeper", "--override", "zookeeper.session.timeout.ms=1500"]);
     create_orders(&kafka, &[2, 3]);
     let address = kafka.get("zookeeper")["address"].as_str().unwrap().to_owned();
@@ -35,7 +35,7 @@ fn data_and_sessions_outlive_a_time_without_the_server() {
 }
 
 #[test]
-fn a_node_whose_sessions_end_loses_its_roles_and_comes_back() {
+fn a_node_whose_session_expires_loses_its_roles_and_registers_again() {
     let kafka = Steered::three(&LONG_SESSIONS);
     let [first, second] = others(&kafka);
     create_orders(&kafka, &[first, second]);
@@ -56,7 +56,7 @@ fn a_node_whose_sessions_end_loses_its_roles_and_comes_back() {
 }
 
 #[test]
-fn a_killed_node_does_not_wait_for_its_sessions() {
+fn a_killed_node_restarts_without_waiting_for_its_old_session() {
     let kafka = Steered::three(&LONG_SESSIONS);
     let (began, path) = (Instant::now(), format!("nodes/{}", controller(&kafka)));
     kafka.put(&path, json!({"state": "killed"}));
@@ -77,7 +77,7 @@ fn a_frozen_node_loses_its_partitions_within_seconds() {
 }
 
 #[test]
-fn only_the_built_in_server_is_steered() {
+fn the_zookeeper_routes_require_the_built_in_server() {
     let kafka = Steered::start(&[]);
     for (method, path, body) in [
         ("GET", "zookeeper", Value::Null),

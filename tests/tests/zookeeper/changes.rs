@@ -1,4 +1,4 @@
-//! An acknowledged change is in force on the broker that has answered, and stays so.
+//! Once a broker has acknowledged a change, the change is in effect on that broker and is not reverted.
 
 use std::time::Duration;
 
@@ -61,9 +61,9 @@ fn create_acl(wire: &mut Wire, topic: &str) -> ErrorCode {
     ErrorCode(wire.call(3, &request).expect("an answer to CreateAcls").results[0].error_code)
 }
 
-/// The cluster has no ACL, so everybody has every right on it. Apache Kafka 3.9 does not let that count for a topic.
+/// The cluster resource has no ACL, so everything is allowed on it. Apache Kafka 3.9 does not extend that to topics.
 #[test]
-fn only_the_acls_of_a_topic_say_who_deletes_it() {
+fn deleting_a_topic_is_authorized_only_by_the_acls_of_the_topic() {
     let mut cluster = prepared(1, &[AUTHORIZER[0], ("allow.everyone.if.no.acl.found", "true")]);
     cluster.start_all();
     cluster.create_assigned(1, "of-ann", &[&[1]]);
@@ -75,7 +75,7 @@ fn only_the_acls_of_a_topic_say_who_deletes_it() {
 }
 
 #[test]
-fn describing_takes_no_change_back() {
+fn describe_configs_does_not_revert_a_concurrent_change() {
     let mut cluster = prepared(1, &[]);
     cluster.start_all();
     cluster.create_assigned(1, "t", &[&[1]]);
@@ -94,7 +94,7 @@ fn describing_takes_no_change_back() {
 }
 
 #[test]
-fn acls_are_in_force_when_their_change_is_answered() {
+fn acl_changes_are_in_effect_when_the_response_arrives() {
     let mut cluster = prepared(2, &AUTHORIZER);
     cluster.start_all();
     let all = DescribeAclsRequest::default()
@@ -127,7 +127,7 @@ fn acls_are_in_force_when_their_change_is_answered() {
 }
 
 #[test]
-fn every_request_is_answered_while_zookeeper_is_away() {
+fn requests_time_out_instead_of_hanging_while_zookeeper_is_down() {
     let mut cluster = prepared(1, &[&AUTHORIZER[..], &[("request.timeout.ms", "3000")]].concat());
     cluster.start_all();
     cluster.create_assigned(1, "t", &[&[1]]);
@@ -190,9 +190,10 @@ fn create_slowly(cluster: &Cluster, topic: &str, silence: Duration, mend: impl F
     assert_eq!(wire.receive::<CreateTopicsRequest>(7, asked).expect("an answer").topics[0].error_code, 0);
 }
 
-/// A broker reads the configuration of a new topic before it shows the topic. Its session is the first of the node.
+/// A broker reads a new topic's configuration before it serves the topic. It does so on the node's first ZooKeeper
+/// session, which the test cuts.
 #[test]
-fn the_answering_broker_knows_a_new_topic_however_long_that_takes() {
+fn create_topics_waits_until_the_responding_broker_knows_the_topic() {
     let mut cluster = prepared(1, &[LONG_SESSION]);
     let relay = behind_relay(&mut cluster, 1);
     cluster.start_all();
@@ -202,7 +203,7 @@ fn the_answering_broker_knows_a_new_topic_however_long_that_takes() {
 }
 
 #[test]
-fn a_broker_that_was_slow_once_is_awaited_again() {
+fn create_topics_waits_again_for_a_broker_that_was_slow_earlier() {
     let mut cluster = prepared(2, &[LONG_SESSION]);
     let relay = behind_relay(&mut cluster, 2);
     (1..=2).for_each(|id| cluster.node_mut(id).start());
@@ -218,7 +219,7 @@ fn a_broker_that_was_slow_once_is_awaited_again() {
 }
 
 #[test]
-fn a_partition_whose_last_replica_in_sync_is_down_can_be_reassigned_and_led() {
+fn a_partition_whose_isr_is_offline_can_be_reassigned_and_elected_uncleanly() {
     let mut cluster = prepared(2, &[]);
     cluster.start_all();
     cluster.create_assigned(1, "t", &[&[2, 1]]);

@@ -1,4 +1,5 @@
-//! The program in the place of an image for ZooKeeper, and the small commands with which containers wait for each other.
+//! minikafka as a replacement for a ZooKeeper container image, and the small commands that containers use to wait for
+//! each other.
 
 use std::fs;
 use std::io::Write;
@@ -43,7 +44,7 @@ fn expect(line: &str, code: i32, part: &str) {
 }
 
 #[test]
-fn variables_start_a_server_that_passes_the_usual_checks() {
+fn a_server_configured_by_variables_passes_the_usual_health_checks() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let [port, admin] = free_ports();
     let variables = [
@@ -68,7 +69,7 @@ fn variables_start_a_server_that_passes_the_usual_checks() {
 }
 
 #[test]
-fn bitnamis_users_of_scram_reach_zookeeper() {
+fn bitnami_scram_users_are_written_to_zookeeper() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let [port, inside] = free_ports();
     let folder = |name: &str| dir.path().join(name).display().to_string();
@@ -121,7 +122,7 @@ fn an_ensemble_is_refused() {
 }
 
 #[test]
-fn scripts_wait_for_a_broker_with_a_login() {
+fn readiness_commands_work_with_a_sasl_listener() {
     let login = "org.apache.kafka.common.security.plain.PlainLoginModule required";
     let node = Node::prepared(Target::Ours, &[]);
     let ([inside, port], controller) = (free_ports(), node.controller_port());
@@ -158,7 +159,7 @@ fn scripts_wait_for_a_broker_with_a_login() {
 }
 
 #[test]
-fn small_commands_work_or_fail_with_a_name() {
+fn helper_commands_succeed_or_fail_with_a_clear_message() {
     let closed = free_port();
     expect(&format!("nc 127.0.0.1 {closed}"), 1, "closed");
     expect(&format!("curl 127.0.0.1:{closed}"), 7, "curl: (7)");

@@ -1,4 +1,4 @@
-//! `minikafka migrate`: clusters go from ZooKeeper to KRaft mode with everything that they have.
+//! `minikafka migrate` moves a cluster from ZooKeeper mode to KRaft mode with all its data and metadata.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -200,7 +200,7 @@ fn survive_kills(server: &ZooKeeper, node: &Node, dirs: &[PathBuf]) {
 }
 
 #[test]
-fn a_broker_of_apache_kafka_with_all_it_has() {
+fn migrating_an_apache_kafka_broker_keeps_topics_records_offsets_and_configs() {
     let server = ZooKeeper::start();
     let mut node = Node::prepared(Target::Ours, &[]);
     let dirs = [node.data(), node.data().with_file_name("more")];
@@ -250,7 +250,7 @@ fn a_broker_of_apache_kafka_with_all_it_has() {
 
 /// Three nodes of minikafka that are brokers in ZooKeeper mode first, and then a quorum.
 #[test]
-fn a_cluster_of_three_becomes_a_quorum() {
+fn three_brokers_migrate_to_a_kraft_quorum() {
     let server = ZooKeeper::start();
     let extra = [("offsets.topic.replication.factor", "3")];
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &[Role::Combined; 3], Quorum::Static, &extra);
@@ -299,7 +299,7 @@ fn a_cluster_of_three_becomes_a_quorum() {
 }
 
 #[test]
-fn a_segment_size_that_kraft_mode_refuses_is_raised_and_named() {
+fn a_segment_size_below_the_kraft_minimum_is_raised_and_reported() {
     let server = ZooKeeper::start();
     let mut node = Node::prepared(Target::Ours, &[]);
     let mut znodes = server.znodes("");

@@ -1,6 +1,6 @@
-//! Clusters in ZooKeeper mode while ZooKeeper is away, while sessions expire, and with controllers of both kinds.
+//! Clusters in ZooKeeper mode during ZooKeeper outages, session expirations and controller changes.
 //!
-//! The tests of replication, reassignments, fail-over and chaos also run in this mode: see `in_both_modes!`.
+//! The tests of replication, reassignments, failover and chaos also run in this mode: see `in_both_modes!`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -134,7 +134,7 @@ fn the_data_stays_available_without_zookeeper() {
 }
 
 #[test]
-fn servers_of_the_ensemble_are_lost() {
+fn clients_are_not_affected_by_the_loss_of_zookeeper_servers() {
     let mut cluster = prepared(Ensemble::Apache(3));
     cluster.start_all();
     under_load(&mut cluster, &[0, 1, 2], |cluster| {
@@ -149,7 +149,7 @@ fn servers_of_the_ensemble_are_lost() {
 }
 
 #[test]
-fn a_broker_outlives_its_sessions() {
+fn a_broker_registers_again_after_its_session_expires() {
     let mut cluster = prepared(Ensemble::BuiltIn);
     let server = cluster.zookeeper().address();
     let relays = [(); 3].map(|()| Relay::start(&server));
@@ -191,7 +191,7 @@ fn a_broker_outlives_its_sessions() {
 }
 
 #[test]
-fn a_controller_that_slept_is_ignored() {
+fn a_controller_that_was_frozen_is_fenced_by_its_epoch() {
     let mut cluster = prepared(Ensemble::BuiltIn);
     cluster.start_all();
     cluster.create_assigned(1, "t", SPREAD);
@@ -236,9 +236,9 @@ fn shell(cluster: &mut Cluster, command: &str) -> String {
     ran.text.lines().last().unwrap_or_default().to_owned()
 }
 
-/// Nobody sends StopReplica to a broker that is not registered.
+/// The controller sends no StopReplica to a broker that is not registered.
 #[test]
-fn a_broker_that_was_away_leads_nothing_that_has_moved() {
+fn a_returning_broker_stops_leading_a_partition_that_was_reassigned() {
     let mut cluster = prepared(Ensemble::BuiltIn);
     cluster.start_all();
     let stays = cluster.controller();
@@ -266,7 +266,7 @@ fn a_broker_that_was_away_leads_nothing_that_has_moved() {
 }
 
 #[test]
-fn what_does_not_fit_a_znode_gets_an_answer() {
+fn changes_that_znodes_cannot_store_get_a_response() {
     let extra = [
         ("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer"),
         ("super.users", "User:ANONYMOUS"),

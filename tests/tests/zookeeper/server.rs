@@ -14,7 +14,7 @@ use minikafka_tests::zookeeper::broker::{KAFKA, ZooKeeperBroker};
 use tempfile::TempDir;
 
 #[test]
-fn kazoo_and_its_recipes() {
+fn kazoo_and_its_recipes_work_with_the_built_in_server() {
     let server = ZooKeeper::start();
     let ended = Command::new(setup::fetched("python/bin/python"))
         .arg(setup::client("python/zookeeper.py"))
@@ -25,7 +25,7 @@ fn kazoo_and_its_recipes() {
 }
 
 #[test]
-fn apache_kafka_with_its_records_across_restarts() {
+fn apache_kafka_keeps_its_session_and_records_across_restarts() {
     let dir = TempDir::new().expect("a directory");
     let mut server = ZooKeeper::start();
     let (port, config) = (free_port(), dir.path().join("server.properties"));

@@ -45,7 +45,7 @@ fn wait_for_health(address: &str, status: u16) -> String {
 }
 
 #[test]
-fn an_emptied_zookeeper_is_not_taken_for_the_cluster() {
+fn a_broker_does_not_register_in_an_emptied_zookeeper() {
     let mut cluster = prepared(1, &[SHORT_SESSION]);
     cluster.start_all();
     cluster.create_assigned(1, "t", &[&[1]]);
@@ -77,9 +77,10 @@ fn a_broker_whose_znode_is_deleted_registers_again() {
     }
 }
 
-/// As with `deleteall`. The relay keeps the broker from registering between the deletions, and the session lives on.
+/// This is what `deleteall` does. The relay keeps the broker from registering between the deletions, without ending its
+/// session.
 #[test]
-fn a_deleted_folder_of_registrations_comes_back_while_the_cluster_id_is_there() {
+fn the_brokers_ids_znode_is_recreated_only_while_the_cluster_id_exists() {
     let mut cluster = prepared(1, &[LONG_SESSION]);
     let relay = behind_relay(&mut cluster, 1);
     cluster.start_all();
@@ -104,7 +105,7 @@ fn a_deleted_folder_of_registrations_comes_back_while_the_cluster_id_is_there() 
 }
 
 #[test]
-fn health_and_metrics_show_the_session() {
+fn health_and_metrics_show_the_zookeeper_session_state() {
     let address = format!("{LOOPBACK}:{}", free_port());
     let mut cluster = prepared(1, &[SHORT_SESSION, ("metrics.listener", &format!("http://{address}"))]);
     let relay = behind_relay(&mut cluster, 1);
@@ -127,7 +128,7 @@ fn health_and_metrics_show_the_session() {
 }
 
 #[test]
-fn a_process_with_a_copied_file_is_refused() {
+fn a_second_broker_with_the_same_id_and_address_is_refused() {
     let mut cluster = prepared(2, &[LONG_SESSION]);
     cluster.node_mut(1).start();
     let epoch = |cluster: &Cluster| cluster.znodes().get("/brokers/ids/1").map(|znode| znode.czxid);
@@ -141,9 +142,9 @@ fn a_process_with_a_copied_file_is_refused() {
     assert_eq!(epoch(&cluster), before);
 }
 
-/// With pauses that double, the ninth attempt comes after the end of a session.
+/// If the backoff kept doubling, the ninth attempt would come after the session has expired.
 #[test]
-fn the_pauses_between_attempts_stay_short() {
+fn the_reconnect_backoff_stays_short() {
     let mut cluster = prepared(1, &[LONG_SESSION]);
     let closing = TcpListener::bind((LOOPBACK, 0)).expect("a port is free");
     cluster.node(1).set("zookeeper.connect", Some(&closing.local_addr().expect("it is bound").to_string()));
@@ -156,7 +157,7 @@ fn the_pauses_between_attempts_stay_short() {
 }
 
 #[test]
-fn a_chroot_that_exists_needs_no_rights_outside() {
+fn an_existing_chroot_needs_no_permissions_on_the_root() {
     let mut cluster = prepared(1, &[]);
     let mut root = cluster.zookeeper().znodes("");
     root.create("/kafka", "");
@@ -166,7 +167,7 @@ fn a_chroot_that_exists_needs_no_rights_outside() {
 }
 
 #[test]
-fn brokers_with_tls_watch_over_each_other_without_failed_logins() {
+fn liveness_probes_between_tls_brokers_cause_no_authentication_failures() {
     let authority = Authority::new();
     let (store, trusted) = (shown(&authority.issue("broker").store), shown(&authority.certificate()));
     let tls = [
@@ -195,7 +196,7 @@ fn brokers_with_tls_watch_over_each_other_without_failed_logins() {
 }
 
 #[test]
-fn the_controller_names_a_broker_that_it_cannot_reach() {
+fn the_controller_logs_a_broker_that_it_cannot_reach() {
     let mut cluster = prepared(1, &[]);
     cluster.start_all();
     let address = format!("{LOOPBACK}:{}", free_port());

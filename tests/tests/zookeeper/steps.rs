@@ -1,9 +1,9 @@
-//! Does with three brokers what was done with three brokers of Apache Kafka 3.9.2, in 35 steps, and compares every znode
-//! after each step with what Apache Kafka left (`crates/metadata/testdata/zookeeper-3.9.2.jsonl`).
+//! Repeats 35 steps that were recorded with three brokers of Apache Kafka 3.9.2, and compares every znode after each
+//! step with the recording (`crates/metadata/testdata/zookeeper-3.9.2.jsonl`).
 //!
-//! Not compared are ids, times, ports and salts. [`DIFFERENCES`] has everything else that minikafka writes otherwise.
-//! Chance decided three things for Apache Kafka, and the steps here ask for its result: where replicas are, which broker
-//! is asked for ids of producers, and who is elected as the controller.
+//! Ids, times, ports and salts are not compared. [`DIFFERENCES`] lists everything else that minikafka writes
+//! differently. Three things were random in the recording, so the steps force the same outcome: the placement of
+//! replicas, the broker that is asked for producer ids, and the broker that is elected controller.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -349,7 +349,7 @@ fn differences(expected: &Tree, found: &Tree) -> Vec<String> {
 }
 
 #[test]
-fn every_znode_is_as_apache_kafka_leaves_it() {
+fn every_znode_matches_apache_kafka_after_each_step() {
     let mut b = Bench::start();
     b.golden.next("01-empty");
     b.cluster.node_mut(1).start();

@@ -42,7 +42,7 @@ fn assert_records_are_kept(cluster: &Cluster) {
 }
 
 #[test]
-fn the_controller_writes_the_id_back() {
+fn the_controller_restores_a_removed_topic_id() {
     let mut cluster = prepared(1, &[]);
     start(&mut cluster);
     let id = topic_id(&cluster);
@@ -66,7 +66,7 @@ fn a_reelected_controller_remembers_the_id() {
 }
 
 #[test]
-fn logs_get_the_new_id_at_startup() {
+fn logs_adopt_the_new_topic_id_at_startup() {
     let mut cluster = prepared(1, &[]);
     start(&mut cluster);
     cluster.node_mut(1).stop();

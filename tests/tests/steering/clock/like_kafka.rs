@@ -1,7 +1,8 @@
-//! An advance does what that time does in Kafka. The scenarios cover each row of the table in `docs/control-api.md`.
+//! Advancing the clock has the same effect as waiting that long in Apache Kafka. The scenarios cover each row of the
+//! table in `docs/control-api.md`.
 //!
-//! Each scenario runs twice with the same assertions. On Apache Kafka, a unit of time is a second that really passes. On
-//! minikafka it is a minute, so no timer can expire without an advance.
+//! Each scenario runs twice with the same assertions. On Apache Kafka, a unit of time is one real second. On minikafka
+//! it is a minute, so no timer can expire without an advance.
 
 use std::fmt::Debug;
 use std::time::Instant;
@@ -32,7 +33,7 @@ macro_rules! scenarios {
         }
 
         #[test]
-        fn on_apache_kafka() {
+        fn the_scenarios_hold_in_real_time_on_apache_kafka() {
             let broker = Broker::apache(&[]).with_topic();
             std::thread::scope(|scope| {
                 $(scope.spawn(|| $scenario(&broker));)+
@@ -41,15 +42,22 @@ macro_rules! scenarios {
     };
 }
 
-scenarios!(retention, compaction, members_and_offsets, share_locks, transactions, idle_producers);
+scenarios!(
+    retention_deletes_expired_segments,
+    compaction_follows_segment_rolls_and_tombstone_retention,
+    silent_members_and_their_offsets_expire,
+    expired_share_locks_cause_a_redelivery,
+    open_transactions_time_out,
+    idle_producers_expire
+);
 
 #[test]
-fn tokens_with_advances() {
+fn delegation_tokens_expire_with_advances() {
     tokens(Broker::dev);
 }
 
 #[test]
-fn tokens_on_apache_kafka() {
+fn delegation_tokens_expire_in_real_time_on_apache_kafka() {
     tokens(Broker::apache);
 }
 
@@ -181,7 +189,7 @@ fn write(wire: &mut Wire, topic: &str, key: &str, value: Option<&str>) {
     });
 }
 
-fn retention(broker: &Broker) {
+fn retention_deletes_expired_segments(broker: &Broker) {
     let mut wire = broker.topic("expiring", &[("retention.ms", &broker.ms(2 * TIMER).to_string())]);
     write(&mut wire, "expiring", "old", Some(""));
     broker.pass(TIMER + SHORT);
@@ -194,7 +202,7 @@ fn retention(broker: &Broker) {
     }
 }
 
-fn compaction(broker: &Broker) {
+fn compaction_follows_segment_rolls_and_tombstone_retention(broker: &Broker) {
     let lag = broker.ms(TIMER).to_string();
     let configs =
         [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("max.compaction.lag.ms", &lag)];
@@ -290,7 +298,7 @@ fn group_state(wire: &mut Wire, group: &str) -> Option<(bool, bool)> {
     Some((listed.group_state.as_str() != "Empty", !wire.call(7, &request).unwrap().topics.is_empty()))
 }
 
-fn members_and_offsets(broker: &Broker) {
+fn silent_members_and_their_offsets_expire(broker: &Broker) {
     let kinds = ["classic", "consumer", "streams", "share"];
     let [mut running, gone] = ["running", "gone"].map(|role| {
         kinds.map(|kind| {
@@ -316,7 +324,7 @@ fn members_and_offsets(broker: &Broker) {
     broker.assert_becomes([None, None, None, Some((false, false))], || states("gone"));
 }
 
-fn share_locks(broker: &Broker) {
+fn expired_share_locks_cause_a_redelivery(broker: &Broker) {
     let mut wire = broker.wire();
     assert_eq!(
         wire.set_config((32, "workers"), "share.auto.offset.reset", Some("earliest")),
@@ -359,7 +367,7 @@ fn has_producer(wire: &mut Wire, id: ProducerId) -> bool {
     response.topics[0].partitions[0].active_producers.iter().any(|active| active.producer_id == id)
 }
 
-fn transactions(broker: &Broker) {
+fn open_transactions_time_out(broker: &Broker) {
     let mut wire = broker.wire();
     let mut open = Transactional::at(broker.wire(), "open", broker.ms(TIMER));
     open.send(&mut wire);
@@ -378,7 +386,7 @@ fn transactions(broker: &Broker) {
     });
 }
 
-fn idle_producers(broker: &Broker) {
+fn idle_producers_expire(broker: &Broker) {
     let mut wire = broker.wire();
     let mut idle = Transactional::at(broker.wire(), "idle", broker.ms(TIMER));
     idle.send(&mut wire);

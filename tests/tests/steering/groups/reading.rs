@@ -1,4 +1,5 @@
-//! A group that is reading gets the next record, even if its consumers start at the end of the log.
+//! The `reading` condition: once it holds, a group receives the next record, even if its consumers start at the end of
+//! the log.
 
 use std::process::{Child, Stdio};
 
@@ -74,17 +75,17 @@ fn misses_no_record(protocol: &str) {
 }
 
 #[test]
-fn a_classic_group_misses_no_record() {
+fn a_reading_classic_group_misses_no_record() {
     misses_no_record("classic");
 }
 
 #[test]
-fn a_consumer_group_misses_no_record() {
+fn a_reading_consumer_group_misses_no_record() {
     misses_no_record("consumer");
 }
 
 #[test]
-fn a_reset_waits_for_each_group_of_a_client_id() {
+fn a_reset_waits_for_all_groups_that_share_a_client_id() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     kafka.post("snapshots", json!({"name": "empty"}));

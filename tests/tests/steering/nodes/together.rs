@@ -1,4 +1,4 @@
-//! Orders that meet a fault, or each other.
+//! Control API calls that overlap with a fault or with each other.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -12,8 +12,8 @@ use super::set;
 use crate::leaders::{produce, wire, with_orders};
 
 minikafka_tests::steered_in_both_modes!(
-    a_snapshot_ignores_a_leader_that_is_cut_off_and_a_link_brings_it_back,
-    orders_for_one_partition_take_turns,
+    a_snapshot_ignores_a_disconnected_former_leader_which_rejoins_later,
+    concurrent_changes_to_one_partition_are_serialized,
 );
 
 const ORDERS: &str = "topics/orders/partitions/0";
@@ -26,7 +26,7 @@ fn assert_conflict((status, problem): (u16, Value), detail: &str) {
     assert!(status == 409 && problem["detail"].as_str().unwrap().contains(detail), "{problem}");
 }
 
-fn a_snapshot_ignores_a_leader_that_is_cut_off_and_a_link_brings_it_back(mode: &[&str]) {
+fn a_snapshot_ignores_a_disconnected_former_leader_which_rejoins_later(mode: &[&str]) {
     let kafka = with_orders(mode, &[]);
     // In ZooKeeper mode, node 3 then has heard of more changes than the nodes that have started again.
     (0..12).for_each(|turn| drop(kafka.put(ORDERS, json!({"leader": turn % 3 + 1}))));
@@ -50,7 +50,7 @@ fn a_snapshot_ignores_a_leader_that_is_cut_off_and_a_link_brings_it_back(mode: &
     assert_eq!(produce(&mut wire(&kafka, 1)), (ErrorCode::NONE, 2));
 }
 
-fn orders_for_one_partition_take_turns(mode: &[&str]) {
+fn concurrent_changes_to_one_partition_are_serialized(mode: &[&str]) {
     let kafka = with_orders(mode, &[]);
     let address = kafka.address(1);
     scope(|threads| {
@@ -65,7 +65,7 @@ fn orders_for_one_partition_take_turns(mode: &[&str]) {
 }
 
 #[test]
-fn a_node_that_waits_for_zookeeper_is_stopped_and_reset() {
+fn a_node_that_waits_for_zookeeper_can_be_stopped_and_reset() {
     let kafka = with_orders(&["--zookeeper"], &[]);
     kafka.put("zookeeper", json!({"state": "down"}));
     assert_conflict(kafka.call("PUT", ORDERS, &json!({"leader": 1})), "ZooKeeper is down");
@@ -82,7 +82,7 @@ fn a_node_that_waits_for_zookeeper_is_stopped_and_reset() {
 }
 
 #[test]
-fn a_topic_is_made_again_when_the_controller_that_missed_its_deletion_is_back() {
+fn a_topic_can_be_recreated_after_a_frozen_controller_missed_its_deletion() {
     let kafka = with_orders(&["--zookeeper"], &[]);
     let controller = kafka.get("cluster")["controller"].as_i64().unwrap();
     set(&kafka, controller, "frozen");
@@ -94,7 +94,7 @@ fn a_topic_is_made_again_when_the_controller_that_missed_its_deletion_is_back() 
 }
 
 #[test]
-fn a_disk_is_mended_beneath_a_frozen_node() {
+fn a_disk_fault_can_be_cleared_while_its_node_is_frozen() {
     let kafka = with_orders(&[], &[]);
     kafka.put(ORDERS, json!({"leader": 1}));
     kafka.put("nodes/1/disk", json!({"full": true}));
@@ -107,7 +107,7 @@ fn a_disk_is_mended_beneath_a_frozen_node() {
 }
 
 #[test]
-fn a_node_does_not_take_the_connection_of_an_order_along() {
+fn freezing_a_node_does_not_freeze_an_open_http_connection() {
     let kafka = Steered::start(&[]);
     kafka.get("cluster");
     let mut early = TcpStream::connect(kafka.address(1)).unwrap();

@@ -9,13 +9,15 @@ use crate::expect::wait_for;
 use crate::groups::{beat, coordinator};
 use crate::topics::transaction;
 
-minikafka_tests::steered_in_both_modes!(a_lost_leader_acknowledges_only_without_acks_all);
+minikafka_tests::steered_in_both_modes!(
+    a_leader_loss_drops_writes_acknowledged_with_acks_1_but_not_with_acks_all
+);
 
 fn once(api: &str, cause: &str) -> Value {
     json!({"when": {"api": api}, "then": {"cause": cause}, "times": 1})
 }
 
-fn a_lost_leader_acknowledges_only_without_acks_all(mode: &[&str]) {
+fn a_leader_loss_drops_writes_acknowledged_with_acks_1_but_not_with_acks_all(mode: &[&str]) {
     let kafka = with_orders(mode, 3);
     let leader = || kafka.get("topics/orders/partitions/0")["leader"].as_i64().unwrap();
     produce(&mut wire(&kafka, leader()), "orders");

@@ -32,7 +32,7 @@ async fn a_member_that_is_removed_before_its_commit_gets_the_record_again() {
 }
 
 #[test]
-fn members_of_the_newer_kinds_of_groups_are_removed() {
+fn remove_member_works_for_consumer_share_and_streams_groups() {
     let kafka = with_orders(&[], 1);
     let (mut wire, unknown) = (coordinator(&kafka), ErrorCode::UNKNOWN_MEMBER_ID.code());
     for kind in ["consumer", "share", "streams"] {

@@ -1,4 +1,4 @@
-//! Rules and the request log judge each topic, partition and group of a request by its own outcome.
+//! Rules and the request log treat each topic, partition and group of a request according to its own result.
 
 use minikafka_tests::wire::Wire;
 use protocol::ErrorCode;
@@ -38,7 +38,7 @@ fn fetch(partition: i32, offset: i64) -> FetchRequest {
 }
 
 #[test]
-fn only_a_write_uses_up_a_lost_response() {
+fn a_lost_response_rule_counts_only_successful_writes() {
     let kafka = with_orders(&[], 2);
     for then in [json!({"close": true}), json!({"error": "REQUEST_TIMED_OUT"})] {
         let when = json!({"api": "Produce", "topic": "orders"});
@@ -58,7 +58,7 @@ fn only_a_write_uses_up_a_lost_response() {
 }
 
 #[test]
-fn a_partial_write_loses_its_response_and_a_refusal_is_still_slowed_down() {
+fn close_applies_to_partial_writes_and_delays_also_apply_to_failed_writes() {
     let kafka = with_orders(&[], 1);
     for (then, partitions, wanted) in [
         (json!({"close": true}), [0, 7], 1),
@@ -74,7 +74,7 @@ fn a_partial_write_loses_its_response_and_a_refusal_is_still_slowed_down() {
 }
 
 #[test]
-fn a_key_is_found_however_much_must_be_decompressed() {
+fn a_key_filter_matches_in_compressed_batches_of_any_size() {
     let kafka = with_orders(&[], 1);
     for (key, error) in [("other", "CORRUPT_MESSAGE"), ("last", "REQUEST_TIMED_OUT")] {
         add(&kafka, json!({"when": {"key": key}, "then": {"error": error}}));
@@ -88,7 +88,7 @@ fn a_key_is_found_however_much_must_be_decompressed() {
 }
 
 #[test]
-fn a_waiting_request_does_not_keep_a_rule_from_one_that_succeeds_first() {
+fn a_response_rule_hits_the_request_that_completes_first() {
     let kafka = with_orders(&[], 1);
     add(&kafka, json!({"when": {"api": "Fetch"}, "then": {"close": true}, "at": "answer", "times": 1}));
     let mut waiting = wire(&kafka, 1);

@@ -1,4 +1,4 @@
-//! A rule hits all that it names, and nothing else.
+//! A rule affects everything that it matches, and nothing else.
 
 use protocol::ErrorCode;
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -14,7 +14,7 @@ use crate::expect::wait_for;
 use crate::groups::coordinator;
 
 #[test]
-fn an_error_in_the_metadata_of_a_topic_spares_the_others() {
+fn a_metadata_error_for_one_topic_does_not_affect_other_topics() {
     let kafka = with_orders(&[], 1);
     let when = json!({"api": "Metadata", "topic": "orders"});
     let topic = |topic| MetadataRequestTopic::default().with_name(Some(name(topic)));
@@ -39,7 +39,7 @@ fn an_error_in_the_metadata_of_a_topic_spares_the_others() {
 }
 
 #[test]
-fn an_error_at_the_answer_spares_other_partitions() {
+fn an_error_in_the_response_does_not_affect_other_partitions() {
     let kafka = with_orders(&[], 1);
     create(&kafka, "bills", 1);
     let mut wire = coordinator(&kafka);
@@ -71,7 +71,7 @@ fn an_error_at_the_answer_spares_other_partitions() {
 }
 
 #[test]
-fn a_fetch_that_an_earlier_rule_has_taken_carries_no_records_past_a_new_one() {
+fn a_fetch_matched_by_a_deleted_rule_does_not_bypass_a_new_rule() {
     let kafka = with_orders(&[], 1);
     let partition = FetchPartition::default().with_partition_max_bytes(1000);
     let topic = FetchTopic::default().with_topic(name("orders")).with_partitions(vec![partition]);

@@ -1,4 +1,4 @@
-//! Consumers that commit automatically outlive resets, and never bring their old positions into the next test.
+//! Consumers with auto-commit keep running across resets, and never commit their old positions into the next test.
 //!
 //! `MINIKAFKA_RESETS` sets the number of resets.
 
@@ -49,26 +49,26 @@ fn leaks_no_commit(client: &str) {
 }
 
 #[test]
-fn aiokafka_leaks_no_commit() {
+fn aiokafka_commits_no_stale_offset_after_a_reset() {
     leaks_no_commit("aiokafka");
 }
 
 #[test]
-fn kafka_python_leaks_no_commit() {
+fn kafka_python_commits_no_stale_offset_after_a_reset() {
     leaks_no_commit("kafka-python");
 }
 
 #[test]
-fn kafkajs_leaks_no_commit() {
+fn kafkajs_commits_no_stale_offset_after_a_reset() {
     leaks_no_commit("kafkajs");
 }
 
 #[test]
-fn librdkafka_leaks_no_commit() {
+fn librdkafka_commits_no_stale_offset_after_a_reset() {
     leaks_no_commit("confluent-kafka");
 }
 
 #[test]
-fn java_leaks_no_commit() {
+fn java_commits_no_stale_offset_after_a_reset() {
     leaks_no_commit("java");
 }

@@ -1,4 +1,4 @@
-//! A property test: after any sequence of operations and a reset, the cluster cannot be told from its snapshot.
+//! A property test: after any sequence of operations and a reset, the cluster is indistinguishable from its snapshot.
 //!
 //! `MINIKAFKA_SEED` chooses other operations, and `MINIKAFKA_RESETS` sets the number of rounds.
 
@@ -16,9 +16,9 @@ use crate::topics::column;
 /// Its rounds include a write to a frozen node.
 const SEED: u64 = 1_798_545_452_442_955_937;
 
-minikafka_tests::steered_in_both_modes!(a_reset_leaves_nothing_behind);
+minikafka_tests::steered_in_both_modes!(a_reset_undoes_any_sequence_of_operations);
 
-fn a_reset_leaves_nothing_behind(mode: &[&str]) {
+fn a_reset_undoes_any_sequence_of_operations(mode: &[&str]) {
     let mut random = Random::new(std::env::var("MINIKAFKA_SEED").map_or(SEED, |seed| seed.parse().unwrap()));
     let topics = ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"];
     let sizes = topics.map(|topic| format!("--override={topic}.num.partitions=2"));

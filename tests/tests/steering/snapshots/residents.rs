@@ -1,6 +1,6 @@
-//! An application outlives many resets: an idempotent producer, and a consumer in a group.
+//! An application with an idempotent producer and a group consumer keeps working across many resets.
 //!
-//! `MINIKAFKA_RESETS` sets their number. The times are printed.
+//! `MINIKAFKA_RESETS` sets the number of resets. The tests print how long they took.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
@@ -17,7 +17,10 @@ use serde_json::json;
 
 use super::{end, partitions, wire};
 
-minikafka_tests::steered_in_both_modes!(our_client_outlives_resets, librdkafka_outlives_resets);
+minikafka_tests::steered_in_both_modes!(
+    our_client_keeps_working_across_resets,
+    librdkafka_keeps_working_across_resets
+);
 
 /// A reset waits for the next heartbeat of each member.
 const CLASSIC: &str = "heartbeat.interval.ms=50";
@@ -149,21 +152,21 @@ fn franz_go(bootstrap: &str) -> Resident {
     Resident::of_program(dying_with_the_test(program).args([bootstrap, "50ms"]))
 }
 
-fn our_client_outlives_resets(mode: &[&str]) {
+fn our_client_keeps_working_across_resets(mode: &[&str]) {
     outlives_resets(mode, |bootstrap| Resident::of_our_client(bootstrap, CLASSIC));
 }
 
-fn librdkafka_outlives_resets(mode: &[&str]) {
+fn librdkafka_keeps_working_across_resets(mode: &[&str]) {
     outlives_resets(mode, |bootstrap| librdkafka(bootstrap, CLASSIC));
 }
 
 #[test]
-fn our_client_outlives_resets_with_the_newer_protocol() {
+fn our_client_keeps_working_across_resets_with_the_consumer_protocol() {
     outlives_resets(&[], |bootstrap| Resident::of_our_client(bootstrap, NEWER));
 }
 
 #[test]
-fn a_member_that_begins_at_the_end_misses_nothing_after_a_reset() {
+fn a_member_with_auto_offset_reset_latest_misses_nothing_after_a_reset() {
     let kafka = Steered::three(&[]);
     kafka.put("topics/orders", json!({"partitions": 3}));
     let mut resident = librdkafka(kafka.bootstrap(), &format!("{CLASSIC} auto.offset.reset=latest"));
@@ -179,18 +182,18 @@ fn a_member_that_begins_at_the_end_misses_nothing_after_a_reset() {
 }
 
 #[test]
-fn java_outlives_resets() {
+fn java_keeps_working_across_resets() {
     outlives_resets(&[], |bootstrap| java_client(bootstrap, CLASSIC));
 }
 
 #[test]
-fn franz_go_outlives_resets() {
+fn franz_go_keeps_working_across_resets() {
     outlives_resets(&[], franz_go);
 }
 
 #[test]
 #[ignore = "the other tests have each client, each mode and each protocol"]
-fn the_other_combinations_outlive_resets() {
+fn other_clients_modes_and_protocols_keep_working_across_resets() {
     outlives_resets(&[], |bootstrap| librdkafka(bootstrap, NEWER));
     outlives_resets(&[], |bootstrap| java_client(bootstrap, NEWER));
     outlives_resets(&["--zookeeper"], |bootstrap| java_client(bootstrap, CLASSIC));
