@@ -65,6 +65,8 @@ needs! {
     Go = "Go",
     /// The client with the crate rdkafka.
     Rdkafka = "rdkafka",
+    /// minikafka as the server under test, rather than Apache Kafka.
+    Minikafka = "minikafka as the target",
 }
 
 impl Need {

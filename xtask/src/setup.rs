@@ -29,7 +29,7 @@ fn programs_of(need: Need) -> &'static [(&'static str, &'static str)] {
         Need::Python => &[("python3", "python3-venv")],
         Need::Node => &[("npm", "npm")],
         Need::Rdkafka => &[("make", "make"), ("c++", "g++"), ("/usr/include/openssl/ssl.h", "libssl-dev")],
-        Need::OpenFiles | Need::Go | Need::ApacheNode => &[],
+        Need::OpenFiles | Need::Go | Need::ApacheNode | Need::Minikafka => &[],
     }
 }
 
@@ -154,7 +154,8 @@ pub(crate) fn meet(shell: &Shell, need: Need) -> Result<(), Failed> {
         | Need::Openssl
         | Need::Chromium
         | Need::ZooKeeper
-        | Need::ApacheNode => Ok(()),
+        | Need::ApacheNode
+        | Need::Minikafka => Ok(()),
     }
 }
 

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use minikafka_tests::cluster::{Cluster, Quorum, QuorumState, Role, describe_quorum};
+use minikafka_tests::needs::Need;
 use minikafka_tests::node::{CLUSTER_ID, Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::Scrape;
 use minikafka_tests::wire::{Wire, name};
@@ -116,9 +117,8 @@ fn create(wire: &mut Wire, partitions: usize) {
 
 #[test]
 fn fencing_a_broker_with_many_partitions_causes_no_controller_election() {
-    if Target::from_env() != Target::Ours {
-        return;
-    }
+    // The test reads the number of fenced brokers from minikafka's metrics listener.
+    Need::Minikafka.require();
     let partitions = std::env::var("PARTITIONS").map_or(10_000, |count| count.parse().expect("a number"));
     let extra = [("metrics.listener", "http://127.0.0.1:0")];
     let cluster = Cluster::start(Target::Ours, &[Role::Controller; 3], Quorum::Static, &extra);

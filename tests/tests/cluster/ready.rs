@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use minikafka_tests::cluster::{Cluster, Mode, Role, create_topic, metadata, partition_view};
+use minikafka_tests::needs::Need;
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::wait::until;
 use minikafka_tests::wire::{Wire, batch, name};
@@ -25,17 +26,11 @@ use protocol::{ErrorCode, StrBytes};
 const TOPICS: usize = 1000;
 const CONNECTIONS: usize = 5;
 
-/// Fails for minikafka, only counts for Apache Kafka.
+/// Asserts that there were no errors. Against Apache Kafka, it prints their number and skips the test.
 fn judge(what: &str, unexpected: &[String]) {
-    match Target::from_env() {
-        Target::Ours | Target::Before => assert!(
-            unexpected.is_empty(),
-            "{what}: {} times, first {:?}",
-            unexpected.len(),
-            unexpected.first()
-        ),
-        Target::Apache => println!("{what}: Apache Kafka answers with an error {} times", unexpected.len()),
-    }
+    println!("{what}: {} responses had an error", unexpected.len());
+    Need::Minikafka.require();
+    assert!(unexpected.is_empty(), "{what}: {} times, first {:?}", unexpected.len(), unexpected.first());
 }
 
 #[test]
@@ -174,11 +169,9 @@ fn join(wire: &mut Wire, round: i64) -> Vec<(&'static str, ErrorCode)> {
 minikafka_tests::in_both_modes!(every_live_broker_knows_a_topic_that_was_created);
 
 fn every_live_broker_knows_a_topic_that_was_created(mode: Mode) {
-    let target = Target::from_env();
-    if target != Target::Ours {
-        return;
-    }
-    let cluster = Cluster::start(target, &[Role::Combined; 3], mode, &[]);
+    // Apache Kafka propagates a new topic to the other brokers after it has responded.
+    Need::Minikafka.require();
+    let cluster = Cluster::start(Target::Ours, &[Role::Combined; 3], mode, &[]);
     let mut wires: Vec<Wire> = (1..=3).map(|id| cluster.wire(id)).collect();
     for round in 0..60 {
         let topic = format!("created-{round}");

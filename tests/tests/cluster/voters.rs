@@ -5,6 +5,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use minikafka_tests::cluster::{Cluster, Quorum, Role, create_topic, metadata, text};
+use minikafka_tests::needs::Need;
 use minikafka_tests::node::ports::free_ports;
 use minikafka_tests::node::process::Strace;
 use minikafka_tests::node::{Target, WAIT_TIMEOUT};
@@ -186,9 +187,8 @@ fn adding_an_unreachable_voter_does_not_block_adding_others() {
 /// records, even after a power loss. So the recovery point must be lowered and synced before the truncation.
 #[test]
 fn the_recovery_point_is_lowered_before_the_metadata_log_is_truncated() {
-    if Target::from_env() == Target::Apache {
-        return;
-    }
+    // Apache Kafka keeps no recovery point for its metadata log.
+    Need::Minikafka.require();
     let extra = [("metadata.max.idle.interval.ms", "20")];
     let mut cluster = Cluster::start(Target::Ours, &QUORUM, Quorum::Static, &extra);
     let leader = cluster.quorum(4).leader;

@@ -194,8 +194,7 @@ fn progress(addresses: &[String]) -> Option<(i64, i64)> {
     };
     let group =
         DescribeShareGroupOffsetsRequestGroup { group_id: GROUP.to_owned(), topics: Some(vec![topic]) };
-    let version = i16::from(Target::from_env() == Target::Ours);
-    let answer = wire.call(version, &DescribeShareGroupOffsetsRequest { groups: vec![group] }).ok()?;
+    let answer = wire.call(1, &DescribeShareGroupOffsetsRequest { groups: vec![group] }).ok()?;
     let partitions = answer.groups.iter().flat_map(|group| &group.topics).flat_map(|topic| &topic.partitions);
     let each = partitions.map(|partition| (partition.start_offset.max(0), partition.lag.max(0)));
     Some(each.fold((0, 0), |(finished, left), (start, lag)| (finished + start, left + lag)))
@@ -265,10 +264,6 @@ async fn franz_go_processes_every_record_on_three_nodes() {
 /// A member asks for an exact number of records, and keeps them beyond the lock duration by renewing their locks.
 #[test]
 fn a_member_can_limit_its_records_and_renew_their_locks() {
-    if Target::from_env() == Target::Apache {
-        // Apache Kafka 4.1 cannot do this.
-        return;
-    }
     // The locks last ten minutes, so only an advance of the clock can expire them, however slow the JVM is.
     let kafka = Steered::start(&[
         "--override=group.share.max.record.lock.duration.ms=600000",
@@ -336,11 +331,7 @@ fn join_and_fetch(wire: &mut Wire, member: &str, topic_id: Uuid, min_bytes: i32)
 /// memory.
 #[test]
 fn a_deleted_group_loses_its_state_even_with_an_open_session() {
-    if Target::from_env() == Target::Apache {
-        // Apache Kafka 4.1 goes on with the old group.
-        return;
-    }
-    let node = Node::fresh(Target::Ours, &[]);
+    let node = Node::fresh(Target::from_env(), &[]);
     prepare(&node.bootstrap());
     let mut wires = [(); 2].map(|()| Wire::connect(&node.bootstrap()).expect("a connection"));
     let (_, topic_id) = wires[0].create_topic_with_id(TOPIC, 1).expect("an answer");
@@ -420,11 +411,7 @@ fn a_share_session_cannot_accumulate_unknown_partitions() {
 
 #[test]
 fn deleted_records_do_not_count_as_lag() {
-    if Target::from_env() == Target::Apache {
-        // Apache Kafka 4.1 does not tell the lag.
-        return;
-    }
-    let node = Node::fresh(Target::Ours, &[]);
+    let node = Node::fresh(Target::from_env(), &[]);
     let addresses = [node.bootstrap()];
     prepare(&addresses[0]);
     let mut wire = Wire::connect(&addresses[0]).expect("a connection");

@@ -61,6 +61,7 @@ fn sh(dir: &Path, script: &str) {
 #[test]
 fn a_batch_whose_sync_failed_is_on_the_disk_after_recovery() {
     Need::LoopDevices.require();
+    Need::Root.require();
     let root = tempfile::tempdir().unwrap();
     let pool = SmallDisk::mount(root.path(), 600).unwrap();
     let _volume = HangingDisk::mount(&root.path().join("volume"));

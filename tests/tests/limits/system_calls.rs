@@ -1,16 +1,13 @@
 //! Checks the number of system calls on the most frequent paths. `cargo xtask bench` measures times, because a test
 //! must not depend on other work on the machine.
 
+use minikafka_tests::needs::Need;
 use minikafka_tests::node::process::{Strace, tally};
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
 
 use crate::alone;
-
-fn is_ours() -> bool {
-    Target::from_env() == Target::Ours
-}
 
 #[test]
 fn a_produce_needs_one_file_write_and_one_socket_write() {
@@ -30,22 +27,17 @@ fn a_produce_needs_one_file_write_and_one_socket_write() {
     let calls = strace.finish();
     let counts = tally(&calls);
     println!("200 produces of 16 KiB: {counts:?}");
-    if is_ours() {
-        let wanted =
-            ["recvfrom", "pwritev", "pwrite64", "sendto", "writev", "sendmsg", "epoll_wait", "epoll_pwait"];
-        let others: Vec<_> = counts.iter().filter(|(name, n)| **n >= 50 && !wanted.contains(name)).collect();
-        assert!(others.is_empty(), "repeats besides: {others:?}");
-        let count = |names: &[&str]| names.iter().filter_map(|n| counts.get(n)).sum::<usize>();
-        assert!(
-            (190..=210).contains(&count(&["pwritev", "pwrite64"])),
-            "one write to the file each: {counts:?}"
-        );
-        assert!(
-            (190..=210).contains(&count(&["sendto", "writev", "sendmsg"])),
-            "one answer each: {counts:?}"
-        );
-        assert!(count(&["recvfrom"]) <= 620, "a few reads each: {counts:?}");
-    }
+
+    // Apache Kafka's counts are only printed, for comparison.
+    Need::Minikafka.require();
+    let wanted =
+        ["recvfrom", "pwritev", "pwrite64", "sendto", "writev", "sendmsg", "epoll_wait", "epoll_pwait"];
+    let others: Vec<_> = counts.iter().filter(|(name, n)| **n >= 50 && !wanted.contains(name)).collect();
+    assert!(others.is_empty(), "repeats besides: {others:?}");
+    let count = |names: &[&str]| names.iter().filter_map(|n| counts.get(n)).sum::<usize>();
+    assert!((190..=210).contains(&count(&["pwritev", "pwrite64"])), "one write to the file each: {counts:?}");
+    assert!((190..=210).contains(&count(&["sendto", "writev", "sendmsg"])), "one answer each: {counts:?}");
+    assert!(count(&["recvfrom"]) <= 620, "a few reads each: {counts:?}");
     node.stop();
 }
 
@@ -72,12 +64,10 @@ fn a_fetch_sends_records_with_sendfile() {
     let calls = strace.finish();
     let counts = tally(&calls);
     println!("100 fetches of 1 MiB: {counts:?}");
-    if is_ours() {
-        assert!(counts.get("sendfile").is_some_and(|n| *n >= 100), "records leave by sendfile: {counts:?}");
-        assert!(
-            !counts.contains_key("pread64") && !counts.contains_key("preadv"),
-            "nothing is read: {counts:?}"
-        );
-    }
+
+    // Apache Kafka's counts are only printed, for comparison.
+    Need::Minikafka.require();
+    assert!(counts.get("sendfile").is_some_and(|n| *n >= 100), "records leave by sendfile: {counts:?}");
+    assert!(!counts.contains_key("pread64") && !counts.contains_key("preadv"), "nothing is read: {counts:?}");
     node.stop();
 }

@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
+use minikafka_tests::needs::Need;
 use minikafka_tests::node::ports::free_ports;
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::wire::{Wire, batch, name};
@@ -147,16 +148,23 @@ fn auto_created_topics_use_the_defaults_of_the_broker() {
 }
 
 #[test]
-fn auto_creation_with_too_high_a_replication_factor_fails_and_is_logged() {
+fn auto_creation_with_too_high_a_replication_factor_fails() {
     let node = Node::fresh(Target::from_env(), &[("default.replication.factor", "3")]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
     let answer = metadata(&mut wire, "auto", true);
     assert_eq!(ErrorCode(answer.topics[0].error_code), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-    if node.target() == Target::Ours {
-        let told =
-            |line: &str| (line.contains("auto") && line.contains("INVALID_REPLICATION_FACTOR")).then_some(());
-        node.output().wait(0, WAIT_TIMEOUT, told).expect("a line that says why");
-    }
+}
+
+#[test]
+fn the_reason_for_a_failed_auto_creation_is_logged() {
+    Need::Minikafka.require();
+    let node = Node::fresh(Target::Ours, &[("default.replication.factor", "3")]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
+    metadata(&mut wire, "auto", true);
+
+    let has_reason =
+        |line: &str| (line.contains("auto") && line.contains("INVALID_REPLICATION_FACTOR")).then_some(());
+    node.output().wait(0, WAIT_TIMEOUT, has_reason).expect("a line that says why");
 }
 
 #[test]

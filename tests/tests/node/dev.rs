@@ -6,9 +6,10 @@ use std::process::{Child, Stdio};
 use std::time::Instant;
 
 use minikafka_tests::kafka_tools::run_ours;
+use minikafka_tests::needs::Need;
+use minikafka_tests::node::WAIT_TIMEOUT;
 use minikafka_tests::node::output::Output;
 use minikafka_tests::node::process::dying_with_the_test;
-use minikafka_tests::node::{Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::{Scrape, exchange};
 use minikafka_tests::setup;
 use minikafka_tests::steered::Steered;
@@ -76,9 +77,7 @@ type Start<'a> = (&'a str, &'a [&'a str], &'a [(&'a str, &'a str)]);
 /// The metadata log in a persistent data directory must be synced, however that directory was configured.
 #[test]
 fn a_persistent_metadata_log_is_synced() {
-    if Target::from_env() == Target::Apache {
-        return;
-    }
+    Need::Minikafka.require();
     let parent = tempfile::tempdir().expect("a temporary directory");
     let path = |name: &str| parent.path().join(name).display().to_string();
     let by_option = path("option");
@@ -105,9 +104,7 @@ fn a_persistent_metadata_log_is_synced() {
 /// The first broker shuts down last, so it has all acknowledged records of every topic with a replica on it.
 #[test]
 fn one_broker_can_start_from_the_data_of_three() {
-    if Target::from_env() == Target::Apache {
-        return;
-    }
+    Need::Minikafka.require();
     for _ in 0..4 {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let data = dir.path().display().to_string();
@@ -134,9 +131,7 @@ fn one_broker_can_start_from_the_data_of_three() {
 /// After all brokers were killed, a start without some of them is refused, because they may have the newest records.
 #[test]
 fn a_restart_with_fewer_brokers_is_refused_after_a_kill() {
-    if Target::from_env() == Target::Apache {
-        return;
-    }
+    Need::Minikafka.require();
     let dir = tempfile::tempdir().expect("a temporary directory");
     let data = dir.path().display().to_string();
     let dev = Dev::start(&["--data", &data, "--brokers", "2"], &[]);
@@ -157,9 +152,7 @@ fn a_restart_with_fewer_brokers_is_refused_after_a_kill() {
 
 #[test]
 fn the_address_of_the_built_in_zookeeper_is_printed() {
-    if Target::from_env() == Target::Apache {
-        return;
-    }
+    Need::Minikafka.require();
     let kafka = Steered::three(&["--zookeeper"]);
     let logged = |line: &str| Some(line.split_once("ZooKeeper address: ")?.1.split(' ').next()?.to_owned());
     let (_, address) = kafka.output.wait(0, WAIT_TIMEOUT, logged).expect("the log names the address");
@@ -173,9 +166,7 @@ fn the_address_of_the_built_in_zookeeper_is_printed() {
 /// to expire.
 #[test]
 fn zookeeper_mode_starts_at_once_after_a_kill() {
-    if Target::from_env() == Target::Apache {
-        return;
-    }
+    Need::Minikafka.require();
     let dir = tempfile::tempdir().expect("a temporary directory");
     let data = dir.path().display().to_string();
     let session = "zookeeper.session.timeout.ms=60000";
@@ -195,9 +186,7 @@ fn zookeeper_mode_starts_at_once_after_a_kill() {
 /// it depends on the machine.
 #[test]
 fn three_brokers_are_ready_without_waiting_for_a_timeout() {
-    if Target::from_env() == Target::Apache {
-        return;
-    }
+    Need::Minikafka.require();
     let began = Instant::now();
     let dev = Dev::start(&["--brokers", "3"], &[]);
     let brokers = dev.brokers();
@@ -220,9 +209,7 @@ fn three_brokers_are_ready_without_waiting_for_a_timeout() {
 /// The dashboard is served on the port that Kafka clients use. `steering/page.rs` tests it in a real browser.
 #[test]
 fn the_dashboard_rejects_foreign_hosts_and_writes() {
-    if Target::from_env() == Target::Apache {
-        return;
-    }
+    Need::Minikafka.require();
     let dev = Dev::start(&[], &[]);
     let brokers = dev.brokers();
     let own = exchange(&brokers[0], b"GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
@@ -244,9 +231,7 @@ fn look(broker: &str, path: &str) -> Value {
 /// A node can cache only 1,000 fetch sessions, which must remain available to Kafka clients.
 #[test]
 fn the_dashboard_opens_no_fetch_sessions() {
-    if Target::from_env() == Target::Apache {
-        return;
-    }
+    Need::Minikafka.require();
     let dev = Dev::start(&[], &[]);
     let broker = dev.brokers().remove(0);
     let mut wire = Wire::connect(&broker).expect("a connection");

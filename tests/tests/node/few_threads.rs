@@ -5,8 +5,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use minikafka_tests::needs::Need;
+use minikafka_tests::node::WAIT_TIMEOUT;
 use minikafka_tests::node::ports::free_port;
-use minikafka_tests::node::{Target, WAIT_TIMEOUT};
 use minikafka_tests::setup;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
@@ -28,9 +28,7 @@ impl Drop for Running {
 
 #[test]
 fn many_logs_can_be_created_under_a_low_thread_limit() {
-    if Target::from_env() != Target::Ours {
-        return;
-    }
+    Need::Minikafka.require();
     Need::Root.require();
     let data = tempfile::tempdir().expect("a temporary directory");
     let all = std::fs::Permissions::from_mode(0o777);

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use minikafka_tests::cluster::{Cluster, Quorum, Role};
 use minikafka_tests::compare::parity;
+use minikafka_tests::needs::Need;
 use minikafka_tests::node::output::Output;
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::process::dying_with_the_test;
@@ -31,20 +32,14 @@ use protocol::messages::{
 use protocol::{ErrorCode, StrBytes, versions};
 use serde_json::Value;
 
-fn is_ours() -> bool {
-    Target::from_env() == Target::Ours
-}
-
-/// A node with metrics, and their address. `None` for Apache Kafka.
-fn observed(extra: &[(&str, &str)]) -> Option<(Node, String)> {
-    if !is_ours() {
-        return None;
-    }
+/// A node with metrics, and their address. Skips the test if the target is Apache Kafka.
+fn observed(extra: &[(&str, &str)]) -> (Node, String) {
+    Need::Minikafka.require();
     let port = free_port();
     let listener = format!("http://127.0.0.1:{port}");
     let node = Node::prepared(Target::Ours, &[extra, &[("metrics.listener", &listener)]].concat());
     node.format_as(&["--standalone", "--release-version", "4.4"]);
-    Some((node, format!("127.0.0.1:{port}")))
+    (node, format!("127.0.0.1:{port}"))
 }
 
 /// Repeats a request until the answer is as expected.
@@ -68,7 +63,7 @@ const ERRORS: &str = "kafka_network_requestmetrics_errors_total";
 
 #[test]
 fn metrics_match_the_requests_that_were_sent() {
-    let Some((node, address)) = observed(&[]) else { return };
+    let (node, address) = observed(&[]);
     let node = node.started();
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
     assert_eq!(wire.create_topic("t", 2).expect("an answer"), ErrorCode::NONE);
@@ -184,7 +179,7 @@ fn until_ready<T>(mut ask: impl FnMut() -> (i16, T)) -> T {
 
 #[test]
 fn group_and_transaction_metrics_have_kafkas_names_and_correct_values() {
-    let Some((node, address)) = observed(&[]) else { return };
+    let (node, address) = observed(&[]);
     let node = node.started();
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
     assert_eq!(wire.create_topic("t", 1).expect("an answer"), ErrorCode::NONE);
@@ -261,9 +256,7 @@ fn group_and_transaction_metrics_have_kafkas_names_and_correct_values() {
 /// `dev` has metrics by default. Its log lines can be JSON, with one line for each request.
 #[test]
 fn json_logging_writes_one_line_for_each_request() {
-    if !is_ours() {
-        return;
-    }
+    Need::Minikafka.require();
     let mut child = dying_with_the_test(setup::minikafka())
         .args(["dev", "--port", "0", "--log-format", "json"])
         .args(["--log-level", "info,kafka.request.logger=debug"])
@@ -325,7 +318,7 @@ fn a_waiting_fetch_is_counted_as_remote_time() {
     use protocol::messages::FetchRequest;
     use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 
-    let Some((node, address)) = observed(&[]) else { return };
+    let (node, address) = observed(&[]);
     let node = node.started();
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
     assert_eq!(wire.create_topic("t", 1).expect("an answer"), ErrorCode::NONE);
@@ -360,7 +353,7 @@ fn a_waiting_fetch_is_counted_as_remote_time() {
 
 #[test]
 fn the_metrics_listener_rejects_bad_requests_and_limits_connections() {
-    let Some((node, address)) = observed(&[]) else { return };
+    let (node, address) = observed(&[]);
     let _node = node.started();
     let status = |request: &str| exchange(&address, request.as_bytes()).expect("an answer").status;
     assert_eq!(status("GET / HTTP/1.1\r\nHost: x\r\n\r\n"), 404);
@@ -388,7 +381,7 @@ fn the_metrics_listener_rejects_bad_requests_and_limits_connections() {
 /// One of the partition's files is a named pipe, so its log cannot be loaded until the test writes to it.
 #[test]
 fn a_node_is_not_ready_while_it_loads_its_logs() {
-    let Some((mut node, address)) = observed(&[]) else { return };
+    let (mut node, address) = observed(&[]);
     node.start();
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
     assert_eq!(wire.create_topic("t", 1).expect("an answer"), ErrorCode::NONE);
@@ -423,7 +416,7 @@ fn a_node_with_a_failed_log_directory_is_not_ready() {
     let dirs = format!("{},{}", path(&first, "a").display(), path(&second, "b").display());
     let metadata_dir = path(&first, "m").display().to_string();
     let extra = [("log.dirs", &*dirs), ("metadata.log.dir", &*metadata_dir)];
-    let Some((mut node, address)) = observed(&extra) else { return };
+    let (mut node, address) = observed(&extra);
     node.start();
     wait_for(&address, "/health/ready", 200, "\"ready\"");
     // The test replaces the directory by a file, so every new file in it fails.
@@ -447,9 +440,7 @@ fn a_node_with_a_failed_log_directory_is_not_ready() {
 /// If a broker were not ready here, a readiness probe would take all brokers of the cluster out of service at once.
 #[test]
 fn a_broker_stays_ready_without_controllers() {
-    if !is_ours() {
-        return;
-    }
+    Need::Minikafka.require();
     let extra = [
         ("metrics.listener", "http://127.0.0.1:0"),
         ("broker.session.timeout.ms", "500"),
@@ -518,7 +509,7 @@ const NEVER_FAIL: [&str; 4] =
 
 #[test]
 fn every_supported_api_counts_its_errors() {
-    let Some((node, address)) = observed(&[]) else { return };
+    let (node, address) = observed(&[]);
     let mut node = node.started();
     parity::answers(&node);
     let software = StrBytes::from_static_str("test");

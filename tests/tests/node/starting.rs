@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
+use minikafka_tests::needs::Need;
 use minikafka_tests::node::output::Output;
 use minikafka_tests::node::ports::{free_port, free_ports};
 use minikafka_tests::node::process::dying_with_the_test;
@@ -62,9 +63,7 @@ fn a_localhost_listener_accepts_ipv4_connections() {
 /// every log.
 #[test]
 fn stopping_during_startup_keeps_the_clean_shutdown_marker() {
-    if Target::from_env() == Target::Apache {
-        return;
-    }
+    Need::Minikafka.require();
     let mut node = Node::fresh(Target::Ours, &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
     assert_eq!(wire.create_topic("kept", 1).expect("an answer"), ErrorCode::NONE);
@@ -89,9 +88,7 @@ fn stopping_during_startup_keeps_the_clean_shutdown_marker() {
 /// acknowledged record may be lost in either case.
 #[test]
 fn a_temporarily_missing_log_directory_loses_no_records() {
-    if Target::from_env() == Target::Apache {
-        return;
-    }
+    Need::Minikafka.require();
     let mut node = Node::prepared(Target::Ours, &[]);
     let (one, two) = (node.data(), node.data().with_file_name("second"));
     let both = format!("{},{}", one.display(), two.display());

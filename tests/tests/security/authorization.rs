@@ -10,6 +10,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use minikafka_tests::needs::Need;
 use minikafka_tests::node::{Node, Target, java};
 use minikafka_tests::setup;
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
@@ -306,9 +307,8 @@ fn requests_are_not_authorized_against_a_partly_replayed_metadata_log() {
 
 #[test]
 fn an_unsupported_authorizer_class_fails_startup() {
-    if Target::from_env() != Target::Ours {
-        return;
-    }
+    // Apache Kafka loads any class that is on its class path.
+    Need::Minikafka.require();
     let mut node = Node::prepared(Target::Ours, &[("authorizer.class.name", "org.example.Mine")]);
     let (_, said) = node.try_start().expect_err("it does not start");
     assert!(said.contains("org.example.Mine is not supported"), "{said}");

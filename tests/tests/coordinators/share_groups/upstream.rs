@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use minikafka_tests::cluster::text;
 use minikafka_tests::kafka_tools::run_ours;
+use minikafka_tests::needs::Need;
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::wait::{until, wait_for};
 use minikafka_tests::wire::name;
@@ -25,9 +26,7 @@ const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
 const MAX_SESSIONS: usize = 30;
 
-/// The scenarios share a node, because Apache Kafka takes long to start.
-#[test]
-fn share_groups_behave_as_in_kafka_4_4() {
+fn start_node() -> Node {
     let limit = MAX_SESSIONS.to_string();
     let settings = [
         ("share.coordinator.state.topic.num.partitions", "1"),
@@ -36,8 +35,15 @@ fn share_groups_behave_as_in_kafka_4_4() {
         ("group.share.max.size", &limit),
         ("group.share.max.share.sessions", &limit),
     ];
-    let mut node = Node::fresh(Target::from_env(), &settings);
+    let node = Node::fresh(Target::from_env(), &settings);
     Group::new(&node, "first", 1).wire().create_by_metadata("__consumer_offsets");
+    node
+}
+
+/// The scenarios share a node, because Apache Kafka takes long to start.
+#[test]
+fn share_groups_behave_as_in_kafka_4_4() {
+    let mut node = start_node();
     let scenarios = [
         an_added_partition_is_read_from_its_start,
         partitions_are_shared_evenly,
@@ -49,7 +55,6 @@ fn share_groups_behave_as_in_kafka_4_4() {
         the_record_lock_limit_holds_within_a_batch,
         a_disconnected_member_releases_only_its_own_records,
         a_final_delivery_does_not_hold_back_other_partitions,
-        a_waiting_fetch_ends_with_the_leadership,
         lag_is_known_after_a_reset,
     ];
     std::thread::scope(|scope| {
@@ -214,12 +219,12 @@ fn a_final_delivery_does_not_hold_back_other_partitions(node: &Node) {
     assert_eq!(member.fetch(&[], 10), [(0, 0, 0, 3), (1, 1, 2, 1)]);
 }
 
-fn a_waiting_fetch_ends_with_the_leadership(node: &Node) {
-    if node.target() == Target::Apache {
-        // A single node loses a leadership only with the topic, and Apache Kafka 4.4 keeps the fetch waiting in that case.
-        return;
-    }
-    let group = Group::new(node, "deleted", 1);
+#[test]
+fn a_waiting_fetch_ends_with_the_leadership() {
+    // A single node loses a leadership only with the topic, and Apache Kafka 4.4 keeps the fetch waiting in that case.
+    Need::Minikafka.require();
+    let node = start_node();
+    let group = Group::new(&node, "deleted", 1);
     let mut member = group.join("a");
     group.produce(0, 1);
     member.fetch(&[0], 1);
