@@ -1,11 +1,13 @@
-//! A cluster of `minikafka dev` that a test steers by HTTP, as the tests of an application do.
+//! Launches `minikafka dev`, and calls its control API over HTTP, as the tests of an application do.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::needs::Need;
+use crate::node::WAIT_TIMEOUT;
 use crate::node::output::Output;
 use crate::node::process::dying_with_the_test;
 use crate::scrape::exchange;
@@ -26,11 +28,11 @@ macro_rules! steered_in_both_modes {
 
 /// A running cluster.
 pub struct Steered {
-    /// Its process. The cluster ends when the standard input is closed.
+    /// Its process. Unless it was started by [`Self::spawn`], it exits when its standard input is closed.
     pub child: Child,
     /// Its log.
     pub output: Output,
-    /// The line of `--ready-json`.
+    /// The line of `--ready-json`. It is null after [`Self::spawn`].
     pub ready: Value,
 }
 
@@ -53,25 +55,64 @@ impl Steered {
         Self::run(command, words)
     }
 
-    fn run(mut command: Command, words: &[&str]) -> Self {
+    /// Starts `dev` on free ports as a user would, without the options for test kits, and does not wait for it.
+    ///
+    /// [`Self::wait_for_brokers`] returns the addresses. The methods that need [`Self::ready`] are not available.
+    pub fn spawn(words: &[&str], environment: &[(&str, &str)]) -> Self {
+        let mut command = dying_with_the_test(setup::minikafka());
+        command.envs(environment.iter().copied());
+        let mut dev = Self::launch(command, words);
+        dev.output.follow(dev.child.stdout.take().expect("stdout is piped"));
+        dev
+    }
+
+    fn run(command: Command, words: &[&str]) -> Self {
+        let mut options = vec!["--ready-json", "--until-stdin-closes"];
         let has_listeners = words.iter().any(|word| word.starts_with("listeners=") || *word == "--host");
+        if !has_listeners {
+            options.extend(["--host", "127.0.0.1"]);
+        }
+        options.extend(words);
+        let mut dev = Self::launch(command, &options);
+
+        // The first line of the standard output announces that the cluster is ready.
+        let mut line = String::new();
+        let stdout = dev.child.stdout.take().expect("stdout is piped");
+        BufReader::new(stdout).read_line(&mut line).expect("it writes text");
+        dev.ready = serde_json::from_str(&line).expect("the first line is JSON");
+        dev
+    }
+
+    /// Starts the process and collects its standard error. The caller reads its standard output.
+    fn launch(mut command: Command, words: &[&str]) -> Self {
         let mut child = command
-            .args(["dev", "--port", "0", "--ready-json", "--until-stdin-closes"])
-            .args(if has_listeners { &[][..] } else { &["--host", "127.0.0.1"] })
+            .args(["dev", "--port", "0"])
             .args(words)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
             .expect("the node's program starts");
-        let (output, mut line) = (Output::default(), String::new());
+
+        let output = Output::default();
         output.follow(child.stderr.take().expect("stderr is piped"));
-        BufReader::new(child.stdout.take().expect("stdout is piped"))
-            .read_line(&mut line)
-            .expect("it writes text");
-        let mut started = Self { child, output, ready: Value::Null };
-        started.ready = serde_json::from_str(&line).expect("the first line is JSON");
-        started
+        Self { child, output, ready: Value::Null }
+    }
+
+    /// Waits until the log announces the brokers, and returns their addresses.
+    pub fn wait_for_brokers(&self) -> Vec<String> {
+        let addresses = |line: &str| {
+            let (_, list) = line.split_once("Bootstrap address: ")?;
+            let list = list.split_whitespace().next()?;
+            Some(list.split(',').map(|address| address.replace("localhost", "127.0.0.1")).collect())
+        };
+        self.output.wait(0, WAIT_TIMEOUT, addresses).expect("it logs its bootstrap address").1
+    }
+
+    /// Shuts the cluster down with SIGTERM, and checks that it exits successfully. Dropping it kills it instead.
+    pub fn stop(mut self) {
+        kill_process(Pid::from_child(&self.child), Signal::TERM).expect("dev is running");
+        assert!(self.child.wait().expect("dev exits").success());
     }
 
     /// The value for `bootstrap.servers`.
@@ -91,7 +132,7 @@ impl Steered {
 
     /// Sends a request to `/v1/PATH` at the first port that is open. Returns the status and the body.
     pub fn call(&self, method: &str, path: &str, body: &Value) -> (u16, Value) {
-        // Another order may open a port that was tried, and close the next one.
+        // A concurrent call may open a port that was tried, and close the next one.
         let twice = [self.bootstrap(); 2].into_iter().flat_map(|addresses| addresses.split(','));
         let mut answers = twice.filter_map(|address| call(address, method, path, body));
         answers.next().expect("a port answers")

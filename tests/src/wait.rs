@@ -1,10 +1,10 @@
-//! Waits for a state that nothing announces. A wait fails at its deadline, and says what it was for.
+//! Polls for a condition that no event announces. A wait that times out panics with a description of the condition.
 
 use std::time::{Duration, Instant};
 
 use crate::node::WAIT_TIMEOUT;
 
-/// Asks until there is a value.
+/// Calls `ask` until it returns a value.
 pub fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
@@ -16,7 +16,7 @@ pub fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// Waits until a state is reached. Returns how long that took.
+/// Waits until the condition holds. Returns how long that took.
 pub fn wait_for(what: &str, mut is_so: impl FnMut() -> bool) -> Duration {
     let began = Instant::now();
     until(what, || is_so().then(|| began.elapsed()))

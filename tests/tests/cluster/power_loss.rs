@@ -2,15 +2,12 @@
 //! also tests copies of running nodes, whose files have different ages, as they do after a power loss.
 
 use std::fs;
-use std::process::Stdio;
 
 use minikafka_tests::chaos::machines::Faults;
 use minikafka_tests::chaos::soak::{self, Kind};
 use minikafka_tests::cluster::{Cluster, Mode, Role};
-use minikafka_tests::node::output::Output;
-use minikafka_tests::node::process::dying_with_the_test;
-use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT, is_ready};
-use minikafka_tests::setup;
+use minikafka_tests::node::{Node, Target};
+use minikafka_tests::steered::Steered;
 use minikafka_tests::wait::wait_for;
 
 /// The short form: one round for each kind of durability. The first also loses power at the first start.
@@ -58,15 +55,8 @@ fn dev_completes_an_interrupted_format() {
     node.set("log.dirs", Some(&dirs));
     node.format_as(&["--no-initial-controllers"]);
     fs::remove_file(node.data().join("b/meta.properties")).unwrap();
-    let mut command = dying_with_the_test(setup::minikafka());
-    command
-        .args(["dev", "--port", "0", "--override", &format!("log.dirs={dirs}")])
-        .env("TMPDIR", node.data());
-    let mut dev = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let output = Output::default();
-    output.follow(dev.stdout.take().unwrap());
-    output.follow(dev.stderr.take().unwrap());
-    let ready = output.wait(0, WAIT_TIMEOUT, |line| is_ready(line).then_some(()));
-    dev.kill().and_then(|()| dev.wait()).unwrap();
-    ready.unwrap();
+
+    let temporary = node.data().display().to_string();
+    let dev = Steered::spawn(&["--override", &format!("log.dirs={dirs}")], &[("TMPDIR", &temporary)]);
+    dev.wait_for_brokers();
 }

@@ -15,6 +15,7 @@ use minikafka_tests::faults::{HangingDisk, Injection};
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::get;
+use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -130,7 +131,7 @@ fn an_offset_commit_waits_for_a_slow_disk_before_it_fails() {
     // Each group has two clients. If its offsets are on the slow disk, one may hang, and the other waits for it.
     let mut wires: Vec<Wire> = (0..2 * CLIENTS).map(|_| it.wire()).collect();
     for (n, wire) in wires.iter_mut().enumerate() {
-        wait_until("the group is loaded", || commits(wire, n));
+        wait_for("the group is loaded", || commits(wire, n));
     }
     let (began, refused_after) = (Instant::now(), OnceLock::new());
     it.disk.hang();
@@ -420,18 +421,10 @@ fn with_two_dirs(root: &Path) -> (Node, PathBuf) {
     (node.started(), root.join("other"))
 }
 
-fn wait_until(what: &str, mut is_reached: impl FnMut() -> bool) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !is_reached() {
-        assert!(Instant::now() < deadline, "never: {what}");
-        sleep(Duration::from_millis(20));
-    }
-}
-
 /// Writes one record as soon as the node leads the partition. Returns its offset.
 fn write(wire: &mut Wire, topic: &str, partition: i32) -> i64 {
     let mut produced = (ErrorCode::NONE, -1);
-    wait_until(&format!("{topic}-{partition} takes a record"), || {
+    wait_for(&format!("{topic}-{partition} takes a record"), || {
         produced = wire.produce(topic, partition, batch(&["value"])).expect("an answer to Produce");
         produced.0 == ErrorCode::NONE
     });
@@ -463,7 +456,7 @@ fn a_disk_that_hangs_while_logs_are_created_does_not_delay_the_other() {
     drop(injection);
     let folders = || fs::read_dir(&other).expect("it can be listed").flatten().map(|entry| entry.file_name());
     let is_deleted = |name: &str| name.starts_with("gone-0.") && name.ends_with("-delete");
-    wait_until("its folder is deleted", || folders().any(|name| is_deleted(&name.to_string_lossy())));
+    wait_for("its folder is deleted", || folders().any(|name| is_deleted(&name.to_string_lossy())));
 }
 
 #[test]
@@ -505,12 +498,12 @@ fn a_replica_move_waits_for_a_pending_deletion_in_the_target_directory() {
     wire.call(2, &AlterReplicaLogDirsRequest::default().with_dirs(vec![to])).expect("an answer");
     // A move that did not wait would have failed by then.
     let end = Instant::now() + Duration::from_secs(1);
-    wait_until("a second has passed", || {
+    wait_for("a second has passed", || {
         assert!(wire.log_dirs().expect("an answer").values().all(|error| *error == ErrorCode::NONE));
         Instant::now() > end
     });
     drop(injection);
-    wait_until("the replica has moved", || !left.exists());
+    wait_for("the replica has moved", || !left.exists());
     assert_eq!(write(&mut wire, "t", 3), 1);
 }
 
@@ -528,5 +521,5 @@ fn the_deletion_of_a_topic_whose_writer_hangs_does_not_delay_the_other_disk() {
     assert_eq!(write(&mut wire, "new", 0), 0);
     it.disk.go_on();
     let folder = it.temporary.path().join(format!("other/logs/{}-0", it.hanging));
-    wait_until("the folder is deleted", || !folder.exists());
+    wait_for("the folder is deleted", || !folder.exists());
 }

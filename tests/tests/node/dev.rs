@@ -2,66 +2,16 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use minikafka_tests::kafka_tools::run_ours;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::WAIT_TIMEOUT;
-use minikafka_tests::node::output::Output;
-use minikafka_tests::node::process::dying_with_the_test;
 use minikafka_tests::scrape::{Scrape, exchange};
-use minikafka_tests::setup;
 use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
 use serde_json::Value;
-
-/// A running `minikafka dev`.
-pub(crate) struct Dev {
-    child: Child,
-    pub(crate) output: Output,
-}
-
-impl Dev {
-    pub(crate) fn start(words: &[&str], environment: &[(&str, &str)]) -> Dev {
-        let mut child = dying_with_the_test(setup::minikafka())
-            .args(["dev", "--port", "0"])
-            .args(words)
-            .envs(environment.iter().copied())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("the node's program starts");
-        let output = Output::default();
-        output.follow(child.stdout.take().expect("stdout is piped"));
-        output.follow(child.stderr.take().expect("stderr is piped"));
-        Dev { child, output }
-    }
-
-    /// The addresses of the brokers. Waits until they are ready.
-    pub(crate) fn brokers(&self) -> Vec<String> {
-        let addresses = |line: &str| {
-            let (_, list) = line.split_once("Bootstrap address: ")?;
-            let list = list.split_whitespace().next()?;
-            Some(list.split(',').map(|address| address.replace("localhost", "127.0.0.1")).collect())
-        };
-        self.output.wait(0, WAIT_TIMEOUT, addresses).expect("it names its brokers").1
-    }
-
-    pub(crate) fn stop(mut self) {
-        let pid = rustix::process::Pid::from_child(&self.child);
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("it lives");
-        assert!(self.child.wait().expect("it ends").success());
-    }
-}
-
-impl Drop for Dev {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
 
 /// The offset up to which the metadata log is on the disk, from the file next to the log. `None` if
 /// the log is never synced.
@@ -91,13 +41,36 @@ fn a_persistent_metadata_log_is_synced() {
     ];
     for (name, words, environment) in starts {
         for _ in 0..2 {
-            let dev = Dev::start(words, environment);
-            let mut wire = Wire::connect(&dev.brokers()[0]).expect("it listens");
+            let dev = Steered::spawn(words, environment);
+            let mut wire = Wire::connect(&dev.wait_for_brokers()[0]).expect("it listens");
             wire.create_by_metadata("kept");
             let end = synced_end(&parent.path().join(name));
             assert!(end.is_some_and(|end| end > 0), "{name}: {end:?}");
             dev.stop();
         }
+    }
+}
+
+#[test]
+fn data_is_kept_when_the_number_of_brokers_changes() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let data = dir.path().display().to_string();
+    for (at, options) in
+        [&[][..], &["--brokers", "3"], &["--brokers", "1"], &["--brokers", "2"], &[]].iter().enumerate()
+    {
+        let dev = Steered::spawn(&[&["--data", &data][..], *options].concat(), &[]);
+        let mut wire = Wire::connect(&dev.wait_for_brokers()[0]).expect("it listens");
+        if at == 0 {
+            assert_eq!(wire.create_topic("kept", 1).expect("an answer"), ErrorCode::NONE);
+        }
+        // The first address belongs to node 1, which has the topic.
+        let deadline = Instant::now() + Duration::from_secs(10);
+        let mut produced = wire.produce("kept", 0, batch(&["value"])).expect("an answer");
+        while produced.0 != ErrorCode::NONE && Instant::now() < deadline {
+            produced = wire.produce("kept", 0, batch(&["value"])).expect("an answer");
+        }
+        assert_eq!(produced, (ErrorCode::NONE, at as i64), "{options:?}");
+        dev.stop();
     }
 }
 
@@ -108,16 +81,16 @@ fn one_broker_can_start_from_the_data_of_three() {
     for _ in 0..4 {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let data = dir.path().display().to_string();
-        let dev = Dev::start(&["--data", &data, "--brokers", "3"], &[]);
-        let brokers = dev.brokers();
+        let dev = Steered::spawn(&["--data", &data, "--brokers", "3"], &[]);
+        let brokers = dev.wait_for_brokers();
         let topics: Vec<String> = (0..6).map(|n| format!("topic-{n}")).collect();
         let mut wire = Wire::connect(&brokers[0]).expect("it listens");
         for topic in &topics {
             wire.create_by_metadata(topic);
         }
         dev.stop();
-        let dev = Dev::start(&["--data", &data, "--brokers", "1"], &[]);
-        let mut wire = Wire::connect(&dev.brokers()[0]).expect("it listens");
+        let dev = Steered::spawn(&["--data", &data, "--brokers", "1"], &[]);
+        let mut wire = Wire::connect(&dev.wait_for_brokers()[0]).expect("it listens");
         for topic in &topics {
             let began = Instant::now();
             while wire.produce(topic, 0, batch(&["value"])).expect("an answer").0 != ErrorCode::NONE {
@@ -134,19 +107,19 @@ fn a_restart_with_fewer_brokers_is_refused_after_a_kill() {
     Need::Minikafka.require();
     let dir = tempfile::tempdir().expect("a temporary directory");
     let data = dir.path().display().to_string();
-    let dev = Dev::start(&["--data", &data, "--brokers", "2"], &[]);
-    let mut wire = Wire::connect(&dev.brokers()[0]).expect("it listens");
+    let dev = Steered::spawn(&["--data", &data, "--brokers", "2"], &[]);
+    let mut wire = Wire::connect(&dev.wait_for_brokers()[0]).expect("it listens");
     wire.create_by_metadata("kept");
     drop(dev);
     let refused = |line: &str| line.contains("with --brokers 2").then_some(());
-    let dev = Dev::start(&["--data", &data, "--brokers", "1"], &[]);
+    let dev = Steered::spawn(&["--data", &data, "--brokers", "1"], &[]);
     dev.output.wait(0, WAIT_TIMEOUT, refused).expect("it names the remedy");
     drop(dev);
-    let dev = Dev::start(&["--data", &data], &[]);
-    dev.brokers();
+    let dev = Steered::spawn(&["--data", &data], &[]);
+    dev.wait_for_brokers();
     dev.stop();
-    let dev = Dev::start(&["--data", &data, "--brokers", "1"], &[]);
-    dev.brokers();
+    let dev = Steered::spawn(&["--data", &data, "--brokers", "1"], &[]);
+    dev.wait_for_brokers();
     dev.stop();
 }
 
@@ -171,12 +144,12 @@ fn zookeeper_mode_starts_at_once_after_a_kill() {
     let data = dir.path().display().to_string();
     let session = "zookeeper.session.timeout.ms=60000";
     let words = ["--zookeeper", "--data", &data, "--brokers", "2", "--override", session];
-    let dev = Dev::start(&words, &[]);
-    Wire::connect(&dev.brokers()[0]).expect("it listens").create_by_metadata("kept");
+    let dev = Steered::spawn(&words, &[]);
+    Wire::connect(&dev.wait_for_brokers()[0]).expect("it listens").create_by_metadata("kept");
     drop(dev);
     let began = Instant::now();
-    let dev = Dev::start(&words, &[]);
-    let mut wire = Wire::connect(&dev.brokers()[0]).expect("it listens");
+    let dev = Steered::spawn(&words, &[]);
+    let mut wire = Wire::connect(&dev.wait_for_brokers()[0]).expect("it listens");
     assert!(began.elapsed().as_secs() < 30, "{}", dev.output.tail());
     assert!(wire.all_topics().expect("an answer").contains_key("kept"));
     dev.stop();
@@ -188,8 +161,8 @@ fn zookeeper_mode_starts_at_once_after_a_kill() {
 fn three_brokers_are_ready_without_waiting_for_a_timeout() {
     Need::Minikafka.require();
     let began = Instant::now();
-    let dev = Dev::start(&["--brokers", "3"], &[]);
-    let brokers = dev.brokers();
+    let dev = Steered::spawn(&["--brokers", "3"], &[]);
+    let brokers = dev.wait_for_brokers();
     println!("ready after {:?}", began.elapsed());
     let mut wire = Wire::connect(&brokers[0]).expect("it listens");
     wire.create_by_metadata("first");
@@ -210,8 +183,8 @@ fn three_brokers_are_ready_without_waiting_for_a_timeout() {
 #[test]
 fn the_dashboard_rejects_foreign_hosts_and_writes() {
     Need::Minikafka.require();
-    let dev = Dev::start(&[], &[]);
-    let brokers = dev.brokers();
+    let dev = Steered::spawn(&[], &[]);
+    let brokers = dev.wait_for_brokers();
     let own = exchange(&brokers[0], b"GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
     assert!(own.expect("an answer").body.contains("<title>minikafka</title>"));
     let foreign =
@@ -232,8 +205,8 @@ fn look(broker: &str, path: &str) -> Value {
 #[test]
 fn the_dashboard_opens_no_fetch_sessions() {
     Need::Minikafka.require();
-    let dev = Dev::start(&[], &[]);
-    let broker = dev.brokers().remove(0);
+    let dev = Steered::spawn(&[], &[]);
+    let broker = dev.wait_for_brokers().remove(0);
     let mut wire = Wire::connect(&broker).expect("a connection");
     wire.create_topic("orders", 1).expect("an answer");
     wire.produce("orders", 0, batch(&["value"])).expect("an answer");

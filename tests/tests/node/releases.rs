@@ -12,10 +12,9 @@ use std::time::{Duration, Instant};
 use client::{Client, IsolationLevel, OffsetReset, Record, Resource};
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::setup;
+use minikafka_tests::steered::Steered;
 use minikafka_tests::wait::wait_for;
 use tempfile::TempDir;
-
-use crate::dev::Dev;
 
 const METADATA: &str = "__cluster_metadata-0";
 /// The folders get older every day, and their committed offsets must not expire.
@@ -41,10 +40,10 @@ impl Folder {
         Folder::of(&format!("releases/format-{format}"), name)
     }
 
-    fn dev(&self, more: &[&str]) -> Dev {
+    fn dev(&self, more: &[&str]) -> Steered {
         let (data, keep) =
             (self.path.display().to_string(), format!("{}={}", KEEP_OFFSETS.0, KEEP_OFFSETS.1));
-        Dev::start(&[&["--data", &data, "--override", &keep], more].concat(), &[])
+        Steered::spawn(&[&["--data", &data, "--override", &keep], more].concat(), &[])
     }
 
     /// Starts `dev` twice, and checks the content each time.
@@ -52,7 +51,7 @@ impl Folder {
         for round in 0..2 {
             println!("{}, start {round}", self.path.display());
             let dev = self.dev(more);
-            check(&dev.brokers(), topics, round);
+            check(&dev.wait_for_brokers(), topics, round);
             let output = dev.output.text(0);
             assert!(!output.contains("stray") && !output.contains("are missing"), "{output}");
             dev.stop();
@@ -224,7 +223,7 @@ fn a_format_4_replica_that_was_killed_during_a_refetch_completes_it() {
 
     for round in 0..2 {
         let dev = folder.dev(&[]);
-        check(&dev.brokers(), &["orders", "payments", "events"], round);
+        check(&dev.wait_for_brokers(), &["orders", "payments", "events"], round);
         wait_for("the follower has every record", || segments(&follower) == whole);
         dev.stop();
     }
@@ -312,7 +311,7 @@ fn an_interrupted_migration_resumes() {
             });
         }
         let dev = folder.dev(&[]);
-        check(&dev.brokers(), &["orders", "late"], 0);
+        check(&dev.wait_for_brokers(), &["orders", "late"], 0);
         assert!(!folder.path.join("metadata.tmp").exists() && !folder.path.join("metadata.new").exists());
     }
 }
@@ -334,7 +333,7 @@ fn diverged_metadata_logs_fail_startup_until_the_user_keeps_one() {
         for node in (1..=3).filter(|node| *node != kept) {
             fs::remove_dir_all(folder.metadata(node)).expect("the log can be removed");
         }
-        check(&folder.dev(&[]).brokers(), &["orders", topic], 0);
+        check(&folder.dev(&[]).wait_for_brokers(), &["orders", topic], 0);
     }
 }
 

@@ -1,9 +1,9 @@
 //! TLS, SASL, tokens, ACLs and quotas.
 
 mod authorization;
+mod authorization_order;
 mod client_quotas;
 mod key_usage;
+mod logging;
 mod logins;
-mod rights_first;
 mod tokens;
-mod told;

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use minikafka_tests::node::WAIT_TIMEOUT;
 use minikafka_tests::steered::Steered;
+use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::{batch, produce_request};
 use protocol::ErrorCode;
 use serde_json::{Value, json};
@@ -18,14 +18,6 @@ minikafka_tests::steered_in_both_modes!(
 
 const ORDERS: &str = "topics/orders/partitions/0";
 
-fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !is_so() {
-        assert!(Instant::now() < deadline, "never: {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
-
 fn other_brokers_take_over_from_a_broker_with_a_full_disk(mode: &[&str]) {
     let kafka = with_orders(mode, &[]);
     for (offset, node) in [(0, 2), (2, 1)] {
@@ -38,10 +30,10 @@ fn other_brokers_take_over_from_a_broker_with_a_full_disk(mode: &[&str]) {
         assert_eq!(produce(&mut full).0, ErrorCode::KAFKA_STORAGE_ERROR);
 
         let leader = || i64::from(wire(&kafka, 3).partition("orders", 0).unwrap().1);
-        wait_until("another leader", || ![node, -1].contains(&leader()));
+        wait_for("another leader", || ![node, -1].contains(&leader()));
         let is_only_controller = node == 1 && mode.is_empty();
         let state = if is_only_controller { "running" } else { "failed" };
-        wait_until(state, || kafka.get(&format!("nodes/{node}"))["state"] == state);
+        wait_for(state, || kafka.get(&format!("nodes/{node}"))["state"] == state);
         kafka.put(ORDERS, json!({"leader": 3}));
         assert_eq!(produce(&mut wire(&kafka, 3)), (ErrorCode::NONE, offset + 1));
 
@@ -59,7 +51,7 @@ fn a_failing_disk_prevents_a_restart_until_the_fault_is_cleared(mode: &[&str]) {
     assert_eq!(produce(&mut only), (ErrorCode::NONE, 0));
     kafka.put("nodes/1/disk", json!({"failing": true}));
     assert_eq!(only.fetch("orders", 0, 0, 1000).unwrap().0, ErrorCode::KAFKA_STORAGE_ERROR);
-    wait_until("failed", || kafka.get("nodes/1")["state"] == "failed");
+    wait_for("failed", || kafka.get("nodes/1")["state"] == "failed");
     let (status, problem) = kafka.call("PUT", "nodes/1", &json!({"state": "running"}));
     assert!(status == 409 && problem.to_string().contains("all log dirs have failed"), "{problem}");
     assert_eq!(kafka.get("nodes/1/disk"), json!({"full": false, "failing": true, "latency": "0s"}));

@@ -1,10 +1,8 @@
 //! What a test and its application may do to a cluster. An operation may be refused, for example if its group does not exist.
 
-use std::time::Instant;
-
-use minikafka_tests::node::WAIT_TIMEOUT;
 use minikafka_tests::random::Random;
 use minikafka_tests::steered::Steered;
+use minikafka_tests::wait::until;
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::batch::BatchBuilder;
 use protocol::internal_topics::offsets::Subtopology;
@@ -81,16 +79,6 @@ pub(super) const FAULTS: &[Operation] = &[
 
 pub(super) fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
-}
-
-fn until<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    let began = Instant::now();
-    loop {
-        match attempt() {
-            Some(done) => return done,
-            None => assert!(began.elapsed() < WAIT_TIMEOUT, "{what} has timed out"),
-        }
-    }
 }
 
 /// One test. Its clients disconnect without leaving their groups or ending their transactions.
