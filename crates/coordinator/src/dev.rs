@@ -17,7 +17,8 @@ pub trait DevClock: Send + Sync {
         self.advances().older_by(i64::MIN)
     }
 
-    /// Records the deletion of a transactional id. `last` is its producer, if only an advance has made the id expire.
+    /// Records the deletion of a transactional id. `last` is its producer, if the id expired only because of
+    /// a clock advance.
     fn id_expired(&self, id: &str, last: Option<ExpiredId>);
 
     /// The producer that [`DevClock::id_expired`] has recorded.
@@ -26,10 +27,11 @@ pub trait DevClock: Send + Sync {
     /// Whether running producers lose the transactional ids that an advance expires.
     fn expires_producers(&self) -> bool;
 
-    /// Whether members stay in their groups however late they are.
+    /// Whether members stay in their groups even after their timeouts.
     fn holds_sessions(&self) -> bool;
 
-    /// How much longer a late member must stay, at least. After sessions were held, it has `grace_ms` to come back.
+    /// The minimum time for which an overdue member must still be kept. When sessions stop being held, it
+    /// gets `grace_ms` to come back.
     fn spared_ms(&self, grace_ms: i64) -> Option<i64>;
 }
 

@@ -17,7 +17,7 @@
 //! Invariants:
 //! - A group lives in exactly one shard. [`Coordinator::partition_for`](crate::runtime::Coordinator::partition_for) chooses it.
 //! - A client sees the effect of a record only when the record is below the high watermark.
-//! - Every parked request gets exactly one response. If leadership is lost, this is NOT_COORDINATOR.
+//! - Every parked request gets exactly one response, which is NOT_COORDINATOR if leadership is lost.
 //!
 //! State changes work as in Kafka's coordinator runtime. The shard appends a record first, under its lock. If the
 //! append fails, nothing changes. If it succeeds, the change applies at once, and the response waits for the high
@@ -97,11 +97,11 @@ pub struct GroupConfig {
     pub share: ShareSettings,
     /// The settings of streams groups. A group may have its own timeouts and its own number of standby tasks.
     pub streams: StreamsSettings,
-    /// Whether `group.coordinator.rebalance.protocols` has the protocol of KIP-848.
+    /// Whether `group.coordinator.rebalance.protocols` includes `consumer` (KIP-848).
     pub has_consumer_protocol: bool,
-    /// Whether `group.coordinator.rebalance.protocols` has the protocol of KIP-1071.
+    /// Whether `group.coordinator.rebalance.protocols` includes `streams` (KIP-1071).
     pub has_streams_protocol: bool,
-    /// `group.consumer.assignors`: what members may ask for.
+    /// `group.consumer.assignors`: the server-side assignors that members may choose.
     pub assignors: Vec<Assignor>,
     /// The limit for the metadata and the assignments that the members of all groups send, in bytes.
     pub member_bytes: usize,
@@ -188,7 +188,7 @@ impl ClientContext<'_> {
     }
 }
 
-/// What all groups have in common.
+/// The state that all shards of the group coordinator share.
 pub struct Groups {
     config: Arc<GroupConfig>,
     member_memory: Arc<MemberMemory>,
@@ -203,13 +203,13 @@ pub trait TopicLookup: Send + Sync + 'static {
     /// All metadata of the cluster.
     fn metadata(&self) -> Arc<MetadataImage>;
 
-    /// What holds for the source of this metadata.
+    /// The rules of the metadata source, which differ between KRaft mode and ZooKeeper mode.
     fn rules(&self) -> Arc<dyn SourceRules> {
         Arc::new(LogRules)
     }
 }
 
-/// Converts text to a string of a response.
+/// Copies text into the string type of responses.
 pub fn wire_text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }

@@ -13,7 +13,7 @@
 //!
 //! Start reading at `runtime.rs`, which all three coordinators share.
 //!
-//! Log events name a target under `minikafka_broker`, because that is the logger whose level operators set.
+//! Log events use a target under `minikafka_broker`, because operators set the log level on that logger.
 
 pub mod dev;
 pub mod group;

@@ -1,8 +1,9 @@
-//! The one compiler for regular expressions that clients send: for the topics of a group (KIP-848), and for transactional ids
-//! (KIP-1152). The syntax is that of RE2, and a pattern must match a whole name.
+//! Compiles the regular expressions that clients send, for topic subscriptions (KIP-848) and transactional
+//! ids (KIP-1152). The syntax is RE2's, and a pattern must match a whole name.
 //!
-//! The crate `regex` matches in linear time too. Compiling must be fast as well: a pattern has a limited length and size, and needs
-//! no Unicode for names that have only ASCII ([`re2`]). A second expression is compiled for the first name that is not ASCII.
+//! Like RE2, the `regex` crate matches in linear time. To keep compilation fast as well, patterns are limited
+//! in length and size, and are first compiled for ASCII names only ([`re2`]). The Unicode version is compiled
+//! when a name needs it.
 
 mod re2;
 
@@ -53,7 +54,8 @@ fn build(text: &str, alphabet: Alphabet) -> Result<Regex, PatternError> {
     let translated = re2::translate(text, alphabet).map_err(|reason| PatternError(reason.to_owned()))?;
     let mut builder = RegexBuilder::new(&format!("^(?:{translated})$"));
     let built = builder.unicode(alphabet == Alphabet::Unicode).size_limit(MAX_COMPILED).build();
-    // The lines before the last one show the translation, which the client does not know.
+    // Keep only the last line of the error. The others quote the translated pattern, which the client has
+    // never seen.
     built.map_err(|error| PatternError(error.to_string().lines().last().unwrap_or_default().to_owned()))
 }
 
@@ -73,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn quoted_text() {
+    fn quoted_text_matches_literally() {
         assert!(matches(r"\Qa.b\E.", "a.bc") && !matches(r"\Qa.b\E.", "axbc"));
         assert!(matches(r"\d\Q+", "1+"));
         assert!(matches(r"\\Q", r"\Q"));
@@ -93,14 +95,14 @@ mod tests {
     }
 
     #[test]
-    fn compiling_has_limits() {
+    fn oversized_patterns_are_rejected() {
         assert!(matches(&r"\w".repeat(249), &"a".repeat(249)));
         assert!(Pattern::compile(&r"\p{Any}".repeat(33)).is_err());
         assert!(Pattern::compile(&"()".repeat(MAX_LENGTH)).is_err());
     }
 
     #[test]
-    fn names_that_are_not_ascii() {
+    fn patterns_match_non_ascii_names() {
         for pattern in [
             "é",
             ".",
@@ -124,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_slow_with_unicode_is_compiled_only_without() {
+    fn pattern_too_costly_for_unicode_still_matches_ascii_names() {
         for text in
             [format!("(?i){}", r"[\s\S]".repeat(100)), format!("(?i){}", r"[a-\x{10ffff}]".repeat(100))]
         {
@@ -135,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_patterns() {
+    fn invalid_patterns_are_rejected() {
         for pattern in ["[", "a)(b", "*", "(?<=a)b", r"(a)\1", "(?x)a # b", "a{100000}{100000}"] {
             assert!(Pattern::compile(pattern).is_err(), "{pattern}");
         }

@@ -1,7 +1,8 @@
 //! The runtime that the group, transaction and share coordinators share, like Kafka's `CoordinatorRuntime`.
 //!
-//! A coordinator keeps its state in an internal topic. Whoever leads a partition of this topic has the state of the
-//! partition in memory, as a [`Shard`]. The shard has the rules and is pure. Everything else is here.
+//! A coordinator keeps its state in an internal topic. The leader of each partition of that topic holds the
+//! partition's state in memory, as a [`Shard`]. A shard is a pure state machine. The runtime provides the
+//! rest: loading, locking, writing, timers and parked requests.
 //!
 //! ```text
 //!   API handler ──► Coordinator ──► Shard ──► records ──► log ──► high watermark ──► responses
@@ -11,9 +12,10 @@
 //!
 //! Invariants:
 //! - The partition's log has every record that the shard has applied, in the same order.
-//! - A response that depends on a record leaves when the record is below the high watermark.
-//! - Every parked request gets exactly one response. If leadership is lost, this is NOT_COORDINATOR.
-//! - Updates for a shard (the high watermark, deleted topics) are kept outside its lock until it has applied them.
+//! - A response that depends on a record is sent only once the record is below the high watermark.
+//! - Every parked request gets exactly one response, which is NOT_COORDINATOR if leadership is lost.
+//! - Updates for a shard (the high watermark, deleted topics) are queued outside its lock, so reporting one
+//!   never waits for the shard.
 
 mod coordinator;
 pub(crate) mod marker;
@@ -39,14 +41,15 @@ pub use coordinator::Coordinator;
 pub use replay::{Load, LoadError};
 pub use reply::Reply;
 
-/// The rules of one partition of a coordinator's topic. Time is an argument, and nothing waits.
+/// The state machine for one partition of a coordinator's topic. It never blocks or reads the clock.
 pub trait Shard: Send + Sized + 'static {
     /// What all shards of a coordinator have in common, such as the settings.
     type Shared: Send + Sync + 'static;
     /// The response to a parked request. It can be an error of the runtime, such as NOT_COORDINATOR.
     type Response: From<ErrorCode> + Send + 'static;
 
-    /// The base sequence of the batches, as Apache Kafka writes it. Without a producer id it has no meaning.
+    /// The base sequence that Apache Kafka writes in this coordinator's batches. It is ignored without a
+    /// producer id.
     const BASE_SEQUENCE: i32;
 
     /// Creates the state of an empty partition.
@@ -61,22 +64,23 @@ pub trait Shard: Send + Sized + 'static {
     /// The log has been read up to `end_offset`. The shard is ready for use.
     fn loaded(&mut self, end_offset: i64, high_watermark: i64, cx: &mut Cx<'_, Self::Response>);
 
-    /// Topics were deleted. The next [`Shard::drop_deleted_topics`] must look at them.
+    /// Records deleted topics for the next call to [`Shard::drop_deleted_topics`].
     fn note_deleted(&mut self, _topics: &DeletedTopics) {}
 
-    /// Removes what the shard keeps for topics that are deleted. The runtime calls it after the load and after each deletion of
-    /// topics, and again after an error. Only the call after the load looks at all topics.
+    /// Removes the shard's state for deleted topics. The runtime calls it after the load and after each topic
+    /// deletion, and retries it after an error. Only the call after the load checks all topics.
     fn drop_deleted_topics(&mut self, _cx: &mut Cx<'_, Self::Response>) -> Result<(), ErrorCode> {
         Ok(())
     }
 
-    /// Frees the room in maps that have lost most of their entries. Returns whether much of the shard's state has gone.
+    /// Shrinks the maps that have lost most of their entries. Returns whether that freed a significant amount
+    /// of memory.
     fn shrink(&mut self) -> bool;
 
     /// The leadership is lost. Every parked request gets `error`.
     fn unload(self, error: ErrorCode, responses: &mut Vec<(Token, Self::Response)>);
 
-    /// The next timer fires at this tick or later.
+    /// A lower bound for the tick at which the next timer fires.
     fn next_timer_ms(&mut self) -> Option<i64>;
 
     /// Processes the high watermark and due timers. The runtime calls it after
@@ -84,7 +88,7 @@ pub trait Shard: Send + Sized + 'static {
     fn settle(&mut self, high_watermark: i64, cx: &mut Cx<'_, Self::Response>);
 }
 
-/// Topics that were deleted together. Other topics may have their names by now.
+/// Topics that were deleted together. Their names may have been reused since.
 #[derive(Debug, Default)]
 pub struct DeletedTopics {
     /// Their names.
@@ -93,7 +97,8 @@ pub struct DeletedTopics {
     pub ids: Vec<Uuid>,
 }
 
-/// Frees the room of a map that is three quarters empty, and returns whether it was. The removals have paid for the copy.
+/// Shrinks a map that is more than three quarters empty, and returns whether it did. The cost of the copy is
+/// amortized over the removals.
 pub(crate) fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V>) -> bool {
     let is_sparse = map.capacity() > 32 && map.len() < map.capacity() / 4;
     if is_sparse {
@@ -120,9 +125,9 @@ impl<R> Cx<'_, R> {
         self.log.append(self.leader_epoch, entries, self.now)
     }
 
-    /// Appends the first of some records that are independent of each other, in a batch that is small enough for the log.
-    /// Returns their number too.
-    pub fn append_first(&self, mut entries: &[Entry]) -> Result<(Appended, usize), ErrorCode> {
+    /// Appends a prefix of `entries` that fits in one batch, halving the count after each MESSAGE_TOO_LARGE.
+    /// Also returns the number of records appended. The records must be independent of each other.
+    pub fn append_prefix(&self, mut entries: &[Entry]) -> Result<(Appended, usize), ErrorCode> {
         loop {
             match self.append(entries) {
                 Err(ErrorCode::MESSAGE_TOO_LARGE) if entries.len() > 1 => {
@@ -149,7 +154,7 @@ pub trait ShardLog {
         Err(ErrorCode::INVALID_TXN_STATE)
     }
 
-    /// Nobody needs the records before `offset`, which is committed.
+    /// Allows the log to delete the records before `offset`, which must be committed.
     fn delete_before(&self, _offset: i64) {}
 }
 
@@ -215,7 +220,7 @@ pub struct Appended {
     pub base_offset: i64,
     /// The offset after the batch's last record. The response waits until the high watermark reaches it.
     pub end_offset: i64,
-    /// The partition's high watermark after the append. A value below the true one only delays the response.
+    /// The partition's high watermark after the append. A stale value is safe: it only delays the response.
     pub high_watermark: i64,
 }
 
@@ -244,7 +249,7 @@ pub trait TopicLog: Send + Sync + 'static {
         self.append(partition, leader_epoch, batch)
     }
 
-    /// Nobody needs the records of a partition before `offset`. It need not be durable.
+    /// Allows the log to delete a partition's records before `offset`. The deletion need not be durable.
     fn delete_before(&self, _partition: i32, _offset: i64) {}
 
     /// The minimum time that a request waits behind a slow append, unless the disk is stalled.
@@ -252,11 +257,12 @@ pub trait TopicLog: Send + Sync + 'static {
         Duration::ZERO
     }
 
-    /// Whether an append may hang now, because the disk does not respond. This may block while the disk may only be slow.
+    /// Whether an append could hang because the disk is unresponsive. The call may block until it can tell a
+    /// slow disk from a stalled one.
     fn is_stalled(&self, partition: i32) -> bool;
 }
 
-/// The error code for the client after the write of a coordinator's record failed with `error`.
+/// Maps the error of a failed coordinator write to the error code for the client.
 ///
 /// As in Kafka's `CoordinatorOperationExceptionHelper` and `appendGroupMetadataErrorToResponseError`.
 pub fn write_error(error: ErrorCode) -> ErrorCode {

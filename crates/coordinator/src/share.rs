@@ -20,7 +20,7 @@ pub trait ShareTopics: Send + Sync {
     /// Whether a partition exists.
     fn has_partition(&self, topic: Uuid, partition: i32) -> bool;
 
-    /// Whether a topic that has existed is deleted.
+    /// Whether a topic that once existed has been deleted.
     fn is_topic_deleted(&self, topic: Uuid) -> bool;
 }
 
@@ -34,7 +34,8 @@ impl ShareCoordinator {
         log: Arc<dyn TopicLog>,
         metadata: Arc<dyn ShareTopics>,
     ) -> Arc<Self> {
-        let (partitions, codec) = (config.partitions, config.codec);
+        let partitions = config.partitions;
+        let codec = config.codec;
         Self::start(Arc::new(ShareStates { config, metadata }), log, partitions, codec)
     }
 
@@ -49,7 +50,7 @@ impl ShareCoordinator {
     }
 }
 
-/// A partition, as one share group reads it.
+/// A share partition: one partition as consumed by one share group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ShareKey {
     /// The group id.
@@ -61,7 +62,7 @@ pub struct ShareKey {
 }
 
 impl ShareKey {
-    /// The name by which Kafka finds the share coordinator.
+    /// The key that FindCoordinator uses for this share partition.
     pub fn coordinator_key(&self) -> String {
         format!("{}:{}:{}", self.group, base64_id(self.topic), self.partition)
     }
@@ -75,22 +76,22 @@ impl ShareKey {
     }
 }
 
-/// What the share coordinator does for one partition of a group.
+/// A request to the share coordinator for one share partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StateRequest {
-    /// Begins a new state.
+    /// Initializes the state.
     Initialize {
         /// The epoch of the new state.
         state_epoch: i32,
-        /// -1 means that the leader of the partition chooses the start.
+        /// -1 lets the partition leader choose the start offset.
         start_offset: i64,
     },
-    /// The leader of the partition begins to serve the group. Earlier leaders are refused from now on.
+    /// Reads the state for a partition leader, and fences earlier leaders.
     Read {
         /// The epoch of that leader.
         leader_epoch: i32,
     },
-    /// Notes what members have done.
+    /// Writes changes to the delivery state.
     Write {
         /// The state epoch and the leader epoch.
         epochs: (i32, i32),
@@ -103,11 +104,11 @@ pub enum StateRequest {
     },
     /// Deletes the state.
     Delete,
-    /// Returns the state without the single records. Anybody may ask.
+    /// Returns the state without fencing any leader.
     Summary,
 }
 
-/// The state of one partition of a group.
+/// The delivery state of a share partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionState {
     /// The group epoch at which the state was initialized.
@@ -116,7 +117,7 @@ pub struct PartitionState {
     pub leader_epoch: i32,
     /// The group has finished all records before this offset. -1 if the leader of the partition must choose the start.
     pub start_offset: i64,
-    /// How many records from the start offset on the group has finished too. -1 if there is no start offset yet.
+    /// The number of finished records at or after the start offset. -1 if there is no start offset yet.
     pub finished: i32,
     /// The delivery state of the records from the start offset on.
     pub batches: Vec<StateBatch>,

@@ -1,4 +1,4 @@
-//! What may be concluded from a metadata image, which depends on where the image comes from.
+//! What the coordinators may conclude from a metadata image, which depends on its source.
 
 use std::sync::Arc;
 
@@ -6,23 +6,23 @@ use storage::TopicPartition;
 
 use crate::runtime::Reply;
 
-/// What differs between KRaft mode and ZooKeeper mode for groups and the cleaner. Otherwise they run the same code in both.
+/// The differences between KRaft mode and ZooKeeper mode that affect groups and the log cleaner.
 pub trait SourceRules: Send + Sync + 'static {
     /// The newest version of a committed offset's value that the other brokers of the cluster can read.
     fn offset_version(&self) -> i16;
 
-    /// What it means that an image lacks a topic.
+    /// How to interpret a topic that is missing from an image.
     fn absence(&self) -> Absence;
 
-    /// Of these topics, which the image lacks, returns those that are really deleted.
+    /// Returns which of these missing topics have really been deleted.
     fn deleted(&self, names: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>>;
 
-    /// Whether these replicas are still in the ISR. A follower asks this after its metadata has shown them there for
-    /// some heartbeats.
+    /// Whether these replicas are still in the ISR. A follower asks once its metadata has listed them there
+    /// for several heartbeats.
     fn confirms_isr(&self, partition: &TopicPartition, replicas: Vec<i32>) -> Reply<bool>;
 }
 
-/// What it means that an image lacks a topic.
+/// How to interpret a topic that is missing from an image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Absence {
     /// The topic does not exist.
@@ -31,7 +31,8 @@ pub enum Absence {
     Unconfirmed,
 }
 
-/// The rules of the metadata log. Each image is complete, and a broker whose heartbeats are accepted follows the log.
+/// The rules of KRaft mode. Every image is complete, and a broker whose heartbeats are accepted is following
+/// the metadata log.
 pub struct LogRules;
 
 impl SourceRules for LogRules {

@@ -12,9 +12,9 @@
 //!                  Order ──► markers (one batch for each broker) ──► WriteTxnMarkers
 //! ```
 //!
-//! A transaction ends in two steps. The record with the decision is committed first. Then the client gets its response,
-//! and every partition of the transaction gets a marker. If the coordinator dies, the next one finds the decision and
-//! sends the markers again.
+//! A transaction ends in two steps. First the decision (PrepareCommit or PrepareAbort) is committed to the
+//! log. Then the client gets its response, and every partition of the transaction gets a marker. If the
+//! coordinator fails in between, its successor finds the decision and sends the markers again.
 
 pub mod markers;
 mod records;
@@ -47,9 +47,10 @@ pub type TransactionCoordinator = Coordinator<TransactionShard>;
 pub struct TransactionConfig {
     /// `transaction.max.timeout.ms`: the longest timeout that a client may choose.
     pub max_timeout_ms: i32,
-    /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`: the time between two searches for late transactions.
+    /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`: how often to look for timed-out
+    /// transactions.
     pub abort_interval_ms: i64,
-    /// `transaction.remove.expired.transaction.cleanup.interval.ms`: the time between two searches for unused ids.
+    /// `transaction.remove.expired.transaction.cleanup.interval.ms`: how often to look for expired ids.
     pub expiry_interval_ms: i64,
     /// `transactional.id.expiration.ms`: an id that nobody uses for this time is deleted.
     pub id_expiration_ms: i64,
@@ -59,7 +60,7 @@ pub struct TransactionConfig {
     pub partitions: i32,
 }
 
-/// What all transactional ids have in common.
+/// The state that all shards of the transaction coordinator share.
 pub struct Transactions {
     config: TransactionConfig,
     /// The finalized level of `transaction.version`.
@@ -67,10 +68,11 @@ pub struct Transactions {
     next_order: AtomicU64,
     orders: mpsc::UnboundedSender<Order>,
     /// Set only under `dev`.
-    ages: OnceLock<Arc<dyn DevClock>>,
+    dev_clock: OnceLock<Arc<dyn DevClock>>,
     /// Set only under `dev`.
     survivors: OnceLock<Arc<Survivors>>,
-    /// Gets the producer id of each record that is loaded. Set only after the metadata was restored from a backup.
+    /// Called with the producer id of each loaded record. Set only after the metadata was restored from a
+    /// backup.
     on_loaded_id: OnceLock<Box<dyn Fn(i64) + Send + Sync>>,
 }
 
@@ -84,12 +86,12 @@ impl Transactions {
     }
 
     fn order(&self, order: Order) {
-        // The receiver ends only together with the broker. The next coordinator gives the order again.
+        // The receiver is only dropped when the broker stops. The next coordinator reissues the order.
         let _ = self.orders.send(order);
     }
 }
 
-/// The order to write the markers of a transaction that was decided.
+/// An instruction to write the markers of a transaction whose commit or abort has been decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Order {
     /// The transactional id.
@@ -102,7 +104,8 @@ pub struct Order {
     pub version: TransactionVersion,
     /// The leader epoch of the coordinator. Partitions refuse the markers of an old coordinator.
     pub coordinator_epoch: i32,
-    /// The number of the order. A coordinator that has lost and regained a transaction ignores its earlier orders.
+    /// A unique number, by which a coordinator that has lost and regained the partition recognizes stale
+    /// orders.
     pub number: u64,
     /// The partitions that need a marker.
     pub partitions: Partitions,
@@ -120,7 +123,8 @@ pub struct Filter {
 }
 
 impl Filter {
-    fn has(&self, transaction: &Transaction, advances: &storage::Advances) -> bool {
+    fn matches(&self, transaction: &Transaction, advances: &storage::Advances) -> bool {
+        // A clock advance under `dev` makes the transaction older.
         let started_ms = transaction.started_ms.saturating_sub(advances.older_by(transaction.started_ms));
         self.states.as_ref().is_none_or(|states| states.contains(&transaction.state))
             && self.producer_ids.as_ref().is_none_or(|ids| ids.contains(&transaction.producer.id))
@@ -128,15 +132,16 @@ impl Filter {
     }
 }
 
-/// Who adds partitions to a transaction.
+/// The sender of a request to add partitions to a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Adding {
     /// The producer.
     pub producer: Producer,
     /// The version that its client uses.
     pub version: TransactionVersion,
-    /// Whether the request may wait for the end of the producer's last transaction. A leader of Apache Kafka would refuse the
-    /// records after such a wait: the marker of the last transaction makes its own check invalid.
+    /// Whether the request may wait for the producer's previous transaction to complete. This is unsafe if
+    /// the partition leader is Apache Kafka: the previous transaction's marker invalidates its verification,
+    /// so it would reject the records after the wait.
     pub may_wait: bool,
 }
 
@@ -154,7 +159,7 @@ impl TransactionCoordinator {
             version: AtomicI16::new(0),
             next_order: AtomicU64::new(0),
             orders,
-            ages: OnceLock::new(),
+            dev_clock: OnceLock::new(),
             survivors: OnceLock::new(),
             on_loaded_id: OnceLock::new(),
         };
@@ -191,7 +196,7 @@ impl TransactionCoordinator {
         })
     }
 
-    /// Returns the transaction to which a producer may write now.
+    /// Verifies that a producer may write now, and returns its transaction.
     pub fn verify(&self, id: &str, producer: Producer) -> Result<Transaction, ErrorCode> {
         self.with_id(id, |shard, _| {
             shard.known(id).and_then(|current| current.verify(producer).map(|()| current.clone()))
@@ -203,7 +208,7 @@ impl TransactionCoordinator {
         self.parked(id, |shard, token, cx| shard.end(id, request, token, cx))
     }
 
-    /// The state of a transactional id. `None` if nobody has used it.
+    /// The state of a transactional id. `None` if the id is unknown.
     pub fn describe(&self, id: &str) -> Result<Option<Transaction>, ErrorCode> {
         match self.with_id(id, |shard, _| shard.known(id).cloned())? {
             Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING) => Ok(None),
@@ -213,32 +218,34 @@ impl TransactionCoordinator {
 
     /// The selected transactional ids of this broker, with their producer ids and states.
     pub fn list(&self, filter: &Filter) -> Result<Vec<(Arc<str>, i64, state::State)>, ErrorCode> {
-        let advances = self.shared.ages.get().map(|ages| ages.advances()).unwrap_or_default();
+        let advances = self.shared.dev_clock.get().map(|dev_clock| dev_clock.advances()).unwrap_or_default();
         let mut found = self.list_all(|shard| {
-            let selected = shard.all()?.filter(|(_, transaction)| filter.has(transaction, &advances));
+            let selected = shard.all()?.filter(|(_, transaction)| filter.matches(transaction, &advances));
             Ok(selected.map(|(id, known)| (id.clone(), known.producer.id, known.state)).collect())
         })?;
         found.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         Ok(found)
     }
 
-    /// Prepares an order for another attempt. Returns whether its markers are still missing, and this broker is still
+    /// Prepares an order for a retry. Returns whether its markers are still missing and this broker is still
     /// the coordinator.
     ///
-    /// The order gets the current epoch. A shard stays when only the epoch changes, but another broker may have led in
-    /// an epoch between. Partitions that have a marker of that broker refuse the old epoch for ever.
+    /// The order is updated to the current coordinator epoch. A shard survives an epoch change, but another
+    /// broker may have led in between, and partitions with a marker from that broker would reject the old
+    /// epoch forever.
     pub fn renew(&self, order: &mut Order) -> bool {
         match self.with_id(&order.id, |shard, cx| (shard.is_wanted(order), cx.leader_epoch)) {
             Ok((is_wanted, leader_epoch)) => {
                 order.coordinator_epoch = leader_epoch;
                 is_wanted
             }
-            // Nobody gives the order again while this broker stays the coordinator.
+            // Keep the order unless the shard has moved, because only a load would reissue it.
             Err(error) => !has_moved(error),
         }
     }
 
-    /// All markers of an order are written. After an error, this must be repeated later.
+    /// Completes a transaction once all markers of its order are written. The caller must retry after an
+    /// error.
     pub fn finish(&self, order: &Order) -> Result<(), ErrorCode> {
         match self.with_id(&order.id, |shard, cx| shard.finish(order, cx)) {
             Ok(finished) => finished,
@@ -248,8 +255,8 @@ impl TransactionCoordinator {
     }
 }
 
-/// Whether a shard with this error gives its orders again, here or on another broker. After other errors, it only
-/// cannot be asked now.
+/// Whether this error means that the shard is being reloaded, here or on another broker, which reissues its
+/// orders. After any other error, the shard is only temporarily unavailable.
 fn has_moved(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 #[derive(Default)]
 pub(crate) struct Connections(Mutex<HashMap<SocketAddr, Weak<Connected>>>);
 
-/// Exists as long as its connection is open.
+/// A guard that lives for as long as its connection is open.
 pub struct Connected {
     all: Arc<Connections>,
     peer: SocketAddr,
@@ -33,6 +33,7 @@ impl Connections {
 
 impl Drop for Connected {
     fn drop(&mut self) {
+        // A new connection from the same address may have replaced the entry.
         let mut open = self.all.0.lock();
         if open.get(&self.peer).is_some_and(|entry| entry.strong_count() == 0) {
             open.remove(&self.peer);

@@ -20,8 +20,9 @@
 //! - Members wait for a sync only in Completing.
 //! - Every member supports at least one protocol that all members support.
 //!
-//! One difference from Kafka: Kafka forgets a parked request when the member leaves during SyncGroup, or repeats the
-//! request on another connection. This code responds to it, because later responses on its connection wait behind it.
+//! One difference from Kafka: if a member leaves during SyncGroup, or repeats a request on another
+//! connection, Kafka never responds to its parked request. This code does, because later responses on that
+//! connection would be stuck behind it.
 
 mod convert;
 mod join;
@@ -49,13 +50,12 @@ use super::{Now, subscription};
 /// The protocol type of consumers. The assignments of other types, for example of Kafka Connect, are opaque.
 pub const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
-/// The longest join phase of a new member. After that the member
-/// is removed, so that clients that are gone do not accumulate.
+/// How long a new member may wait in the join phase before it is removed. This keeps abandoned joins from
+/// accumulating.
 const NEW_MEMBER_JOIN_TIMEOUT_MS: i64 = 5 * 60 * 1_000;
 
-/// The shortest wait of a join phase in which only static members are left and none
-/// of them has joined. Clients may send a rebalance timeout of 0. Without this
-/// minimum, the timer would then expire again and again until the sessions end.
+/// The minimum extension of a join phase in which only static members remain and none has rejoined. Clients
+/// may send a rebalance timeout of 0, which would otherwise make the timer spin until the sessions expire.
 const MIN_STATIC_WAIT_MS: i64 = 1_000;
 
 /// The states of a classic group. Clients also see "Dead", for a group that does not exist.
@@ -87,7 +87,7 @@ impl State {
 /// A timer of one group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Timer {
-    /// The session of a member, or of an id that was handed out but has not joined yet.
+    /// The session timeout of a member or a pending member.
     Session(Arc<str>),
     /// The join phase.
     Join,
@@ -162,7 +162,9 @@ pub(super) struct Member {
     pub(super) session_timeout_ms: i32,
     pub(super) protocols: Vec<Protocol>,
     pub(super) assignment: Bytes,
+    /// The member's parked JoinGroup request.
     pub(super) joining: Option<Token>,
+    /// The member's parked SyncGroup request.
     pub(super) syncing: Option<Token>,
     /// The member has not been in a generation yet. It cannot send heartbeats, so it may expire while it waits to join.
     pub(super) is_new: bool,
@@ -176,10 +178,20 @@ impl Member {
     }
 }
 
+/// The progress of `group.initial.rebalance.delay.ms` in the first rebalance of an empty group.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct InitialDelay {
+    /// The length of the current delay.
+    delay_ms: i64,
+    /// The time that is left for extensions, out of the rebalance timeout.
+    remaining_ms: i64,
+}
+
 /// One classic group.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClassicGroup {
     pub(super) state: State,
+    /// Whether the previous state was Empty.
     came_from_empty: bool,
     pub(super) state_since_ms: Option<i64>,
     pub(super) generation: i32,
@@ -187,8 +199,9 @@ pub struct ClassicGroup {
     pub(super) protocol: Option<Arc<str>>,
     leader: Option<Arc<str>>,
     pub(super) members: BTreeMap<Arc<str>, Member>,
+    /// The current member id of each `group.instance.id`.
     static_members: BTreeMap<Arc<str>, Arc<str>>,
-    /// Ids that were handed out with MEMBER_ID_REQUIRED and have not joined yet.
+    /// Pending members: ids that were handed out with MEMBER_ID_REQUIRED and have not joined yet.
     pending_joins: BTreeSet<Arc<str>>,
     /// Members of this generation that have not sent SyncGroup.
     pending_syncs: BTreeSet<Arc<str>>,
@@ -198,10 +211,12 @@ pub struct ClassicGroup {
     support: NameCounts,
     /// The topics that the members subscribe to. `None` if they are unknown.
     subscribed: Option<BTreeSet<Arc<str>>>,
-    /// The group was read from a record that has members but no assignment for all partitions.
+    /// Whether the group must rebalance once loaded, because its stored assignment may not cover all
+    /// partitions.
     must_rebalance: bool,
-    /// Set during the first rebalance: the current delay, and the time that can still be added to it.
-    initial_delay: Option<(i64, i64)>,
+    /// Set during the first rebalance of an empty group.
+    initial_delay: Option<InitialDelay>,
+    /// Whether a member has joined during the current initial delay.
     new_member_added: bool,
 }
 
@@ -220,8 +235,12 @@ impl ClassicGroup {
         group.generation = stored.generation;
         group.protocol_type = Some(stored.protocol_type).filter(|name| !name.is_empty()).map(Arc::from);
         group.protocol = stored.protocol.map(Arc::from);
+
+        // Only a downgraded consumer group is stored with members but no leader. See `stored_converted`.
         group.must_rebalance = stored.leader.is_none() && !stored.members.is_empty();
         group.leader = stored.leader.map(Arc::from);
+
+        // The record has each member's metadata for the selected protocol only.
         let offered = group.protocol.clone().unwrap_or_default();
         for member in stored.members {
             let rebalance_timeout_ms = match member.rebalance_timeout {
@@ -241,6 +260,7 @@ impl ClassicGroup {
             };
             group.add(member.member_id.into(), loaded);
         }
+
         group.subscribed = group.subscribed_topics();
         group
     }
@@ -261,6 +281,7 @@ impl ClassicGroup {
             subscription: member.metadata(self.protocol.as_ref()),
             assignment: assignment(id, member),
         });
+
         GroupMetadataValue {
             protocol_type: self.protocol_type.as_deref().unwrap_or_default().to_owned(),
             generation: self.generation,
@@ -286,15 +307,15 @@ impl ClassicGroup {
         self.members.contains_key(member_id) || self.pending_joins.contains(member_id)
     }
 
-    /// Whether a SyncGroup brings the assignment that the group waits for.
-    pub(super) fn takes_assignments_of(&self, request: &SyncRequest) -> bool {
+    /// Whether this is the leader's SyncGroup with the assignment that the group is waiting for.
+    pub(super) fn expects_assignments_from(&self, request: &SyncRequest) -> bool {
         self.state == State::CompletingRebalance
             && request.generation == self.generation
             && self.is_leader(&request.member_id)
     }
 
-    /// Whether members use the offsets of `topic`. If the subscriptions
-    /// of a consumer group are unreadable, it uses all topics.
+    /// Whether the group subscribes to `topic`. Consumers whose subscriptions are unreadable are assumed to
+    /// subscribe to all topics.
     pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
         match &self.subscribed {
             Some(topics) => topics.contains(topic),
@@ -328,9 +349,12 @@ impl ClassicGroup {
         }
         self.support.add(member.protocols.iter().map(|(name, _)| name));
         self.joining += usize::from(member.joining.is_some());
+
+        // The first member becomes the leader.
         if self.leader.is_none() {
             self.leader = Some(id.clone());
         }
+
         self.pending_joins.remove(&id);
         self.members.insert(id, member);
     }
@@ -341,6 +365,7 @@ impl ClassicGroup {
         self.pending_syncs.remove(id);
         let Some((key, mut member)) = self.members.remove_entry(id) else { return };
         self.support.remove(member.protocols.iter().map(|(name, _)| name));
+
         if let Some(token) = member.joining.take() {
             self.joining -= 1;
             out.push(Effect::Join(token, JoinReply::error("".into(), ErrorCode::UNKNOWN_MEMBER_ID)));
@@ -348,6 +373,7 @@ impl ClassicGroup {
         if let Some(token) = member.syncing.take() {
             out.push(Effect::Sync(token, SyncReply::error(ErrorCode::UNKNOWN_MEMBER_ID)));
         }
+
         if let Some(instance) = &member.instance_id {
             self.static_members.remove(instance);
         }
@@ -374,6 +400,7 @@ impl ClassicGroup {
                 Some(_) => {}
             }
         }
+
         if self.members.contains_key(member_id) { Ok(()) } else { Err(ErrorCode::UNKNOWN_MEMBER_ID) }
     }
 
@@ -382,6 +409,8 @@ impl ClassicGroup {
         if self.state == State::Empty {
             return Self::accepts_first(protocol_type, protocols);
         }
+
+        // The member must offer a protocol that all current members support.
         self.protocol_type.as_deref() == Some(protocol_type)
             && protocols
                 .iter()
@@ -399,28 +428,30 @@ impl ClassicGroup {
                 *votes.entry(name).or_insert(0) += 1;
             }
         }
+
         let most = votes.values().copied().max()?;
         votes.into_iter().find(|(_, count)| *count == most).map(|(name, _)| name.clone())
     }
 
+    /// The union of the members' subscriptions. `None` if they are not consumers, or if any is unreadable.
     fn subscribed_topics(&self) -> Option<BTreeSet<Arc<str>>> {
         if !self.is_consumer_type() {
             return None;
         }
-        let protocol = self.protocol.as_ref();
         if self.members.is_empty() {
             return Some(BTreeSet::new());
         }
-        protocol?;
+        let protocol = self.protocol.as_ref()?;
+
         let mut all = BTreeSet::new();
         for member in self.members.values() {
-            all.append(&mut subscription::topics(&member.metadata(protocol))?);
+            all.append(&mut subscription::topics(&member.metadata(Some(protocol)))?);
         }
         Some(all)
     }
 
     /// Restarts the session timer of a member.
-    fn touch(&self, id: &Arc<str>, member: &Member, now: Now, out: &mut Vec<Effect>) {
+    fn restart_session(&self, id: &Arc<str>, member: &Member, now: Now, out: &mut Vec<Effect>) {
         let deadline = now.ticks_ms + i64::from(member.session_timeout_ms);
         out.push(Effect::SetTimer(Timer::Session(id.clone()), deadline));
     }

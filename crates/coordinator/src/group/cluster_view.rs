@@ -1,4 +1,4 @@
-//! The cluster, as the groups see it: the metadata, and when topics in it have last changed.
+//! The groups' view of the cluster: the metadata, and when its topics last changed.
 
 use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -25,11 +25,12 @@ pub(crate) struct ClusterView {
     pub(super) topics: Arc<dyn TopicLookup>,
     pub(super) rules: Arc<dyn SourceRules>,
     pub(super) known: RwLock<KnownTopics>,
-    /// Takes the names of topics that have offsets, and whose deletion the source of the metadata must confirm.
+    /// A channel for the names of topics that have offsets, and whose deletion the metadata source must
+    /// confirm.
     pub(super) missing: OnceLock<mpsc::UnboundedSender<Vec<Arc<str>>>>,
     /// Set only under `dev`.
-    pub(super) ages: OnceLock<Arc<dyn DevClock>>,
-    /// Empty unless `ages` is set.
+    pub(super) dev_clock: OnceLock<Arc<dyn DevClock>>,
+    /// Empty unless `dev_clock` is set.
     pub(super) connections: Arc<Connections>,
     /// Set only under `minikafka dev`.
     pub(super) observer: OnceLock<Arc<dyn GroupObserver>>,
@@ -57,7 +58,7 @@ impl ClusterView {
             known: RwLock::new(KnownTopics::new(rules.absence())),
             rules,
             missing: OnceLock::new(),
-            ages: OnceLock::new(),
+            dev_clock: OnceLock::new(),
             connections: Arc::default(),
             observer: OnceLock::new(),
             topics,
@@ -68,29 +69,33 @@ impl ClusterView {
         }
     }
 
-    /// The metadata has changed. The groups whose topics have changed look at them again when their next heartbeats come.
+    /// Records which topics a metadata change affects. The groups that use them recheck them at their next
+    /// heartbeat.
     pub(super) fn note(&self, delta: &MetadataDelta) {
-        let (changes, offset) = (&delta.changes, delta.after().provenance.last_offset);
+        let changes = &delta.changes;
+        let offset = delta.after().provenance.last_offset;
         if !changes.topics_created.is_empty() {
             self.topics_created.store(offset, Ordering::Release);
         }
+
         let changed = changes.partitions.keys().filter_map(|id| delta.after().topics.by_id(*id));
         let deleted = changes.topics_deleted.values().map(|topic| topic.0.name.as_str());
         self.changes.write().note(changed.map(|topic| topic.name.as_str()).chain(deleted), offset);
     }
 
-    /// The cluster, for somebody to whom all topics matter.
-    pub(super) fn look(&self) -> ClusterSnapshot {
-        self.look_for(&mut Followed::default(), |_| true)
+    /// A snapshot in which a change to any topic counts.
+    pub(super) fn snapshot(&self) -> ClusterSnapshot {
+        self.snapshot_for(&mut Followed::default(), |_| true)
     }
 
-    /// The cluster, for a group that has followed the changes so far. `matters` tells whether it depends on any of some topics.
-    pub(super) fn look_for(
+    /// A snapshot for one group. `followed` tracks the changes that the group has seen, and `matters` tells
+    /// whether it depends on any of the given topics.
+    pub(super) fn snapshot_for(
         &self,
         followed: &mut Followed,
         matters: impl FnOnce(&[Arc<str>]) -> bool,
     ) -> ClusterSnapshot {
-        // The order matters: a change that is noted must be in the metadata.
+        // Read the changes before the metadata, so that the metadata includes every change that was read.
         let topics_changed = self.changes.read().follow(followed, matters);
         let topics_created = self.topics_created.load(Ordering::Acquire);
         let assignment_intervals = self.assignment_intervals.each_ref().map(|ms| ms.load(Ordering::Relaxed));
@@ -124,7 +129,7 @@ impl<Settings> EventContext<Settings> {
 }
 
 impl ClusterSnapshot {
-    /// The settings of one streams group: its own, and those of the broker.
+    /// The settings of a streams group: the broker's, overridden by the group's configuration.
     pub(super) fn streams_settings(&self, group_id: &str, broker: streams::Settings) -> streams::Settings {
         let value = |key: &str, default: i32| self.own_value(group_id, key).unwrap_or(default);
         streams::Settings {
@@ -138,7 +143,7 @@ impl ClusterSnapshot {
         }
     }
 
-    /// The settings of one share group: its own, and those of the broker.
+    /// The settings of a share group: the broker's, overridden by the group's configuration.
     pub(super) fn share_settings(&self, group_id: &str, broker: share::Settings) -> share::Settings {
         let value = |key: &str, default: i32| self.own_value(group_id, key).unwrap_or(default);
         share::Settings {
@@ -149,7 +154,7 @@ impl ClusterSnapshot {
         }
     }
 
-    /// The settings of one group: its own, and those of the broker.
+    /// The settings of a consumer group: the broker's, overridden by the group's configuration.
     pub(super) fn settings(&self, group_id: &str, broker: Settings) -> Settings {
         let value = |key: &str, default: i32| self.own_value(group_id, key).unwrap_or(default);
         Settings {
@@ -160,7 +165,7 @@ impl ClusterSnapshot {
         }
     }
 
-    /// The value that a group has for one of its keys. It is stored as it was given, perhaps with spaces.
+    /// The value of a property in a group's configuration. It is stored verbatim, so it may need trimming.
     fn own_value(&self, group_id: &str, key: &str) -> Option<i32> {
         let resource = ConfigResource { kind: resource_type::GROUP, name: group_id.to_owned() };
         let value = self.metadata.configs.resources.get(&resource)?.get(key)?.trim().parse().ok()?;
@@ -168,8 +173,10 @@ impl ClusterSnapshot {
     }
 }
 
-/// Clamps the value of a group's key to the broker's limits, which may have become tighter since the value was stored.
+/// Clamps a group's property to the broker's limits, which may have been tightened since the value was
+/// stored.
 pub(super) fn within_limits(properties: Option<&Arc<StaticConfig>>, key: &str, value: i32) -> i32 {
+    // For example, `share.session.timeout.ms` is limited by `group.share.min.session.timeout.ms`.
     let (kind, stem) = key.split_once('.').unwrap_or_default();
     let limit = |end: &str| match properties?
         .value(&format!("group.{kind}.{end}.{}", stem.trim_start_matches("num.")))?

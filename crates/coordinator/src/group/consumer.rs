@@ -8,14 +8,14 @@
 //!   or topics change      partitions were assigned   has reached, with its own heartbeats
 //! ```
 //!
-//! The code is pure. An event does not change the group: it returns a [`Change`] with the records to write. When they
-//! are written, the caller passes them to [`ConsumerGroup::apply`], as it does with those that it finds in the log. So
-//! a new coordinator has the same state as the old one.
+//! The code is pure. An event does not modify the group, but returns a [`Change`] with the records to write.
+//! Once they are written, the caller passes them to [`ConsumerGroup::apply`], just as it does when it replays
+//! the log. A new coordinator therefore arrives at the same state as the old one.
 //!
 //! Invariants:
-//! - At any time, at most one member may read a partition.
-//! - No epoch goes back, and none is above the one to its left in the picture.
-//! - A heartbeat that changes nothing writes no record, and does not look at single partitions.
+//! - A partition has at most one owner at any time.
+//! - Epochs never decrease, and member epoch <= assignment epoch <= group epoch.
+//! - A heartbeat that changes nothing writes no record, and does not iterate over the group's partitions.
 
 mod assignor;
 mod classic_members;
@@ -57,34 +57,36 @@ pub(crate) use self::subscriptions::hash_of_topics;
 pub(crate) struct ConsumerGroup {
     id: Arc<str>,
     epoch: i32,
-    /// The hash of the subscribed topics that belongs to `epoch`.
+    /// The hash of the subscribed topics as of `epoch`.
     metadata_hash: i64,
     assignment_epoch: i32,
     members: BTreeMap<Arc<str>, Member>,
     /// The member id for each instance id.
     static_members: HashMap<Arc<str>, Arc<str>>,
-    /// The partitions that each member should have.
+    /// The target assignment of each member.
     targets: HashMap<Arc<str>, Partitions>,
-    /// The member that may still read each partition.
-    holders: HashMap<(Uuid, i32), Arc<str>>,
-    /// The number of members that name each topic.
+    /// The current owner of each partition, including partitions that are pending revocation.
+    owners: HashMap<(Uuid, i32), Arc<str>>,
+    /// The number of members that subscribe to each topic by name.
     topics: NameCounts,
     /// The number of members with each pattern.
     patterns: NameCounts,
+    /// The topics that each pattern has resolved to.
     matches: BTreeMap<Arc<str>, Matches>,
-    /// The log has a record that only brokers before 4.1 need. The next change deletes it.
+    /// Whether the log has a partition metadata record, which only Kafka before 4.1 needs. The next check of
+    /// the topics deletes it.
     has_old_metadata: bool,
     soft: SoftState,
 }
 
-/// What a group remembers without a record. A new coordinator finds it out again.
+/// State that is kept only in memory. A new coordinator rebuilds it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SoftState {
-    /// When this coordinator has last assigned for the group.
+    /// When this coordinator last computed a target assignment.
     assigned_ms: Option<i64>,
-    /// The offset of the metadata in which the group has last looked at its topics.
+    /// The metadata offset at which the group last checked its topics.
     checked_at: Option<i64>,
-    /// Somebody is looking up the topics for the patterns.
+    /// Whether the patterns are being resolved in the background.
     is_looking_up: bool,
 }
 
@@ -113,15 +115,15 @@ pub struct Settings {
     pub classic_max_size: usize,
 }
 
-/// What must follow from an event: write the records, apply them, and then do the rest.
+/// The result of an event. The shard writes and applies the records before it acts on the other fields.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Change<T> {
     pub(crate) records: Vec<OffsetsRecord>,
     pub(crate) alarms: Vec<Alarm>,
     pub(crate) soft: SoftState,
-    /// Look up the topics for these patterns, and pass them to [`ConsumerGroup::looked_up`].
+    /// The patterns to resolve. The result goes to [`ConsumerGroup::patterns_resolved`].
     pub(crate) look_up: BTreeSet<Arc<str>>,
-    /// The group is a classic one from now on.
+    /// The classic group that replaces this one in a downgrade.
     pub(crate) classic: Option<Box<ClassicGroup>>,
     pub(crate) answer: T,
 }
@@ -174,7 +176,8 @@ impl ModernGroup for ConsumerGroup {
     fn apply(&mut self, record: OffsetsRecord) -> Applied {
         match record {
             OffsetsRecord::ConsumerGroup(_, Some(value)) => {
-                (self.epoch, self.metadata_hash) = (value.epoch, value.metadata_hash);
+                self.epoch = value.epoch;
+                self.metadata_hash = value.metadata_hash;
             }
             OffsetsRecord::ConsumerGroup(_, None) => return Applied::IsGone,
             OffsetsRecord::ConsumerGroupPartitions(_, value) => self.has_old_metadata = value.is_some(),
@@ -223,7 +226,7 @@ impl ModernGroup for ConsumerGroup {
 }
 
 impl ConsumerGroup {
-    /// The change that only answers.
+    /// A change that has only a response.
     fn unchanged<T>(&self, answer: T) -> Change<T> {
         Change {
             records: Vec::new(),
@@ -235,7 +238,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// The id as the maps hold it, so that its copies share the memory.
+    /// The map's own copy of a member id, so that clones share one allocation.
     fn key_of(&self, member_id: &str) -> Arc<str> {
         self.members.get_key_value(member_id).map_or_else(|| member_id.into(), |(id, _)| id.clone())
     }
@@ -245,6 +248,7 @@ impl ConsumerGroup {
         let instance = metadata.instance_id.clone();
         self.topics.add(&metadata.topics);
         self.patterns.add(metadata.pattern());
+
         let before = std::mem::replace(&mut self.members.entry(id.clone()).or_default().metadata, metadata);
         self.forget_metadata(member_id, &before);
         self.static_members.extend(instance.map(|instance| (instance, id)));
@@ -253,6 +257,8 @@ impl ConsumerGroup {
     fn forget_metadata(&mut self, member_id: &str, metadata: &MemberMetadata) {
         self.topics.remove(&metadata.topics);
         self.patterns.remove(metadata.pattern());
+
+        // The instance id may already belong to the member's replacement.
         if let Some(instance) = &metadata.instance_id
             && self.static_members.get(instance).is_some_and(|id| **id == *member_id)
         {
@@ -262,17 +268,19 @@ impl ConsumerGroup {
 
     fn set_current(&mut self, member_id: &str, current: Current) {
         let id = self.key_of(member_id);
-        // A partition changes its holder in one step if a static member comes back under a new id.
+        // Take over the partitions even if they still have another owner, such as a static member's previous
+        // id.
         let held: Vec<_> = current.held().map(|partition| (partition, id.clone())).collect();
         let before = std::mem::replace(&mut self.members.entry(id.clone()).or_default().current, current);
         self.release(&id, &before);
-        self.holders.extend(held);
+        self.owners.extend(held);
     }
 
+    /// Frees the partitions in `before` that this member still owns.
     fn release(&mut self, member_id: &str, before: &Current) {
         for partition in before.held() {
-            if self.holders.get(&partition).is_some_and(|holder| **holder == *member_id) {
-                self.holders.remove(&partition);
+            if self.owners.get(&partition).is_some_and(|holder| **holder == *member_id) {
+                self.owners.remove(&partition);
             }
         }
     }

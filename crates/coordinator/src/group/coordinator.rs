@@ -1,5 +1,5 @@
-//! The methods of the group coordinator, for the API handlers. The rules are in the
-//! [`shard`](super::shard), and the runtime is that of all coordinators ([`crate::runtime`]).
+//! The group coordinator's interface for the API handlers. The logic is in the [`shard`](super::shard), which
+//! runs on the shared [`crate::runtime`].
 
 mod shares;
 #[cfg(test)]
@@ -35,7 +35,7 @@ use super::shard::{
 };
 use super::{ClientContext, GroupConfig, Groups, IfMissing, StreamsHeartbeat, TopicLookup};
 
-/// The pause before a shard whose lock was not free is asked again.
+/// The delay before retrying a shard whose lock was unavailable.
 const BUSY_RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
 /// The coordinator of every group whose partition of `__consumer_offsets` this broker leads.
@@ -44,7 +44,8 @@ pub type GroupCoordinator = Coordinator<Shard>;
 impl GroupCoordinator {
     /// Creates a coordinator that leads no partition yet. Its timers need the task [`Coordinator::run`].
     pub fn new(config: GroupConfig, log: Arc<dyn TopicLog>, topics: Arc<dyn TopicLookup>) -> Arc<Self> {
-        let (partitions, codec) = (config.offsets_partitions, config.offsets_codec);
+        let partitions = config.offsets_partitions;
+        let codec = config.offsets_codec;
         let member_memory = MemberMemory::new(config.member_bytes);
         let cluster = Arc::new(ClusterView::new(topics));
         Self::start(Groups { config: Arc::new(config), member_memory, cluster }, log, partitions, codec)
@@ -96,7 +97,7 @@ impl GroupCoordinator {
         })
     }
 
-    /// Heartbeat. A heartbeat during the load of the group succeeds.
+    /// Heartbeat. As in Kafka, it succeeds while the partition is loading.
     pub fn heartbeat(
         &self,
         group_id: &str,
@@ -124,7 +125,7 @@ impl GroupCoordinator {
         })
     }
 
-    /// Ends the sessions of members. The response comes when the log has committed that.
+    /// Expires the sessions of members, and responds once their removal is committed.
     pub fn end_sessions(&self, group_id: &str, member_ids: &[String]) -> Reply<Result<(), ErrorCode>> {
         self.written(self.partition_for(group_id), |shard, token, cx| {
             let end = |shard: &mut Shard| shard.end_sessions(group_id, member_ids, token, cx);
@@ -140,14 +141,16 @@ impl GroupCoordinator {
         })
     }
 
-    /// ConsumerGroupHeartbeat. The caller has checked the form of the request. A pattern matches only topics that the client
-    /// may see.
+    /// ConsumerGroupHeartbeat. The caller has validated the request. A pattern matches only the topics that
+    /// the client may describe.
     pub fn consumer_heartbeat(
         self: &Arc<Self>,
         (client, access): (ClientContext<'_>, &Access),
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Reply<Result<ConsumerGroupHeartbeatResponse, Refused>> {
-        let (this, id, access) = (self.clone(), request.group_id.clone(), access.clone());
+        let this = self.clone();
+        let id = request.group_id.clone();
+        let access = access.clone();
         self.member_heartbeat(&request.group_id, request.member_epoch, |shard, token, cx| {
             let (beat, wait) = shard.consumer_heartbeat(request, client, token, cx)?;
             if !beat.look_up.is_empty() {
@@ -157,7 +160,8 @@ impl GroupCoordinator {
         })
     }
 
-    /// StreamsGroupHeartbeat. The caller has checked the form of the request. If it waits, the response names missing topics.
+    /// StreamsGroupHeartbeat. The caller has validated the request. With [`IfMissing::Wait`], a heartbeat
+    /// that finds internal topics missing only reports them.
     pub fn streams_heartbeat(
         &self,
         client: ClientContext<'_>,
@@ -169,21 +173,24 @@ impl GroupCoordinator {
         })
     }
 
-    /// Looks up the topics for the patterns of a group. With many topics this takes time, so nobody waits for it.
+    /// Resolves a group's subscription patterns in the background, because that is slow with many topics.
     fn look_up(self: &Arc<Self>, group_id: &str, patterns: BTreeSet<Arc<str>>, access: Access) {
-        let (this, id) = (self.clone(), group_id.to_owned());
+        let this = self.clone();
+        let id = group_id.to_owned();
         let metadata = self.shared.cluster.topics.metadata();
         tokio::spawn(async move {
-            let sees = move |topic: &str| access.may_also(Operation::Describe, Resource::topic(topic));
-            let found = blocking(move || look_up(&patterns, &metadata, sees)).await;
-            // The group starts no other look-up until it has this result, so a busy shard is asked again. If this broker is
-            // no longer the coordinator, another one looks them up.
-            let tell = |shard: &mut Shard, cx: &mut Cx<'_>| {
+            let may_describe =
+                move |topic: &str| access.may_also(Operation::Describe, Resource::topic(topic));
+            let found = blocking(move || look_up(&patterns, &metadata, may_describe)).await;
+
+            // The group starts no other lookup until it has this result, so keep retrying a busy shard. If
+            // the shard has moved, the new coordinator resolves the patterns itself.
+            let deliver = |shard: &mut Shard, cx: &mut Cx<'_>| {
                 shard.observed(&id, ChangeCause::Subscription, |shard| {
-                    shard.looked_up(&id, found.clone(), cx)
+                    shard.patterns_resolved(&id, found.clone(), cx)
                 });
             };
-            while this.with_id(&id, tell).err() == Some(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
+            while this.with_id(&id, deliver).err() == Some(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
                 tokio::time::sleep(BUSY_RETRY_BACKOFF).await;
             }
         });
@@ -209,8 +216,8 @@ impl GroupCoordinator {
 
     /// OffsetFetch of one group. With `topics` `None`, it returns all committed offsets of the group.
     ///
-    /// It shows only offsets that the log has committed. With `require_stable` it also waits for
-    /// the group's own writes that are in progress, but not longer than the writer itself waits.
+    /// Only offsets below the high watermark are returned. With `require_stable`, it first waits for the
+    /// group's pending writes, but no longer than their commit timeout.
     pub fn fetch(
         &self,
         group_id: &str,
@@ -223,11 +230,15 @@ impl GroupCoordinator {
             let (fetched, wait) = shard.fetch(asked, token, cx.now);
             (fetched, (wait == Wait::Yes).then_some(token))
         });
+
         let (fetched, parked) = match called {
             Err(error) => return Reply::ready(Err(error)),
             Ok((fetched, None)) => return Reply::ready(Ok(fetched.in_time)),
             Ok((fetched, Some(parked))) => (fetched, parked),
         };
+
+        // After a timeout, fall back to the offsets from before the pending writes, if those are known to be
+        // committed.
         parked.map(move |response| match response {
             ShardResponse::Done(Ok(())) => Ok(fetched.in_time),
             ShardResponse::Done(Err(ErrorCode::REQUEST_TIMED_OUT)) => {
@@ -298,7 +309,8 @@ impl GroupCoordinator {
 }
 
 impl GroupCoordinator {
-    /// A heartbeat of a newer protocol. The response comes when the records of the group are committed.
+    /// A heartbeat of a consumer, share or streams group. The response waits until the group's records are
+    /// committed.
     fn member_heartbeat<T: Send + 'static>(
         &self,
         group_id: &str,
@@ -323,7 +335,7 @@ impl GroupCoordinator {
             .map_err(|message| (ErrorCode::GROUP_ID_NOT_FOUND, Some(message)))
     }
 
-    /// Like [`Self::after_commit`], for a call that returns the errors of the log unmapped.
+    /// Like [`Self::after_commit`], but also maps the call's errors with [`write_error`].
     fn written<T: Send + 'static>(
         &self,
         partition: i32,
@@ -332,7 +344,8 @@ impl GroupCoordinator {
         self.after_commit(partition, |shard, token, cx| call(shard, token, cx).map_err(write_error))
     }
 
-    /// Runs `call` on a shard. If the call says so, its result waits for the high watermark.
+    /// Runs `call` on a shard. If it returns [`Wait::Yes`], its result is held back until the write is
+    /// committed.
     fn after_commit<T: Send + 'static, E: From<ErrorCode> + Send + 'static>(
         &self,
         partition: i32,
@@ -343,6 +356,7 @@ impl GroupCoordinator {
             Ok((value, wait)) => (Ok(value), (wait == Wait::Yes).then_some(token)),
             Err(error) => (Err(error), None),
         });
+
         match called {
             Err(error) => Reply::ready(Err(error.into())),
             Ok((result, None)) => Reply::ready(result),
@@ -355,7 +369,7 @@ impl GroupCoordinator {
 }
 
 impl ShardResponse {
-    /// The error code for a response of an unexpected kind.
+    /// The error in this response, or UNKNOWN_SERVER_ERROR if it has none.
     fn error(&self) -> ErrorCode {
         match self {
             ShardResponse::Done(Err(error)) => *error,

@@ -1,15 +1,18 @@
 //! Limits the memory for what members store in their groups: subscriptions, assignments and topologies.
 //!
-//! This memory is in use as long as the member stays in its group. So it has its own limit, apart from that for requests.
+//! This memory stays in use for as long as the member is in its group, so its limit is separate from the one
+//! for requests.
 //!
-//! No single key identifies a client: many share a principal and a host, and a client chooses its id freely. So a member's
-//! bytes are charged to several accounts, from its group up to its principal, each with the same rule: **an account may use
-//! at most a fixed multiple of the memory that is still free**. The largest user is refused first, and always leaves room
-//! for the others. Two parts of the limit are reserved for small members, under the same rule.
+//! No single key identifies a client: many share a principal and a host, and a client chooses its id freely.
+//! A member's bytes are therefore charged to several accounts, from its group up to its principal, each with
+//! the same rule: **an account may use at most a fixed multiple of the memory that is still free**. The
+//! largest user is refused first, and always leaves room for the others. Two pools are reserved for small
+//! members, under the same rule.
 //!
 //! Invariants:
 //! - The charges never exceed the limit.
-//! - A member that needs no more than it has is never refused. So a group that has used up its share can still rebalance.
+//! - A member that needs no more than its current charge is never refused, so a group that has used up its
+//!   share can still rebalance.
 
 #[cfg(test)]
 mod tests;
@@ -24,27 +27,28 @@ use crate::runtime::shrink;
 
 use super::ClientContext;
 
-/// The parts of the limit, in the order in which they are tried: (largest charge accepted, size in eighths of the limit).
-const PARTS: [(usize, usize); 3] = [(usize::MAX, 6), (128 << 10, 1), (8 << 10, 1)];
+/// The pools that make up the limit, in the order in which they are tried: (largest charge accepted, size in
+/// eighths of the limit).
+const POOLS: [(usize, usize); 3] = [(usize::MAX, 6), (128 << 10, 1), (8 << 10, 1)];
 /// The multiple of the free memory that each account may use: group, connection, client id on a host, host of a principal,
 /// and principal. With 3, an account gets three quarters of what the others leave. Wider accounts get larger factors.
 const FACTORS: [usize; 5] = [3, 3, 7, 15, 31];
 
-/// The minimum factor for a group's assignment or topology. So new members are refused first, and those that have joined
-/// can still get their assignment.
+/// The minimum factor for a group's assignment or topology. New members are thus refused first, while those
+/// that have joined can still get their assignment.
 const WHOLE_GROUP_FACTOR: usize = 7;
 
-/// The accounts of a charge, in the order of [`FACTORS`]. They are hashes with a secret key.
+/// The accounts of a charge, in the order of [`FACTORS`]. Each is a hash with a random key.
 type Accounts = [u64; FACTORS.len()];
 
-/// The use of the limit by the members of all groups.
+/// Tracks the memory that the members of all groups use.
 pub(super) struct MemberMemory {
     hasher: RandomState,
-    parts: Mutex<[Part; PARTS.len()]>,
+    pools: Mutex<[Pool; POOLS.len()]>,
 }
 
-/// One part of the limit.
-struct Part {
+/// One pool of the limit.
+struct Pool {
     largest: usize,
     free: usize,
     /// The bytes of each account that has any.
@@ -55,18 +59,22 @@ struct Part {
 pub(super) struct Charge {
     memory: Arc<MemberMemory>,
     bytes: usize,
-    part: usize,
+    pool: usize,
     accounts: Accounts,
 }
 
-impl Part {
-    fn has_room(&self, accounts: &Accounts, bytes: usize, least_factor: usize) -> bool {
-        let Some(left) = self.free.checked_sub(bytes).filter(|_| bytes <= self.largest) else { return false };
+impl Pool {
+    fn has_room(&self, accounts: &Accounts, bytes: usize, min_factor: usize) -> bool {
+        if bytes > self.largest {
+            return false;
+        }
+        let Some(left) = self.free.checked_sub(bytes) else { return false };
+
         let held = |account| self.held.get(account).copied().unwrap_or(0);
         accounts
             .iter()
             .zip(FACTORS)
-            .all(|(account, factor)| held(account) + bytes <= left.saturating_mul(factor.max(least_factor)))
+            .all(|(account, factor)| held(account) + bytes <= left.saturating_mul(factor.max(min_factor)))
     }
 
     fn take(&mut self, accounts: &Accounts, bytes: usize) {
@@ -76,7 +84,7 @@ impl Part {
         }
     }
 
-    fn give_back(&mut self, accounts: &Accounts, bytes: usize) {
+    fn release(&mut self, accounts: &Accounts, bytes: usize) {
         self.free += bytes;
         for account in accounts {
             match self.held.get_mut(account) {
@@ -90,14 +98,14 @@ impl Part {
 
 impl MemberMemory {
     pub(super) fn new(limit: usize) -> Arc<Self> {
-        let parts =
-            PARTS.map(|(largest, eighths)| Part { largest, free: limit / 8 * eighths, held: HashMap::new() });
-        Arc::new(Self { hasher: RandomState::new(), parts: Mutex::new(parts) })
+        let pools =
+            POOLS.map(|(largest, eighths)| Pool { largest, free: limit / 8 * eighths, held: HashMap::new() });
+        Arc::new(Self { hasher: RandomState::new(), pools: Mutex::new(pools) })
     }
 
-    /// A charge of no bytes.
+    /// An empty charge.
     pub(super) fn nothing(self: &Arc<Self>) -> Charge {
-        Charge { memory: self.clone(), bytes: 0, part: 0, accounts: Accounts::default() }
+        Charge { memory: self.clone(), bytes: 0, pool: 0, accounts: Accounts::default() }
     }
 
     fn accounts(&self, group: &str, client: ClientContext<'_>) -> Accounts {
@@ -113,8 +121,8 @@ impl MemberMemory {
 }
 
 impl Charge {
-    /// Makes this a charge of at least `bytes`. If it grows, `client` pays for all of it. Returns false, and changes nothing,
-    /// if the client or the group has its share already.
+    /// Raises the charge to at least `bytes`. If it grows, all of it moves to `client`'s accounts. Returns
+    /// false and changes nothing if the client or the group has used up its share.
     pub(super) fn raise(&mut self, bytes: usize, group: &str, client: ClientContext<'_>) -> bool {
         self.raise_with(0, bytes, group, client)
     }
@@ -131,7 +139,7 @@ impl Charge {
 
     fn raise_with(
         &mut self,
-        least_factor: usize,
+        min_factor: usize,
         bytes: usize,
         group: &str,
         client: ClientContext<'_>,
@@ -139,15 +147,21 @@ impl Charge {
         if bytes <= self.bytes {
             return true;
         }
+
+        // Release the old charge first, so that it does not count against the new one.
         let accounts = self.memory.accounts(group, client);
-        let mut parts = self.memory.parts.lock();
-        parts[self.part].give_back(&self.accounts, self.bytes);
-        let found = parts.iter().position(|part| part.has_room(&accounts, bytes, least_factor));
-        if let Some(part) = found {
-            (self.bytes, self.part, self.accounts) = (bytes, part, accounts);
+        let mut pools = self.memory.pools.lock();
+        pools[self.pool].release(&self.accounts, self.bytes);
+        let found = pools.iter().position(|pool| pool.has_room(&accounts, bytes, min_factor));
+        if let Some(pool) = found {
+            self.bytes = bytes;
+            self.pool = pool;
+            self.accounts = accounts;
         }
+
+        // Take the new charge, or restore the old one if no pool had room.
         if self.bytes > 0 {
-            parts[self.part].take(&self.accounts, self.bytes);
+            pools[self.pool].take(&self.accounts, self.bytes);
         }
         found.is_some()
     }
@@ -155,6 +169,6 @@ impl Charge {
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        self.memory.parts.lock()[self.part].give_back(&self.accounts, self.bytes);
+        self.memory.pools.lock()[self.pool].release(&self.accounts, self.bytes);
     }
 }

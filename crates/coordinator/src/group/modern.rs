@@ -18,13 +18,13 @@ pub(super) const STATIC_LEAVE_EPOCH: i32 = -2;
 
 /// A group whose members get their assignment from the coordinator.
 pub(in crate::group) trait ModernGroup {
-    /// What a group remembers without a record.
+    /// State that is kept only in memory.
     type SoftState;
 
     /// Creates a group without members. It exists once it has a record.
     fn new(id: Arc<str>) -> Self;
 
-    /// The id of the group of this kind that has the record. `None` if it is another record.
+    /// The group id in a record. `None` if the record does not belong to this type of group.
     fn id_in(record: &OffsetsRecord) -> Option<&str>;
 
     /// Whether the group has this member.
@@ -42,8 +42,8 @@ pub(in crate::group) trait ModernGroup {
     /// Applies a record of this group that is in the log.
     fn apply(&mut self, record: OffsetsRecord) -> Applied;
 
-    /// Keeps what a change has found out. The records of the change are written and applied. Returns whether this may change
-    /// the state that administrators see.
+    /// Stores the soft state of a change whose records have been applied. Returns whether the state in
+    /// ListGroups may have changed.
     fn note(&mut self, soft: Self::SoftState) -> bool;
 
     /// Whether the assignment depends on any of these topics.
@@ -60,7 +60,7 @@ pub(crate) enum Applied {
     IsGone,
 }
 
-/// What a group sees of the world when something happens.
+/// The context of an event in a group: the time, the metadata and the settings.
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a, Settings> {
     pub(crate) now: Now,
@@ -73,13 +73,15 @@ pub(crate) struct View<'a, Settings> {
 }
 
 impl<Settings> View<'_, Settings> {
-    /// Whether a group may assign now, if it has last done so at `assigned_ms`. Until then, its members keep their targets.
+    /// Whether the assignment interval has passed since the last assignment, at `assigned_ms`. Until then,
+    /// members keep their target assignments.
     pub(super) fn may_assign(&self, assigned_ms: Option<i64>, interval_ms: i32) -> bool {
         assigned_ms.is_none_or(|at| self.now.ticks_ms - at >= i64::from(interval_ms))
     }
 }
 
-/// The result of an event in a share group or streams group. The shard writes the records first, and then does the rest.
+/// The result of an event in a share group or streams group. The shard writes the records before it acts on
+/// the other fields.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Change<T, SoftState> {
     pub(crate) records: Vec<OffsetsRecord>,
@@ -88,7 +90,7 @@ pub(crate) struct Change<T, SoftState> {
     pub(crate) answer: T,
 }
 
-/// The state of a member on the way to its target assignment, of partitions or of tasks.
+/// A member's progress towards its target assignment of partitions or tasks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Reconciliation {
     /// The member has the whole assignment of its epoch.
@@ -103,7 +105,8 @@ pub(crate) enum Reconciliation {
 }
 
 impl Reconciliation {
-    /// The number in a record. The states are numbered from `first`: 0 in consumer groups, and 1 in streams groups.
+    /// The code of this state in a record. Codes start at `first`: 0 in consumer groups, and 1 in streams
+    /// groups.
     pub(super) fn code(self, first: i8) -> i8 {
         if self == Self::Unknown { i8::MAX } else { first + self as i8 }
     }
@@ -126,7 +129,7 @@ pub(crate) struct Alarm {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum When {
     In(i32),
-    /// If the timer is running, it goes on.
+    /// Like `In`, but a running timer keeps its deadline.
     InUnlessSet(i32),
     Never,
 }
@@ -134,13 +137,13 @@ pub(crate) enum When {
 /// A timer of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum MemberTimer {
-    /// The member has been silent for too long.
+    /// The session timeout.
     Session,
-    /// The member has not given up its partitions in time.
+    /// The time limit for revoking partitions.
     Rebalance,
-    /// A classic member has not joined again in time.
+    /// The time limit for a classic member to rejoin.
     Join,
-    /// A classic member has not fetched its assignment in time.
+    /// The time limit for a classic member to send SyncGroup.
     Sync,
 }
 
@@ -149,7 +152,7 @@ pub(crate) enum MemberTimer {
 pub struct Refused {
     /// The error code.
     pub error: ErrorCode,
-    /// The reason. Empty if the code says everything.
+    /// The error message. Empty if the code needs no explanation.
     pub message: String,
 }
 

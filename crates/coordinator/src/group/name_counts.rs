@@ -1,6 +1,6 @@
-//! How many members of a group name each topic, pattern or protocol. The numbers change as members come and go.
+//! Reference counts for the topics, patterns or protocols that a group's members use.
 //!
-//! Invariant: no number is 0.
+//! Invariant: no count is 0.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -26,7 +26,7 @@ impl NameCounts {
         }
     }
 
-    /// Takes back what [`NameCounts::add`] has counted.
+    /// Reverses [`NameCounts::add`].
     pub(super) fn remove<'a>(&mut self, names: impl IntoIterator<Item = &'a Arc<str>>) {
         for name in names {
             match self.0.get_mut(name) {
@@ -36,7 +36,7 @@ impl NameCounts {
         }
     }
 
-    /// Whether several members have the name. So it stays when one of them goes.
+    /// Whether several members use the name, so that it remains when one of them leaves.
     pub(super) fn is_shared(&self, name: &str) -> bool {
         self.0.get(name).is_some_and(|members| *members > 1)
     }

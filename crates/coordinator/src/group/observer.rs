@@ -32,7 +32,7 @@ pub enum ChangeCause<'a> {
     SessionTimeout,
     /// A member has not rejoined, synced or revoked its partitions in time.
     RebalanceTimeout,
-    /// A heartbeat or a regular expression has brought a new subscription, or new topic metadata.
+    /// A heartbeat or a resolved pattern has changed the subscribed topics or their metadata.
     Subscription,
     /// The write of a classic group's assignment. It starts a rebalance if it fails.
     AssignmentWrite,

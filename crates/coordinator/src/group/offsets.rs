@@ -1,8 +1,8 @@
 //! The offsets of all groups of one shard: committed offsets, and offsets in open transactions.
 //!
 //! Invariants:
-//! - There is no entry for a group, a topic or a producer without an offset.
-//! - `readers` has a group under a topic exactly if the group has a committed or pending offset for it.
+//! - The maps have no empty entries for a group, a topic or a producer.
+//! - `readers` lists a group under a topic if and only if the group has a committed or pending offset for it.
 //! - The offsets of a transaction are invisible until its marker.
 //! - If a transaction and a plain commit both wrote an offset for a partition, the later
 //!   record in the log wins, not the later marker. Compaction keeps the same record.
@@ -29,7 +29,7 @@ pub(super) struct CommittedOffset {
     pub(super) expire_ms: Option<i64>,
     /// The offset of this record in the log.
     pub(super) record_offset: i64,
-    /// The id of the topic. Nil if the record has none, until the shard has found it out.
+    /// The id of the topic. If the record has none, it is nil until the shard fills it in.
     pub(super) topic_id: Uuid,
 }
 
@@ -38,7 +38,7 @@ pub(super) type GroupOffsets = BTreeMap<Arc<str>, BTreeMap<i32, CommittedOffset>
 
 type ByGroup = HashMap<Arc<str>, GroupOffsets>;
 
-/// An offset of a committed transaction that a later record has replaced.
+/// An offset from a committed transaction that was superseded by a later record.
 #[derive(Debug, PartialEq)]
 pub(super) struct Replaced {
     pub(super) group: Arc<str>,
@@ -118,13 +118,15 @@ impl Offsets {
                     .for_each(|(partition, offset)| visit(group, *partition, offset));
             };
             visit_in(&mut self.committed);
+
+            // Then visit the group's offsets in each open transaction.
             for producer in self.open.get(group).into_iter().flatten() {
                 self.pending.get_mut(producer).into_iter().for_each(&mut visit_in);
             }
         }
     }
 
-    /// Frees the room of groups that have gone. Returns whether most have.
+    /// Shrinks the maps if most groups have been removed, and returns whether it did.
     pub(super) fn shrink(&mut self) -> bool {
         shrink(&mut self.open);
         shrink(&mut self.committed)
@@ -174,7 +176,7 @@ impl Offsets {
     pub(super) fn remove(&mut self, group: &str, topic: &str, partition: i32) -> Option<CommittedOffset> {
         let before = take(&mut self.committed, group, topic, partition);
         self.remove_pending(group, topic, partition);
-        self.check_reader(group, topic);
+        self.remove_reader_if_unused(group, topic);
         before
     }
 
@@ -189,16 +191,17 @@ impl Offsets {
             }
             still_open
         });
+
         if producers.is_empty() {
             self.open.remove(group);
         }
     }
 
-    /// Applies the marker of a transaction. Its offsets become visible, or are dropped. Returns the offsets that a later
-    /// plain commit has replaced.
+    /// Applies a transaction marker: the pending offsets become visible or are dropped. Returns those that a
+    /// later non-transactional commit has superseded.
     ///
-    /// Records from `end_offset` on follow the marker in the log. They belong to the producer's next transaction, which
-    /// can begin before a repeated marker is committed.
+    /// Records at or after `end_offset` follow the marker in the log. They belong to the producer's next
+    /// transaction, which can begin before a duplicate marker is committed.
     pub(super) fn end_transaction(
         &mut self,
         producer_id: i64,
@@ -214,8 +217,10 @@ impl Offsets {
                     self.open.remove(&group);
                 }
             }
+
             for (topic, partitions) in topics {
                 for (partition, offset) in partitions {
+                    // This offset belongs to the producer's next transaction, so it stays pending.
                     if offset.record_offset >= end_offset {
                         self.commit_pending(producer_id, &group, &topic, partition, offset);
                         continue;
@@ -223,6 +228,8 @@ impl Offsets {
                     if !commit {
                         continue;
                     }
+
+                    // The later record in the log wins.
                     let before = self.get(&group, &topic, partition);
                     if before.is_none_or(|before| before.record_offset < offset.record_offset) {
                         put(&mut self.committed, &group, &topic, partition, offset);
@@ -235,7 +242,7 @@ impl Offsets {
                         });
                     }
                 }
-                self.check_reader(&group, &topic);
+                self.remove_reader_if_unused(&group, &topic);
             }
         }
         replaced
@@ -248,8 +255,8 @@ impl Offsets {
         }
     }
 
-    /// Takes a group from the readers of a topic if its last offset for it has gone.
-    fn check_reader(&mut self, group: &str, topic: &str) {
+    /// Removes a group from a topic's readers if it has no offsets for the topic left.
+    fn remove_reader_if_unused(&mut self, group: &str, topic: &str) {
         let has_offsets = |topics: &GroupOffsets| topics.contains_key(topic);
         if self.committed.get(group).is_some_and(has_offsets) || self.pending_of(group).any(has_offsets) {
             return;
@@ -279,6 +286,7 @@ fn put(
     partition: i32,
     offset: CommittedOffset,
 ) -> Option<CommittedOffset> {
+    // Look up by reference first, so that the keys are cloned or allocated only for a new entry.
     let topics = match groups.get_mut(group) {
         Some(topics) => topics,
         None => groups.entry(group.clone()).or_default(),
@@ -296,6 +304,7 @@ fn take(groups: &mut ByGroup, group: &str, topic: &str, partition: i32) -> Optio
     let topics = groups.get_mut(group)?;
     let partitions = topics.get_mut(topic)?;
     let before = partitions.remove(&partition);
+
     if partitions.is_empty() {
         topics.remove(topic);
     }
@@ -322,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn transactions_show_at_their_marker() {
+    fn transactional_offsets_become_visible_only_on_commit() {
         let (mut offsets, group) = (Offsets::default(), Arc::from("g"));
         offsets.commit_pending(7, &group, "t", 0, offset(5, 10));
         assert!(offsets.has_pending("g", "t", 0) && !offsets.has_pending("g", "t", 1));
@@ -346,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn removal_leaves_nothing_behind() {
+    fn removing_all_offsets_leaves_no_empty_entries() {
         let (mut offsets, group) = (Offsets::default(), Arc::from("g"));
         offsets.commit(&group, "t", 0, offset(1, 1));
         offsets.commit_pending(7, &group, "t", 0, offset(5, 10));

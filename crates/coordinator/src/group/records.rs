@@ -13,10 +13,10 @@ use super::offsets::CommittedOffset;
 /// The oldest version of an offset's value that has the id of its topic.
 pub(super) const VERSION_WITH_TOPIC_ID: i16 = 4;
 
-/// Adds the records of a committed offset, in versions up to `newest`.
+/// Adds the records for a committed offset to `entries`, using value versions up to `newest`.
 ///
-/// No version has both a time of expiry and a topic id. So such an offset gets two records: the first has the id, and the
-/// second is the one that counts for every reader, and that compaction keeps.
+/// No version has both an expiry timestamp and a topic id, so an offset with both gets two records. The first
+/// carries the id. The second is the one that takes effect, and that compaction keeps.
 pub(super) fn offset(
     (group, topic, partition): (&str, &str, i32),
     committed: &CommittedOffset,
@@ -35,6 +35,7 @@ pub(super) fn offset(
         let record = OffsetsRecord::OffsetCommit(offset_key(group, topic, partition), Some(value));
         entry_in(record.value_version().min(newest), &record).map(|entry| entries.push(entry))
     };
+
     if committed.expire_ms.is_some() && newest >= VERSION_WITH_TOPIC_ID && !committed.topic_id.is_nil() {
         add(None)?;
     }
@@ -56,18 +57,20 @@ pub(super) fn group_tombstone(group: &str) -> Result<Entry, ErrorCode> {
     entry(&OffsetsRecord::Group(GroupMetadataKey { group: group.to_owned() }, None))
 }
 
-/// Reads the committed offset from its record. `before` is the offset that it replaces, which may be the first of its
-/// two records ([`offset`]).
+/// Decodes a committed offset. `before` is the offset that it replaces, which may be the first of its two
+/// records ([`offset`]).
 pub(super) fn read_offset(
     value: OffsetCommitValue,
     record_offset: i64,
     before: Option<&CommittedOffset>,
 ) -> CommittedOffset {
+    // If the previous record is the first half of this commit, it supplies the topic id.
     let first = before.filter(|before| {
         value.topic_id.is_nil()
             && (before.record_offset + 1, before.offset, before.commit_ms)
                 == (record_offset, value.offset, value.commit_timestamp)
     });
+
     CommittedOffset {
         offset: value.offset,
         leader_epoch: value.leader_epoch,

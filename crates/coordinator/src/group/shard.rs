@@ -1,14 +1,14 @@
 //! The groups and offsets of one partition of `__consumer_offsets`.
 //!
-//! The code is pure except for the log: time is an argument, a [`Token`]
-//! stands for a parked request, and responses come out through [`Cx`].
+//! Apart from appending to the log, the code is pure: time is an argument, a [`Token`] stands for a parked
+//! request, and responses are returned through [`Cx`].
 //!
 //! Invariants:
 //! - The state in memory matches the log's records up to `end_offset`.
-//! - A response that depends on a record leaves only when `high_watermark`
-//!   has passed the record, or with an error after the commit timeout.
+//! - A response that depends on a record is sent only once `high_watermark` has passed the record, or as an
+//!   error after the commit timeout.
 //! - A read never waits for another group.
-//! - A group exists if it has offsets.
+//! - Every group that has offsets exists.
 
 mod classic_groups;
 mod clock_advances;
@@ -60,15 +60,15 @@ use super::streams::StreamsGroup;
 use super::uncommitted::{Uncommitted, Written};
 use super::{GroupConfig, Groups, records};
 use topic_ids::WithoutId;
-use transactions::Ending;
+use transactions::PendingMarker;
 
 /// The response to a parked request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ShardResponse {
     Join(JoinReply),
     Sync(SyncReply),
-    /// The records that the request depends on are committed, or the write failed or
-    /// took too long. The error is that of the append, before [`write_error`] maps it.
+    /// The records that the request depends on are committed, or the write failed or timed out. The error has
+    /// not been mapped by [`write_error`] yet.
     Done(Result<(), ErrorCode>),
 }
 
@@ -81,7 +81,7 @@ impl From<ErrorCode> for ShardResponse {
 /// The context of one call to a shard.
 pub(super) type Cx<'a> = runtime::Cx<'a, ShardResponse>;
 
-/// Whether the response to a token comes later.
+/// Whether the request was parked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wait {
     No,
@@ -91,22 +91,25 @@ pub(super) enum Wait {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum ShardTimer {
     Group(Arc<str>, Timer),
-    /// A timer of a member of a newer protocol: the group, and the member.
+    /// A member's timer in a consumer, share or streams group: the group id and the member id.
     Member(Arc<str>, Arc<str>, MemberTimer),
-    /// The deadline for something that waits for the high watermark.
+    /// The commit timeout of a [`Deferred`].
     Deferred(DeferredId),
-    /// The next search for expired offsets.
+    /// The next check for expired offsets.
     Retention,
 }
 
-/// The awaited high watermark, and a unique number.
+/// The high watermark to wait for, and a unique number.
 type DeferredId = (i64, u64);
 
 /// Work that waits for the high watermark.
 #[derive(Debug)]
 enum Deferred {
+    /// Report the outcome of a write to a classic group.
     Group(Arc<str>, AfterWrite),
+    /// Send [`ShardResponse::Done`].
     Answer(Token),
+    /// Send this response, or an error if the write times out.
     Response(Token, Box<ShardResponse>),
 }
 
@@ -122,20 +125,20 @@ pub struct Shard {
     presence: clock_advances::Presence,
     assigned_at: AssignedAt,
     offsets: Offsets,
-    /// The topics whose offsets may be those of a deleted topic. `None` means all, as after the load.
-    in_doubt: Option<BTreeSet<Arc<str>>>,
+    /// The topics to check for offsets that predate a deletion. `None` means all topics, as after a load.
+    topics_to_check: Option<BTreeSet<Arc<str>>>,
     without_id: WithoutId,
     /// The changes in `offsets` that can still be lost.
     uncommitted: Uncommitted,
-    /// Transactions whose markers are written and not committed yet.
-    ending: VecDeque<Ending>,
+    /// The transaction markers that are written but not committed yet.
+    pending_markers: VecDeque<PendingMarker>,
     timers: Timers<ShardTimer>,
     deferred: BTreeMap<DeferredId, Deferred>,
     next_deferred: u64,
     end_offset: i64,
     high_watermark: i64,
-    /// The end of the log when it was read. The shard does not know which of these records
-    /// the previous leader had committed, until the high watermark has passed this offset.
+    /// The log end offset at the time of the load. Until the high watermark reaches it, the shard does not
+    /// know which of the loaded records are committed.
     loaded_end: i64,
 }
 
@@ -152,7 +155,7 @@ impl runtime::Shard for Shard {
         let StoredRecord { key, value, offset: record_offset, producer_id } = record;
         match OffsetsRecord::decode(key, value)? {
             OffsetsRecord::OffsetCommit(key, Some(value)) => {
-                let group_id = self.existing_or_simple(&key.group);
+                let group_id = self.get_or_create_simple_group(&key.group);
                 let before = self.offsets.get(&group_id, &key.topic, key.partition);
                 let offset = records::read_offset(value, record_offset, before);
                 match producer_id {
@@ -173,32 +176,38 @@ impl runtime::Shard for Shard {
     }
 
     fn loaded(&mut self, end_offset: i64, high_watermark: i64, cx: &mut Cx<'_>) {
-        (self.end_offset, self.loaded_end) = (end_offset, end_offset);
+        self.end_offset = end_offset;
+        self.loaded_end = end_offset;
         self.high_watermark = high_watermark;
+
+        // Give the members of all groups a new session, in which they can find this coordinator.
         let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
         for id in ids {
             self.with_group(&id, cx, |group, now, settings, out| group.loaded(now, settings, out));
         }
         self.start_sessions(cx.now);
+
         self.assignments_loaded();
         self.expire_aged_soon(cx);
         self.arm_retention(cx.now);
     }
 
     fn note_deleted(&mut self, topics: &DeletedTopics) {
-        if let Some(in_doubt) = &mut self.in_doubt {
-            in_doubt.extend(topics.names.iter().filter(|name| self.offsets.has_topic(name)).cloned());
+        if let Some(topics_to_check) = &mut self.topics_to_check {
+            topics_to_check.extend(topics.names.iter().filter(|name| self.offsets.has_topic(name)).cloned());
         }
     }
 
     fn drop_deleted_topics(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
-        self.drop_lost_offsets(cx)?;
+        self.drop_stale_offsets(cx)?;
         self.write_topic_ids(cx)
     }
 
     fn shrink(&mut self) -> bool {
         self.timers.shrink();
         self.charges.shrink();
+
+        // `|` does not short-circuit, so every map gets shrunk.
         self.groups.shrink()
             | self.consumers.shrink()
             | self.shares.shrink()
@@ -218,6 +227,7 @@ impl runtime::Shard for Shard {
                 }
             }
         }
+
         for deferred in self.deferred.into_values() {
             if let Deferred::Answer(token) | Deferred::Response(token, _) = deferred {
                 responses.push((token, ShardResponse::Done(Err(error))));
@@ -231,12 +241,16 @@ impl runtime::Shard for Shard {
 
     fn settle(&mut self, high_watermark: i64, cx: &mut Cx<'_>) {
         self.high_watermark = self.high_watermark.max(high_watermark);
-        // The removal of a member takes long in a large group, and many sessions may end together. The runtime comes back
-        // for the other timers, and requests get the lock in between.
+
+        // Fire at most one member timer per call. Removing a member from a large group is slow, and many
+        // sessions may expire together. The runtime calls again for the remaining timers, and requests get
+        // the lock in between.
         let mut has_removed = false;
         loop {
             self.uncommitted.forget_below(self.high_watermark);
-            self.end_transactions();
+            self.apply_committed_markers();
+
+            // Committed writes come before timers, so that they do not time out.
             if let Some(first) = self.deferred.first_entry()
                 && first.key().0 <= self.high_watermark
             {
@@ -244,6 +258,7 @@ impl runtime::Shard for Shard {
                 self.timers.cancel(&ShardTimer::Deferred(id));
                 self.complete(deferred, Ok(()), cx);
             } else if !has_removed && let Some(timer) = self.timers.pop_due(cx.now.ticks_ms) {
+                // The control API can hold sessions, which postpones the timer.
                 if let Some(spared_ms) = self.spared_ms(&timer) {
                     self.timers.set(timer, cx.now.ticks_ms + spared_ms);
                     continue;
@@ -274,10 +289,10 @@ impl Shard {
             charges: Charges::new(memory),
             assigned_at: AssignedAt::default(),
             offsets: Offsets::default(),
-            in_doubt: None,
+            topics_to_check: None,
             without_id: WithoutId::new(),
             uncommitted: Uncommitted::default(),
-            ending: VecDeque::new(),
+            pending_markers: VecDeque::new(),
             timers: Timers::default(),
             deferred: BTreeMap::new(),
             next_deferred: 0,
@@ -287,7 +302,7 @@ impl Shard {
         }
     }
 
-    /// Applies a record of a group that is in the log.
+    /// Applies a group record that is in the log.
     fn apply(&mut self, record: OffsetsRecord) {
         match record {
             OffsetsRecord::Group(key, Some(value)) => {
@@ -303,7 +318,8 @@ impl Shard {
                 } else {
                     self.consumers.apply(other)
                 };
-                // The group was known for its offsets.
+
+                // The new group replaces any simple group that held offsets under this id.
                 if let Some(id) = created {
                     self.groups.remove(&id);
                 }
@@ -346,6 +362,7 @@ impl Shard {
         }
     }
 
+    /// Finishes deferred work once its write has committed or timed out.
     fn complete(&mut self, deferred: Deferred, outcome: Result<(), ErrorCode>, cx: &mut Cx<'_>) {
         match deferred {
             Deferred::Answer(token) => cx.responses.push((token, ShardResponse::Done(outcome))),
@@ -364,7 +381,7 @@ impl Shard {
         }
     }
 
-    /// Passes an event to a group and runs its effects. The group may no longer exist.
+    /// Passes an event to a classic group and runs its effects. `None` if the group does not exist.
     fn with_group<R>(
         &mut self,
         id: &str,
@@ -372,15 +389,19 @@ impl Shard {
         event: impl FnOnce(&mut ClassicGroup, Now, &Settings, &mut Vec<Effect>) -> R,
     ) -> Option<R> {
         let id = &self.groups.get_key_value(id)?.0.clone();
+
         let settings = self.settings();
         let mut effects = Vec::new();
         let (before, result) =
             self.groups.change(id, |group| (group.state(), event(group, cx.now, &settings, &mut effects)))?;
+
         if !effects.is_empty() {
-            self.run(id, effects, cx);
+            self.run_effects(id, effects, cx);
         }
+
         if let Some(group) = self.groups.get(id).filter(|group| group.state() != before) {
-            let (from, to) = (before.name(), group.state().name());
+            let from = before.name();
+            let to = group.state().name();
             tracing::debug!(
                 target: "minikafka_broker::group::shard",
                 group = &**id,
@@ -393,7 +414,8 @@ impl Shard {
         Some(result)
     }
 
-    fn run(&mut self, id: &Arc<str>, effects: Vec<Effect>, cx: &mut Cx<'_>) {
+    /// Runs the effects of a classic group in order, including any that they cause in turn.
+    fn run_effects(&mut self, id: &Arc<str>, effects: Vec<Effect>, cx: &mut Cx<'_>) {
         let mut queue = VecDeque::from(effects);
         while let Some(effect) = queue.pop_front() {
             match effect {
@@ -417,6 +439,8 @@ impl Shard {
                         Ok(_) => Ok(()),
                         Err(error) => Err(write_error(error)),
                     };
+
+                    // The write has already committed or failed, so the group gets the outcome at once.
                     let settings = self.settings();
                     let mut more = Vec::new();
                     self.groups
@@ -448,7 +472,7 @@ impl Shard {
         self.high_watermark = self.high_watermark.max(appended.high_watermark);
     }
 
-    /// Parks `what` until the write is committed, or until its deadline.
+    /// Defers `what` until the write is committed or its deadline passes.
     fn defer(&mut self, what: Deferred, written: Written) {
         let id = (written.end_offset, self.next_deferred);
         self.next_deferred += 1;
@@ -456,12 +480,13 @@ impl Shard {
         self.deferred.insert(id, what);
     }
 
-    /// The last write, made at `now`.
+    /// The position and the deadline of the latest write, assuming that it was made at `now`.
     fn written(&self, now: Now) -> Written {
         Written { end_offset: self.end_offset, deadline_ms: now.ticks_ms + self.config.commit_timeout_ms }
     }
 
-    /// Sends [`ShardResponse::Done`] to `token` when the last write is committed. `Wait::No` if it is committed already.
+    /// Parks a request until the latest write is committed, then sends it [`ShardResponse::Done`]. Returns
+    /// `Wait::No` if the write is already committed.
     fn wait_committed(&mut self, token: Token, cx: &Cx<'_>) -> Wait {
         self.wait_for_write(None, token, cx.now)
     }
@@ -473,9 +498,9 @@ impl Shard {
         }
     }
 
-    /// The id of a group as the maps hold it. If the group does not
-    /// exist, this creates a simple group, which has only offsets.
-    fn existing_or_simple(&mut self, group_id: &str) -> Arc<str> {
+    /// Returns the shared copy of a group's id. If the group does not exist, creates a simple group, which
+    /// only holds offsets.
+    fn get_or_create_simple_group(&mut self, group_id: &str) -> Arc<str> {
         if let Some((id, _)) = self.groups.get_key_value(group_id) {
             return id.clone();
         }
@@ -488,6 +513,7 @@ impl Shard {
         if let Some((id, _)) = self.streams.get_key_value(group_id) {
             return id.clone();
         }
+
         let id: Arc<str> = group_id.into();
         self.groups.insert(id.clone(), ClassicGroup::new(Now::default()));
         id

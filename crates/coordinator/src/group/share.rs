@@ -1,14 +1,15 @@
 //! One share group (KIP-932): the state machine behind ShareGroupHeartbeat.
 //!
-//! The members of a share group read partitions together. So a member takes a new assignment at once, and nobody has to give
-//! up a partition before. The leader of a partition decides who gets which record (`broker::share`).
+//! The members of a share group consume partitions together, so a member takes a new assignment at once,
+//! without any revocation. The partition leader decides which member gets which record (`broker::share`).
 //!
-//! The code is pure. An event does not change the group: it returns a [`Change`] with the records to write. When they are
-//! written, the caller passes them to [`ShareGroup::apply`], as it does with those that it finds in the log.
+//! The code is pure. An event does not modify the group, but returns a [`Change`] with the records to write.
+//! Once they are written, the caller passes them to [`ShareGroup::apply`], just as it does when it replays
+//! the log.
 //!
 //! Invariants:
-//! - Members get only partitions whose state the share coordinator keeps ([`StatePartitions`]).
-//! - No epoch goes back. The assignment epoch is never above the group epoch.
+//! - Members get only partitions whose state the share coordinator has initialized ([`StatePartitions`]).
+//! - Epochs never decrease, and the assignment epoch never exceeds the group epoch.
 //! - A heartbeat that changes nothing writes no record.
 
 mod assignor;
@@ -36,26 +37,26 @@ pub(crate) use self::states::StatePartitions;
 pub(crate) struct ShareGroup {
     id: Arc<str>,
     epoch: i32,
-    /// The hash of the subscribed topics that belongs to `epoch`.
+    /// The hash of the subscribed topics as of `epoch`.
     metadata_hash: i64,
     assignment_epoch: i32,
     members: BTreeMap<Arc<str>, Member>,
-    /// The partitions that each member should have.
+    /// The target assignment of each member.
     targets: HashMap<Arc<str>, Partitions>,
-    /// The number of members that name each topic.
+    /// The number of members that subscribe to each topic.
     topics: NameCounts,
     states: StatePartitions,
     soft: SoftState,
 }
 
-/// What a group remembers without a record. A new coordinator finds it out again.
+/// State that is kept only in memory. A new coordinator rebuilds it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SoftState {
-    /// When this coordinator has last assigned for the group.
+    /// When this coordinator last computed a target assignment.
     assigned_ms: Option<i64>,
-    /// The offset of the metadata in which the group has last looked at its topics.
+    /// The metadata offset at which the group last checked its topics.
     checked_at: Option<i64>,
-    /// When the share coordinator was last asked for the state of new partitions.
+    /// When the share coordinator was last asked to initialize partitions.
     asked_ms: Option<i64>,
 }
 
@@ -63,14 +64,14 @@ pub(crate) struct SoftState {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Member {
     metadata: MemberMetadata,
-    /// The epoch of the group that the member has reached.
+    /// The member epoch.
     epoch: i32,
-    /// The epoch before. A member that did not get the last response still sends it.
+    /// The previous member epoch, which the member still sends if it missed the last response.
     previous_epoch: i32,
     assigned: Partitions,
 }
 
-/// What a member told of itself.
+/// The metadata that a member has sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct MemberMetadata {
     rack_id: Option<Arc<str>>,
@@ -135,7 +136,8 @@ impl ModernGroup for ShareGroup {
     fn apply(&mut self, record: OffsetsRecord) -> Applied {
         match record {
             OffsetsRecord::ShareGroup(_, Some(value)) => {
-                (self.epoch, self.metadata_hash) = (value.epoch, value.metadata_hash);
+                self.epoch = value.epoch;
+                self.metadata_hash = value.metadata_hash;
             }
             OffsetsRecord::ShareGroup(_, None) => return Applied::IsGone,
             OffsetsRecord::ShareGroupMember(key, Some(value)) => {
@@ -158,13 +160,15 @@ impl ModernGroup for ShareGroup {
             OffsetsRecord::ShareGroupTargetMember(key, None) => drop(self.targets.remove(&*key.member_id)),
             OffsetsRecord::ShareGroupCurrentMember(key, Some(value)) => {
                 let member = self.member_mut(&key.member_id);
-                (member.epoch, member.previous_epoch) = (value.member_epoch, value.previous_member_epoch);
+                member.epoch = value.member_epoch;
+                member.previous_epoch = value.previous_member_epoch;
                 member.assigned = Partitions::from_record(&value.assigned_partitions);
             }
             OffsetsRecord::ShareGroupStatePartitions(_, value) => {
                 self.states = value.map(StatePartitions::from_record).unwrap_or_default();
             }
-            // The tombstone of a member's assignment comes with the tombstone of the member.
+            // The tombstone of a current assignment needs no action, because the member's own tombstone
+            // follows it.
             _ => {}
         }
         Applied::Exists

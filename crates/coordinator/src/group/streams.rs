@@ -4,13 +4,14 @@
 //! partition that it reads. The coordinator creates the topics that the topology needs, and assigns the tasks. The epochs are
 //! those of consumer groups ([`super::consumer`]).
 //!
-//! The code is pure. An event does not change the group: it returns a [`Change`] with the records to write. When they are
-//! written, the caller passes them to [`StreamsGroup::apply`], as it does with those that it finds in the log.
+//! The code is pure. An event does not modify the group, but returns a [`Change`] with the records to write.
+//! Once they are written, the caller passes them to [`StreamsGroup::apply`], just as it does when it replays
+//! the log.
 //!
 //! Invariants:
 //! - At any time, at most one member runs a task. A process has each task at most once, as active or as standby task.
-//! - Nobody gets a task before all topics of the topology exist, with the right number of partitions.
-//! - No epoch goes back. The assignment epoch is never above the group epoch.
+//! - No task is assigned until all topics of the topology exist with the right partition counts.
+//! - Epochs never decrease, and the assignment epoch never exceeds the group epoch.
 //! - A heartbeat that changes nothing writes no record.
 
 mod assignor;
@@ -48,40 +49,41 @@ const STANDBY_REPLICAS: &str = "num.standby.replicas";
 pub(crate) struct StreamsGroup {
     id: Arc<str>,
     epoch: i32,
-    basis: AssignmentInputs,
+    inputs: AssignmentInputs,
     assignment_epoch: i32,
     topology: Option<Arc<StreamsGroupTopologyValue>>,
     members: BTreeMap<Arc<str>, Member>,
-    /// The tasks that each member should have.
+    /// The target assignment of each member.
     targets: HashMap<Arc<str>, Tasks>,
     soft: SoftState,
 }
 
-/// What an assignment depends on, beside the members. The epoch rises when it changes.
+/// The inputs of an assignment other than the members. Any change bumps the group epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct AssignmentInputs {
     /// The hash of the topics of the topology.
     metadata_hash: i64,
-    /// The epoch of the topology if all its topics are as they must be, otherwise -1.
+    /// The topology epoch if all its topics exist with the right partition counts, or else -1.
     validated_epoch: i32,
-    /// The number of standby tasks for each task with a state. `None` if a broker before 4.2 has written the record.
+    /// The number of standby replicas per stateful task. `None` if Kafka before 4.2 wrote the record.
     standby_replicas: Option<i32>,
 }
 
-/// What a group remembers without a record. A new coordinator finds it out again.
+/// State that is kept only in memory. A new coordinator rebuilds it.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct SoftState {
-    /// When this coordinator has last assigned for the group.
+    /// When this coordinator last computed a target assignment.
     assigned_ms: Option<i64>,
-    /// The offset of the metadata in which the group has last looked at its topics.
+    /// The metadata offset at which the group last checked its topics.
     checked_at: i64,
     configured: Option<Arc<Configured>>,
-    /// Rises when a process with an address for queries gets other tasks.
+    /// Bumped when a member's endpoint for interactive queries changes, or the tasks behind it do.
     endpoint_epoch: i32,
-    /// The member that wants all members to stop.
+    /// The member that has requested a shutdown of the application.
     shutdown_by: Option<Arc<str>>,
-    /// Until this time, a group that was empty waits for more members. Nobody gets a task before.
-    gathers_until_ms: i64,
+    /// The end of the initial rebalance delay, during which the group waits for more members and assigns no
+    /// tasks.
+    initial_delay_end_ms: i64,
     /// The sender of a heartbeat and its new task offsets. [`StreamsGroup::note`] moves them to the member.
     reported: Option<(Arc<str>, TaskOffsets)>,
 }
@@ -94,7 +96,7 @@ impl Default for SoftState {
             configured: None,
             endpoint_epoch: 0,
             shutdown_by: None,
-            gathers_until_ms: i64::MIN,
+            initial_delay_end_ms: i64::MIN,
             reported: None,
         }
     }
@@ -125,9 +127,9 @@ pub struct Settings {
 /// What a heartbeat does if topics of the application are missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IfMissing {
-    /// Nothing changes, so that the topics can be created first.
+    /// Write nothing, so that the caller can create the topics first.
     Wait,
-    /// The group changes. Its members get no tasks yet.
+    /// Process the heartbeat. The members get no tasks yet.
     GoOn,
 }
 
@@ -144,7 +146,7 @@ impl ModernGroup for StreamsGroup {
         Self {
             id,
             epoch: 0,
-            basis: AssignmentInputs { metadata_hash: 0, validated_epoch: -1, standby_replicas: None },
+            inputs: AssignmentInputs { metadata_hash: 0, validated_epoch: -1, standby_replicas: None },
             assignment_epoch: 0,
             topology: None,
             members: BTreeMap::new(),
@@ -175,7 +177,7 @@ impl ModernGroup for StreamsGroup {
     }
 
     fn next_epoch_record(&self) -> OffsetsRecord {
-        self.epoch_record(self.epoch + 1, self.basis)
+        self.epoch_record(self.epoch + 1, self.inputs)
     }
 
     fn has_member(&self, member_id: &str) -> bool {
@@ -185,7 +187,8 @@ impl ModernGroup for StreamsGroup {
     fn apply(&mut self, record: OffsetsRecord) -> Applied {
         match record {
             OffsetsRecord::StreamsGroup(_, Some(value)) => {
-                (self.epoch, self.basis) = (value.epoch, AssignmentInputs::from_record(&value));
+                self.epoch = value.epoch;
+                self.inputs = AssignmentInputs::from_record(&value);
             }
             OffsetsRecord::StreamsGroup(_, None) => return Applied::IsGone,
             OffsetsRecord::StreamsGroupMember(key, Some(value)) => {
@@ -206,7 +209,8 @@ impl ModernGroup for StreamsGroup {
                 self.topology = value.map(topology::sorted).map(Arc::new);
                 self.soft.configured = None;
             }
-            // The tombstone of a member's tasks comes with the tombstone of the member.
+            // The tombstone of a current assignment needs no action, because the member's own tombstone
+            // follows it.
             _ => {}
         }
         Applied::Exists
@@ -214,17 +218,20 @@ impl ModernGroup for StreamsGroup {
 
     fn note(&mut self, soft: SoftState) -> bool {
         let configured = |soft: &SoftState| soft.configured.as_ref().map(Arc::as_ptr);
-        let has_looked = configured(&self.soft) != configured(&soft);
+        let has_rechecked_topics = configured(&self.soft) != configured(&soft);
         self.soft = soft;
+
         if let Some((id, offsets)) = self.soft.reported.take()
             && let Some(member) = self.members.get_mut(&id)
         {
             member.offsets = offsets;
         }
+
+        // A shutdown request ends when the last member has left.
         if self.members.is_empty() {
             self.soft.shutdown_by = None;
         }
-        has_looked
+        has_rechecked_topics
     }
 
     fn depends_on(&self, topics: &[Arc<str>]) -> bool {

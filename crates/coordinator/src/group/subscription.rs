@@ -12,6 +12,7 @@ pub(super) fn topics(mut bytes: &[u8]) -> Option<BTreeSet<Arc<str>>> {
     if version < 0 {
         return None;
     }
+
     let count = u32::try_from(i32::from_be_bytes(take(&mut bytes)?)).ok()?;
     let mut topics = BTreeSet::new();
     for _ in 0..count {
@@ -39,14 +40,14 @@ mod tests {
 
     /// These bytes were sent by the Java client 4.1.2.
     #[test]
-    fn java_client() {
+    fn reads_the_subscription_of_the_java_client() {
         let sent = bytes("0003000000030006636f646563730005706c61696e000374786effffffff00000000ffffffffffff");
         let found: Vec<Arc<str>> = topics(&sent).unwrap().into_iter().collect();
         assert_eq!(found, ["codecs".into(), "plain".into(), "txn".into()]);
     }
 
     #[test]
-    fn cut_short() {
+    fn truncated_subscription_is_rejected() {
         let sent = bytes("0003000000030006636f646563730005706c61696e000374786effffffff00000000ffffffffffff");
         for length in 0..26 {
             assert_eq!(topics(&sent[..length]), None, "{length}");

@@ -4,10 +4,10 @@
 
 use std::sync::Arc;
 
-/// The number of changes that are kept at least.
+/// The minimum number of recent changes that are kept.
 const MIN_CHANGES_KEPT: usize = 4_096;
 
-/// The last changes of topics.
+/// The most recent topic changes.
 pub(super) struct TopicChanges {
     /// The names of the topics, the newest last.
     recent: Vec<Arc<str>>,
@@ -17,11 +17,11 @@ pub(super) struct TopicChanges {
     offset: i64,
 }
 
-/// How far one group has followed the changes.
+/// The position of one group in the list of changes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Followed {
     count: Option<usize>,
-    /// The offset of metadata that has all changes of the group's topics.
+    /// The metadata offset that includes all changes to the group's topics.
     offset: i64,
 }
 
@@ -30,21 +30,25 @@ impl TopicChanges {
         Self { recent: Vec::new(), count: 0, offset: -1 }
     }
 
-    /// The metadata with this offset has changed or deleted these topics.
+    /// Records that these topics were changed or deleted at this metadata offset.
     pub(super) fn note<'a>(&mut self, topics: impl Iterator<Item = &'a str>, offset: i64) {
         for topic in topics {
             if self.recent.len() == 2 * MIN_CHANGES_KEPT {
                 self.recent.drain(..MIN_CHANGES_KEPT);
             }
             self.recent.push(topic.into());
-            (self.count, self.offset) = (self.count.wrapping_add(1), offset);
+            self.count = self.count.wrapping_add(1);
+            self.offset = offset;
         }
     }
 
-    /// The offset of metadata that has all changes of a group's topics. `matters` gets the topics that have changed since the
-    /// last call for this group.
+    /// Returns the metadata offset that includes all changes to a group's topics. `matters` is called with
+    /// the topics that have changed since the group's last call.
     pub(super) fn follow(&self, followed: &mut Followed, matters: impl FnOnce(&[Arc<str>]) -> bool) -> i64 {
         let missed = followed.count.replace(self.count).map(|count| self.count.wrapping_sub(count));
+
+        // `first` is `None` if the group is new or too far behind. It must then assume that its topics have
+        // changed.
         let first = missed.and_then(|missed| self.recent.len().checked_sub(missed));
         if missed != Some(0) && first.is_none_or(|first| matters(&self.recent[first..])) {
             followed.offset = self.offset;
@@ -58,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_sees_each_change_once_and_looks_again_in_doubt() {
+    fn group_sees_each_change_once_and_rechecks_all_if_new_or_far_behind() {
         let (mut changes, mut followed) = (TopicChanges::new(), Followed::default());
         let mut seen = 0;
         let mut follow = |changes: &TopicChanges| {

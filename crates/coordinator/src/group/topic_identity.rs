@@ -1,8 +1,8 @@
-//! Whether a committed offset belongs to the topic that has its name now, or to a deleted one.
+//! Decides whether a committed offset belongs to an existing topic, or to a deleted one with the same name.
 //!
-//! The key of an offset has only the name. In memory each offset also has the id of its topic, and its record has it too if
-//! the source of the metadata allows that format. A record without an id counts for the topic that has its name when the
-//! shard is loaded: in doubt, an offset stays.
+//! An offset's key has only the topic name. In memory, each offset also has the topic id, and so does its
+//! record if the metadata source allows that format. A record without an id is attributed to the topic that
+//! has its name when the shard is loaded, so an ambiguous offset is kept.
 //!
 //! After loading, a shard checks all its offsets against the metadata. When topics are deleted, it looks up only their
 //! offsets, and retries if writing the tombstones fails. OffsetFetch hides those offsets even before the tombstones are
@@ -29,28 +29,29 @@ pub(super) struct KnownTopics {
     /// `None` before the first metadata.
     image: Option<Arc<MetadataImage>>,
     absence: Absence,
-    /// Topics that the image lacks, and whose deletion the source has confirmed.
+    /// Topics that are missing from the image, and whose deletion the metadata source has confirmed.
     deleted: HashSet<Arc<str>>,
 }
 
-/// What is known of the topic with some name.
+/// The status of a topic name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Named {
+pub(super) enum TopicStatus {
     /// The topic exists, and has this id.
     Exists(Uuid),
-    /// The topic exists, and got this id because ZooKeeper had none. Offsets with its earlier id are still valid.
+    /// The topic exists, and its id was derived from its name because ZooKeeper had none. Offsets with an
+    /// earlier id are still valid.
     Reidentified(Uuid),
     /// No topic has the name.
     Deleted,
-    /// The metadata lacks the topic. Only its source can tell whether it exists.
+    /// The topic is missing from the metadata. Only the metadata source can tell whether it exists.
     Missing,
     /// There is no metadata yet.
     Unknown,
 }
 
-impl Named {
+impl TopicStatus {
     /// Whether the offset was committed for a topic that is deleted.
-    pub(super) fn has_lost(&self, offset: &CommittedOffset) -> bool {
+    pub(super) fn is_stale(&self, offset: &CommittedOffset) -> bool {
         let has_id = !offset.topic_id.is_nil();
         match self {
             Self::Exists(id) => has_id && *id != offset.topic_id,
@@ -66,7 +67,7 @@ impl KnownTopics {
         Self { image: None, absence, deleted: HashSet::new() }
     }
 
-    /// Takes the next metadata.
+    /// Switches to the next metadata image.
     pub(super) fn follow(&mut self, delta: &MetadataDelta, image: Arc<MetadataImage>) {
         for topic in delta.changes.topics_created.iter().filter_map(|id| delta.after().topics.by_id(*id)) {
             self.deleted.remove(topic.name.as_str());
@@ -74,19 +75,22 @@ impl KnownTopics {
         self.image = Some(image);
     }
 
-    /// The source has confirmed that a topic is deleted. Returns whether this is news.
+    /// Records that the metadata source has confirmed a topic's deletion. Returns whether that was not known
+    /// before.
     pub(super) fn confirm_deleted(&mut self, name: &Arc<str>) -> bool {
         self.id_of(name).is_none() && self.deleted.insert(name.clone())
     }
 
-    /// What is known of the topic with this name.
-    pub(super) fn named(&self, name: &str) -> Named {
+    /// The status of the topic with this name.
+    pub(super) fn status(&self, name: &str) -> TopicStatus {
         match self.id_of(name) {
-            Some(id) if is_derived_topic_id(name, id) => Named::Reidentified(id),
-            Some(id) => Named::Exists(id),
-            None if self.image.is_none() => Named::Unknown,
-            None if self.absence == Absence::Unconfirmed && !self.deleted.contains(name) => Named::Missing,
-            None => Named::Deleted,
+            Some(id) if is_derived_topic_id(name, id) => TopicStatus::Reidentified(id),
+            Some(id) => TopicStatus::Exists(id),
+            None if self.image.is_none() => TopicStatus::Unknown,
+            None if self.absence == Absence::Unconfirmed && !self.deleted.contains(name) => {
+                TopicStatus::Missing
+            }
+            None => TopicStatus::Deleted,
         }
     }
 

@@ -1,7 +1,7 @@
-//! The previous offsets of groups, for changes that the log has not committed yet.
+//! An undo log for the offset changes that are not below the high watermark yet.
 //!
-//! The offsets in memory include everything that was written. Some readers must not see changes
-//! that can still be lost, and do not want to wait. For them, these changes are undone in a copy.
+//! The offsets in memory include everything that was written. OffsetFetch must not return changes that can
+//! still be lost, so it undoes them in a copy.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(super) struct Change {
 pub(super) struct Written {
     /// The high watermark that commits the write.
     pub(super) end_offset: i64,
-    /// After this time, the client was told that the write failed, although it may still be committed.
+    /// When the client is told that the write timed out. The write may still be committed later.
     pub(super) deadline_ms: i64,
 }
 
@@ -54,9 +54,9 @@ impl Uncommitted {
         }
     }
 
-    /// An earlier write of an offset is committed only now, because it belongs to a transaction. If the changes after it are
-    /// taken back, it is visible.
-    pub(super) fn put_before(&mut self, earlier: Replaced) {
+    /// Accounts for a transactional offset that precedes the uncommitted changes in the log, but whose marker
+    /// was only just committed. Undoing those changes must reveal it.
+    pub(super) fn insert_earlier_write(&mut self, earlier: Replaced) {
         let changes = self.changes.get_mut(&earlier.group).into_iter().flatten();
         let mut changes =
             changes.filter(|change| change.topic == earlier.topic && change.partition == earlier.partition);
@@ -73,7 +73,7 @@ impl Uncommitted {
     }
 
     /// The offsets of a group in the committed part of the log. `latest` are the offsets after all written changes.
-    pub(super) fn taken_back(&self, group: &str, latest: Option<&GroupOffsets>) -> GroupOffsets {
+    pub(super) fn rolled_back(&self, group: &str, latest: Option<&GroupOffsets>) -> GroupOffsets {
         let mut offsets = latest.cloned().unwrap_or_default();
         for change in self.changes.get(group).into_iter().flatten().rev() {
             let partitions = offsets.entry(change.topic.clone()).or_default();
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_taken_back_until_they_are_committed() {
+    fn changes_are_hidden_until_they_are_committed() {
         let (mut uncommitted, group, topic) = (Uncommitted::default(), Arc::from("g"), Arc::<str>::from("t"));
         let change = |before: Option<i64>, end_offset| Change {
             topic: topic.clone(),
@@ -117,7 +117,7 @@ mod tests {
         uncommitted.note(&group, change(Some(6), 3));
         let latest = GroupOffsets::from([(topic.clone(), [(0, offset(7))].into())]);
         let seen = |uncommitted: &Uncommitted| {
-            let offsets = uncommitted.taken_back("g", Some(&latest));
+            let offsets = uncommitted.rolled_back("g", Some(&latest));
             offsets.get("t").map(|partitions| partitions[&0].offset)
         };
         assert_eq!(seen(&uncommitted), None);

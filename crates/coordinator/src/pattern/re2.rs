@@ -1,20 +1,22 @@
-//! Translates the syntax of RE2 into that of the crate `regex`.
+//! Translates RE2 syntax into the syntax of the `regex` crate.
 //!
-//! The two look alike, but RE2 takes much as plain text that the crate refuses or reads as an operator: `[\w-.]`, `${env}`,
-//! `[a&&b]`. So every character that is no letter or digit comes out as an escape.
+//! The two look alike, but RE2 treats many things as literal text that the crate rejects or reads as an
+//! operator: `[\w-.]`, `${env}`, `[a&&b]`. Every literal ASCII character other than a letter or digit is
+//! therefore escaped.
 //!
 //! Invariants:
-//! - `\w`, `\d`, `\s` and `\b` know only ASCII, as in RE2. With Unicode, `\w` alone compiles to 50 KB.
-//! - The brackets of the result are balanced, so it can stand between others.
-//! - What takes the crate milliseconds to compile has a limit.
+//! - `\w`, `\d`, `\s` and `\b` match only ASCII, as in RE2. With Unicode, `\w` alone compiles to 50 KB.
+//! - The parentheses of the result are balanced, so it can be wrapped in a group.
+//! - Constructs that take the crate milliseconds to compile are limited in number.
 
 use regex::Regex;
 
-/// For names that have only ASCII, this stands for every other character.
+/// In a translation for ASCII names, this byte represents every non-ASCII character.
 const NOT_ASCII: u8 = 0x80;
-/// The largest number of classes like `\pL` in one pattern. Each of them takes time.
+/// The maximum number of classes like `\pL` in one pattern. Each is slow to compile.
 const MAX_UNICODE_CLASSES: usize = 32;
-/// The largest number of ranges beyond ASCII in a pattern that ignores case. The crate looks at each of their characters.
+/// The maximum number of non-ASCII ranges in a case-insensitive pattern. The crate case-folds every character
+/// in them.
 const MAX_FOLDED_RANGES: usize = 16;
 /// The classes of Perl, as RE2 defines them.
 const PERL_CLASSES: [(&str, &str); 6] = [
@@ -47,7 +49,7 @@ struct Translation<'a> {
     ignores_case: bool,
 }
 
-/// The same pattern for a [`regex::bytes::Regex`], which still has to check repetitions and ranges.
+/// Translates a pattern for [`regex::bytes::Regex`], which is left to validate repetitions and ranges.
 pub(super) fn translate(pattern: &str, alphabet: Alphabet) -> Result<String, Invalid> {
     let mut translation = Translation {
         rest: pattern,
@@ -61,6 +63,7 @@ pub(super) fn translate(pattern: &str, alphabet: Alphabet) -> Result<String, Inv
     while !translation.rest.is_empty() {
         translation.item()?;
     }
+
     if translation.open_groups > 0 {
         return Err("missing closing )");
     }
@@ -74,6 +77,7 @@ pub(super) fn translate(pattern: &str, alphabet: Alphabet) -> Result<String, Inv
 }
 
 impl<'a> Translation<'a> {
+    /// Translates the next element outside a character class.
     fn item(&mut self) -> Result<(), Invalid> {
         const OPERATORS: [&str; 9] = ["|", "*", "+", "?", ".", "^", "$", r"\A", r"\z"];
         if self.skip("(?") {
@@ -97,17 +101,20 @@ impl<'a> Translation<'a> {
         Ok(())
     }
 
-    /// What follows `(?`: a name, or flags.
+    /// Translates what follows `(?`: a named group, or flags.
     fn group(&mut self) -> Result<(), Invalid> {
         if self.skip("P<") || self.skip("<") {
             let name = self.take(usize::MAX, |byte| byte.is_ascii_alphanumeric() || byte == b'_');
             if name.is_empty() || !self.skip(">") {
                 return Err("invalid capture group name");
             }
+
+            // The name does not affect matching.
             self.out.push('(');
             self.open_groups += 1;
             return Ok(());
         }
+
         let flags = self.take(usize::MAX, |byte| b"imsU-".contains(&byte));
         if flags.is_empty() && self.skip(")") {
             return Ok(());
@@ -118,7 +125,7 @@ impl<'a> Translation<'a> {
         if self.copy(&[":", ")"]) { Ok(()) } else { Err("invalid or unsupported Perl syntax") }
     }
 
-    /// What follows `[`. The first character may be a `]`.
+    /// Translates a character class after its `[`. The first character may be a `]`.
     fn class(&mut self) -> Result<(), Invalid> {
         self.out.push('[');
         self.copy(&["^"]);
@@ -138,7 +145,7 @@ impl<'a> Translation<'a> {
         }
     }
 
-    /// `{2}`, `{2,}` or `{2,5}`, if it comes next. Any other brace is text.
+    /// Copies `{2}`, `{2,}` or `{2,5}`, if it comes next. Any other brace is a literal.
     fn repetition(&mut self) -> bool {
         let start = self.rest;
         let digits = |this: &mut Self| this.take(usize::MAX, |byte| byte.is_ascii_digit());
@@ -150,7 +157,7 @@ impl<'a> Translation<'a> {
         self.copy_or_go_back(start, is_whole)
     }
 
-    /// `[:alpha:]` and the like, if it comes next.
+    /// Copies a class such as `[:alpha:]`, if it comes next.
     fn posix_class(&mut self) -> bool {
         let start = self.rest;
         let is_whole = self.skip("[:")
@@ -160,7 +167,7 @@ impl<'a> Translation<'a> {
         self.copy_or_go_back(start, is_whole)
     }
 
-    /// `\w`, `\pL` and the like, if it comes next.
+    /// Translates a class such as `\w` or `\pL`, if it comes next.
     fn named_class(&mut self) -> Result<bool, Invalid> {
         let mut is_negated = self.skip(r"\P");
         if !is_negated && !self.skip(r"\p") {
@@ -171,21 +178,25 @@ impl<'a> Translation<'a> {
             self.out.push_str(class);
             return Ok(true);
         }
+
         self.wide_ranges += 1;
         self.unicode_classes += 1;
         if self.unicode_classes > MAX_UNICODE_CLASSES {
             return Err("too many Unicode classes");
         }
+
         let has_braces = self.skip("{");
         is_negated ^= has_braces && self.skip("^");
         let longest = if has_braces { usize::MAX } else { 1 };
         let name = self.take(longest, |byte| byte.is_ascii_alphabetic() || byte == b'_');
         let class = Regex::new(&format!(r"\p{{{name}}}")).ok().filter(|_| !has_braces || self.skip("}"));
         let class = class.ok_or("unknown Unicode class")?;
+
         self.out.push_str(if is_negated { "[^" } else { "[" });
         if self.alphabet == Alphabet::Unicode {
             self.out.push_str(class.as_str());
         } else {
+            // List the ASCII members. Adding NOT_ASCII keeps the class from being empty.
             let members = (0..NOT_ASCII).filter(|byte| class.is_match(&char::from(*byte).to_string()));
             members.chain([NOT_ASCII]).for_each(|byte| self.literal(byte.into()));
         }
@@ -193,16 +204,17 @@ impl<'a> Translation<'a> {
         Ok(true)
     }
 
-    /// The code of the next character, which may be written as an escape.
+    /// Consumes the next character or escape sequence, and returns its code point.
     fn character(&mut self) -> Result<u32, Invalid> {
         const INVALID: Invalid = "invalid escape sequence";
         let is_escaped = self.skip(r"\");
         let octal = if is_escaped { self.take(3, |byte| matches!(byte, b'0'..=b'7')) } else { "" };
         if !octal.is_empty() {
-            // Any other single digit refers to a group, which RE2 cannot do.
+            // A single digit other than 0 is a backreference, which RE2 does not support.
             let code = u32::from_str_radix(octal, 8).ok();
             return code.filter(|_| octal == "0" || octal.len() > 1).ok_or(INVALID);
         }
+
         let mut characters = self.rest.chars();
         let character = characters.next().ok_or("the expression ends too early")?;
         self.rest = characters.as_str();
@@ -229,7 +241,7 @@ impl<'a> Translation<'a> {
         if byte.is_ascii_alphanumeric() {
             self.out.push(char::from(byte));
         } else if byte == NOT_ASCII && self.alphabet == Alphabet::Unicode {
-            // No name has a surrogate, and the crate refuses them.
+            // The crate rejects surrogates, and no name contains one.
             self.out.push(char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER));
         } else {
             self.out.push_str(r"\x");
@@ -238,7 +250,7 @@ impl<'a> Translation<'a> {
         }
     }
 
-    /// Goes past `text`, if it comes next.
+    /// Consumes `text`, if it comes next.
     fn skip(&mut self, text: &str) -> bool {
         let Some(rest) = self.rest.strip_prefix(text) else { return false };
         self.rest = rest;
@@ -252,7 +264,7 @@ impl<'a> Translation<'a> {
         self.copy_or_go_back(start, is_next)
     }
 
-    /// Copies what was read since `start`, or reads it again.
+    /// Copies what was consumed since `start` if `copies` is set, or else rewinds to `start`.
     fn copy_or_go_back(&mut self, start: &'a str, copies: bool) -> bool {
         if copies {
             self.out.push_str(&start[..start.len() - self.rest.len()]);
@@ -262,7 +274,7 @@ impl<'a> Translation<'a> {
         copies
     }
 
-    /// Goes past the next bytes that `wanted` accepts, and returns them. It must accept only ASCII.
+    /// Consumes and returns the next bytes that `wanted` accepts. It must accept only ASCII.
     fn take(&mut self, longest: usize, wanted: impl Fn(u8) -> bool) -> &'a str {
         let length = self.rest.bytes().take(longest).take_while(|byte| wanted(*byte)).count();
         let (taken, rest) = self.rest.split_at(length);

@@ -1,7 +1,7 @@
 //! The shards of one coordinator: locks, timers, parked requests, and the leadership of the partitions.
 //!
-//! The request takes effect inside of the method call. The returned [`Reply`] only waits. So
-//! the requests of one connection take effect in order, and dropping a reply cancels nothing.
+//! A request takes effect during the method call, and the returned [`Reply`] only waits for the response. The
+//! requests of one connection therefore take effect in order, and dropping a reply cancels nothing.
 //!
 //! Each shard has one mutex. An event holds it until the event is complete, also during the
 //! append, but never across an await. Lock order: the shard, then the partition's log (inside
@@ -31,14 +31,16 @@ use super::{
     TransactionalBatch,
 };
 
-/// How long a request waits for the lock of a shard while the disk responds. The holder may wait as long for a slow disk.
+/// How long a request waits for a shard's lock, unless the disk is stalled. [`TopicLog::request_wait`] can
+/// extend it.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
-/// When the lock of a shard is not free, its timers fire after this delay. So does a failed removal of deleted topics.
+/// The delay before retrying a shard's timers when its lock is unavailable, or a failed removal of deleted
+/// topics.
 const RETRY_BACKOFF_MS: i64 = 1_000;
 /// The longest time between two checks of [`Coordinator::in_each_shard`].
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The coordinator of everything whose partition of an internal topic this broker leads.
+/// A coordinator. It has a shard for each partition of its internal topic that this broker leads.
 pub struct Coordinator<S: Shard> {
     pub(crate) shared: S::Shared,
     log: Arc<dyn TopicLog>,
@@ -47,30 +49,34 @@ pub struct Coordinator<S: Shard> {
     partitions: AtomicI32,
     next_token: AtomicU64,
     started: Instant,
-    /// (tick, partition): the time of the next timer of each shard.
+    /// The tick of each shard's next timer, with its partition.
     alarms: Mutex<BTreeSet<(i64, i32)>>,
     alarm_changed: Notify,
     memory_freed: Notify,
 }
 
+/// The slot of one partition: its shard behind a lock, and the updates that are queued outside the lock.
 pub(crate) struct Cell<S: Shard> {
     partition: i32,
     /// The newest known high watermark. The shard may not have processed it yet.
     high_watermark: AtomicI64,
+    /// The high watermark that the shard has processed.
     applied_watermark: AtomicI64,
-    /// Topics were deleted, and the shard has not looked at that yet.
+    /// Whether the shard has yet to process a topic deletion.
     has_deleted_topics: AtomicBool,
-    /// These topics. They are here before `has_deleted_topics` is set.
+    /// The deletions to process. They are added before `has_deleted_topics` is set.
     deleted_topics: Mutex<Vec<Arc<DeletedTopics>>>,
     inner: Mutex<Inner<S>>,
 }
 
 struct Inner<S: Shard> {
     state: CellState<S>,
+    /// The parked requests.
     waiting: HashMap<Token, oneshot::Sender<S::Response>>,
+    /// The tick of this shard's entry in `Coordinator::alarms`.
     alarm: Option<i64>,
-    /// When the shard tries again to drop deleted topics.
-    drop_again: Option<i64>,
+    /// When to retry a failed removal of deleted topics.
+    retry_drop_at: Option<i64>,
 }
 
 enum CellState<S: Shard> {
@@ -98,7 +104,7 @@ impl<S: Shard> CellState<S> {
         }
     }
 
-    fn is_loaded_by(&self, by: &Load<S>) -> bool {
+    fn is_waiting_for(&self, by: &Load<S>) -> bool {
         matches!(self, CellState::Loading { load, .. } if *load == by.number)
     }
 }
@@ -134,6 +140,7 @@ impl ShardLog for PartitionLog<'_> {
             }
             TransactionalBatch::Records(writer, entries) => (writer, entries),
         };
+
         let mut batch = BatchBuilder::new(0)
             .producer(writer.producer_id, writer.producer_epoch, NO_SEQUENCE)
             .transactional(true)
@@ -141,6 +148,7 @@ impl ShardLog for PartitionLog<'_> {
         for entry in entries {
             batch.push_pair(now.wall_ms, Some(&entry.key), entry.value.as_deref());
         }
+
         let by = ProducerArgs { origin: AppendOrigin::Coordinator, guard: writer.guard };
         self.log.append_guarded(self.partition, leader_epoch, batch.build(), by)
     }
@@ -152,7 +160,8 @@ impl ShardLog for PartitionLog<'_> {
 
 impl<S: Shard> Coordinator<S> {
     /// Creates a coordinator that leads no partition yet. Its timers need the task [`Coordinator::run`].
-    /// `partitions` counts until the topic exists. Records are written with `codec`.
+    /// `partitions` is the partition count to assume until the topic exists. Records are compressed with
+    /// `codec`.
     pub(crate) fn start(
         shared: S::Shared,
         log: Arc<dyn TopicLog>,
@@ -178,7 +187,7 @@ impl<S: Shard> Coordinator<S> {
         self.partitions.store(count.max(1), Ordering::Relaxed);
     }
 
-    /// The partition for the id of a group or of a producer.
+    /// The partition that owns a group id or a transactional id.
     pub fn partition_for(&self, id: &str) -> i32 {
         partition_for(id, self.partitions.load(Ordering::Relaxed))
     }
@@ -187,8 +196,9 @@ impl<S: Shard> Coordinator<S> {
     pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
         loop {
             let next = self.alarms.lock().first().map(|(at, _)| *at);
-            // `at` is a whole millisecond. If the task woke before it, it would have to sleep again.
+            // Sleep until the exact tick. Waking even slightly earlier would cost a second sleep.
             let wake = next.map(|at| self.started + Duration::from_millis(at.max(0).cast_unsigned()));
+
             tokio::select! {
                 biased;
                 () = shutdown.cancelled() => return,
@@ -198,14 +208,16 @@ impl<S: Shard> Coordinator<S> {
         }
     }
 
-    /// Returns when a shard, or much of its state, has gone since the last call.
+    /// Waits until a shard has been unloaded or has shrunk significantly since the last call.
     pub async fn memory_freed(&self) {
         self.memory_freed.notified().await;
     }
 
+    /// Fires the timers of each shard whose alarm is due.
     async fn fire_alarms(&self) {
         let now = self.now().ticks_ms;
         loop {
+            // Release the lock on the alarms before locking the shard, which comes first in the lock order.
             let partition = {
                 let mut alarms = self.alarms.lock();
                 match alarms.first() {
@@ -214,17 +226,21 @@ impl<S: Shard> Coordinator<S> {
                 }
             };
             let Some(partition) = partition else { return };
+
             if let Some(cell) = self.cell(partition) {
                 let Ok(mut inner) = cell.lock(&*self.log) else {
+                    // The shard is stuck, perhaps on a slow disk. Move on to the others and retry it later.
                     self.alarms.lock().insert((now + RETRY_BACKOFF_MS, partition));
                     continue;
                 };
+
                 inner.alarm = None;
                 let responses = self.settle(&cell, &mut inner);
                 self.release(&cell, inner, responses);
                 changes::tell();
             }
-            // The tasks that this turn has woken wait on this thread.
+
+            // Let the tasks that were just woken run. They are queued on this thread.
             tokio::task::yield_now().await;
         }
     }
@@ -255,18 +271,20 @@ impl<S: Shard> Coordinator<S> {
     }
 }
 
-/// The leadership of the partitions.
+/// Leadership changes and other updates from the broker.
 impl<S: Shard> Coordinator<S> {
-    /// This broker leads a partition from `leader_epoch` on. Returns `None` if there is nothing to read: either this
-    /// broker led the partition before without a break and only the epoch changes, or it already knows a later epoch.
+    /// Starts loading a partition that this broker leads as of `leader_epoch`. Returns `None` if there is
+    /// nothing to load, because the partition is already loading or loaded, or because the epoch is stale.
     ///
     /// Until [`Coordinator::finish_load`], requests get COORDINATOR_LOAD_IN_PROGRESS. The load may take long.
     pub fn begin_load(&self, partition: i32, leader_epoch: i32) -> Option<Load<S>> {
         let cell =
             self.shards.entry(partition).or_insert_with(|| Arc::new(Cell::new(partition))).value().clone();
         let mut inner = cell.inner.lock();
+
         match &mut inner.state {
             CellState::Active { epoch, .. } | CellState::Loading { epoch, .. } => {
+                // This broker never resigned, so its state is still current. Only the epoch changes.
                 *epoch = leader_epoch.max(*epoch);
                 self.release(&cell, inner, Vec::new());
                 return None;
@@ -274,6 +292,8 @@ impl<S: Shard> Coordinator<S> {
             CellState::Resigned { epoch } if *epoch >= leader_epoch => return None,
             CellState::Resigned { .. } => {}
         }
+
+        // The number lets `finish_load` recognize a load that has been superseded.
         let number = self.token().0;
         inner.state = CellState::Loading { epoch: leader_epoch, load: number };
         cell.high_watermark.store(0, Ordering::SeqCst);
@@ -284,16 +304,17 @@ impl<S: Shard> Coordinator<S> {
     /// Whether the result of a load is still needed. This broker may have lost the leadership since the load began.
     pub fn is_wanted(&self, load: &Load<S>) -> bool {
         let Some(cell) = self.cell(load.partition) else { return false };
-        let is_wanted = cell.inner.lock().state.is_loaded_by(load);
+
+        let is_wanted = cell.inner.lock().state.is_waiting_for(load);
         self.catch_up(&cell);
         is_wanted
     }
 
-    /// The log cannot be read. Requests get the same response as if another broker led the partition.
+    /// Abandons a load because the log cannot be read. Requests get NOT_COORDINATOR.
     pub fn give_up(&self, load: &Load<S>) {
         let Some(cell) = self.cell(load.partition) else { return };
         let mut inner = cell.inner.lock();
-        if inner.state.is_loaded_by(load) {
+        if inner.state.is_waiting_for(load) {
             inner.state = CellState::Resigned { epoch: inner.state.epoch() };
         }
         self.release(&cell, inner, Vec::new());
@@ -303,18 +324,22 @@ impl<S: Shard> Coordinator<S> {
     pub fn finish_load(&self, load: Load<S>, high_watermark: i64) {
         let Some(cell) = self.cell(load.partition) else { return };
         let mut inner = cell.inner.lock();
-        if !inner.state.is_loaded_by(&load) {
+        if !inner.state.is_waiting_for(&load) {
             return self.release(&cell, inner, Vec::new());
         }
+
         let epoch = inner.state.epoch();
         let Load { partition, mut shard, end_offset, .. } = load;
         cell.high_watermark.fetch_max(high_watermark, Ordering::SeqCst);
+
         let mut responses = Vec::new();
         let log = self.partition_log(partition);
         let mut cx = Cx { now: self.now(), leader_epoch: epoch, log: &log, responses: &mut responses };
         shard.loaded(end_offset, high_watermark, &mut cx);
-        // Perhaps the partition had no coordinator when a topic was deleted.
+
+        // A topic may have been deleted while the partition had no coordinator.
         cell.has_deleted_topics.store(true, Ordering::SeqCst);
+
         inner.state = CellState::Active { epoch, shard: Box::new(shard) };
         responses.append(&mut self.settle(&cell, &mut inner));
         self.release(&cell, inner, responses);
@@ -327,15 +352,19 @@ impl<S: Shard> Coordinator<S> {
     pub fn resign(&self, partition: i32, leader_epoch: Option<i32>) {
         let Some(cell) = self.cell(partition) else { return };
         let Ok(mut inner) = cell.lock(&*self.log) else {
-            // The thread that holds the lock hangs. It keeps the old cell, which nothing uses any more.
+            // The lock holder is stuck. Replace the cell, and leave the old one to that thread.
             self.shards.insert(partition, Arc::new(Cell::new(partition)));
             return;
         };
+
+        // Ignore a resignation that is older than the current leadership.
         if leader_epoch.is_some_and(|epoch| inner.state.epoch() > epoch) {
             return self.release(&cell, inner, Vec::new());
         }
+
         let epoch = leader_epoch.unwrap_or(-1);
         let state = std::mem::replace(&mut inner.state, CellState::Resigned { epoch });
+
         let mut responses = Vec::new();
         if let CellState::Active { shard, .. } = state {
             shard.unload(ErrorCode::NOT_COORDINATOR, &mut responses);
@@ -360,7 +389,7 @@ impl<S: Shard> Coordinator<S> {
         self.drop_topics(DeletedTopics { names, ids });
     }
 
-    /// Like [`Coordinator::topics_deleted`], without a change of the metadata.
+    /// Like [`Coordinator::topics_deleted`], for deletions that do not come from a metadata delta.
     pub(crate) fn drop_topics(&self, topics: DeletedTopics) {
         let topics = Arc::new(topics);
         for cell in self.known_partitions().into_iter().filter_map(|partition| self.cell(partition)) {
@@ -374,9 +403,9 @@ impl<S: Shard> Coordinator<S> {
 /// The result of a call to a shard, and the later response if the request is parked.
 type MaybeParked<T, R> = (T, Option<Reply<R>>);
 
-/// The use of the shards.
+/// Access to the shards.
 impl<S: Shard> Coordinator<S> {
-    /// Runs `call` on the shard that has `id`.
+    /// Runs `call` on the shard that owns `id`.
     pub(crate) fn with_id<T>(
         &self,
         id: &str,
@@ -402,6 +431,7 @@ impl<S: Shard> Coordinator<S> {
         let mut all = Vec::new();
         for partition in self.known_partitions() {
             match self.with(partition, |shard, _| list(shard)).flatten() {
+                // Skip the partitions that this broker has resigned from.
                 Err(ErrorCode::NOT_COORDINATOR) => {}
                 listed => all.extend(listed?),
             }
@@ -409,7 +439,8 @@ impl<S: Shard> Coordinator<S> {
         Ok(all)
     }
 
-    /// Runs `call` on a shard. If `call` parks the request, it returns the token, and this method the later response.
+    /// Runs `call` on a shard. `call` parks the request by returning a token, and this method then also
+    /// returns a [`Reply`] for the eventual response.
     pub(crate) fn with_parking<T>(
         &self,
         partition: i32,
@@ -422,22 +453,26 @@ impl<S: Shard> Coordinator<S> {
             CellState::Loading { .. } => return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
             CellState::Resigned { .. } => return Err(ErrorCode::NOT_COORDINATOR),
         };
+
         let mut responses = Vec::new();
         let log = self.partition_log(cell.partition);
         let (result, parked) =
             call(shard, &mut Cx { now: self.now(), leader_epoch, log: &log, responses: &mut responses });
+
+        // Register the request before any response is delivered, since its own may already be among them.
         let receiver = parked.map(|token| {
             let (sender, receiver) = oneshot::channel();
             inner.waiting.insert(token, sender);
             changes::tell();
             receiver
         });
+
         responses.append(&mut self.settle(cell, &mut inner));
         self.release(cell, inner, responses);
         Ok((result, receiver.map(receive)))
     }
 
-    /// Runs `call` on the shard that has `id`. The response to the token comes through the context, now or later.
+    /// Runs `call` on the shard that owns `id`, and parks the request until the shard responds to the token.
     pub(crate) fn parked(
         &self,
         id: &str,
@@ -449,36 +484,40 @@ impl<S: Shard> Coordinator<S> {
             .unwrap_or_else(|error| Reply::ready(error.into()))
     }
 
-    /// Begins work in each shard as soon as it can, and waits until all of it `is_done`. If a shard moves, the next coordinator
-    /// does the work after its load.
+    /// Calls `begin` on each shard until it returns `Some`, then waits until `is_done` holds for all the
+    /// results. A shard that moves to another broker is skipped: the new coordinator does the work after its
+    /// load.
     pub(crate) async fn in_each_shard<T>(
         &self,
         begin: impl Fn(&mut S, &mut Cx<'_, S::Response>) -> Option<T>,
         is_done: impl Fn(&S, &T) -> bool,
     ) -> Vec<T> {
-        let mut left: Vec<_> =
+        let mut pending: Vec<_> =
             self.known_partitions().into_iter().map(|partition| (partition, None)).collect();
         let mut done = Vec::new();
         let changes = changes::ChangeListener::subscribe();
+
         loop {
+            // Listen before checking, so that a change during the check is not missed.
             let changed = changes.coming();
-            left.retain_mut(|(partition, begun)| {
-                let looked = self.with(*partition, |shard, cx| {
+            pending.retain_mut(|(partition, begun)| {
+                let finished = self.with(*partition, |shard, cx| {
                     *begun = begun.take().or_else(|| begin(shard, cx));
                     begun.as_ref().is_some_and(|begun| is_done(shard, begun))
                 });
-                let is_over = matches!(looked, Ok(true) | Err(ErrorCode::NOT_COORDINATOR));
+                let is_over = matches!(finished, Ok(true) | Err(ErrorCode::NOT_COORDINATOR));
                 done.extend(begun.take_if(|_| is_over));
                 !is_over
             });
-            if left.is_empty() {
+
+            if pending.is_empty() {
                 return done;
             }
-            if left.iter().all(|(_, begun)| begun.is_some()) {
-                // Commits are announced, but a loss of the leadership is not.
+            if pending.iter().all(|(_, begun)| begun.is_some()) {
+                // A commit wakes the listener, but a loss of leadership does not, hence the timeout.
                 let _ = tokio::time::timeout(RECHECK_INTERVAL, changed).await;
             } else {
-                // Work that could not begin may have failed with a warning.
+                // Back off, because each failed attempt to begin may log a warning.
                 tokio::time::sleep(RECHECK_INTERVAL).await;
             }
         }
@@ -496,13 +535,17 @@ impl<S: Shard> Coordinator<S> {
         let high_watermark = cell.high_watermark.load(Ordering::SeqCst);
         let log = self.partition_log(cell.partition);
         let mut cx = Cx { now: self.now(), leader_epoch: *epoch, log: &log, responses: &mut responses };
-        let is_due = inner.drop_again.is_some_and(|at| at <= cx.now.ticks_ms);
-        if cell.has_deleted_topics.swap(false, Ordering::SeqCst) || is_due {
+
+        // Drop the state of deleted topics. A failure is retried, and only the first in a row is logged.
+        let is_retry_due = inner.retry_drop_at.is_some_and(|at| at <= cx.now.ticks_ms);
+        if cell.has_deleted_topics.swap(false, Ordering::SeqCst) || is_retry_due {
             let deleted = std::mem::take(&mut *cell.deleted_topics.lock());
             deleted.iter().for_each(|topics| shard.note_deleted(topics));
+
             let failed = shard.drop_deleted_topics(&mut cx).err();
-            if let Some(error) = failed.filter(|_| inner.drop_again.is_none()) {
-                let (partition, error) = (cell.partition, error.name());
+            if let Some(error) = failed.filter(|_| inner.retry_drop_at.is_none()) {
+                let partition = cell.partition;
+                let error = error.name();
                 tracing::warn!(
                     target: "minikafka_broker::coordinator::runtime",
                     partition,
@@ -510,15 +553,17 @@ impl<S: Shard> Coordinator<S> {
                     "a coordinator cannot apply topic changes to its state yet, retrying"
                 );
             }
-            inner.drop_again = failed.map(|_| cx.now.ticks_ms + RETRY_BACKOFF_MS);
+            inner.retry_drop_at = failed.map(|_| cx.now.ticks_ms + RETRY_BACKOFF_MS);
         }
+
         shard.settle(high_watermark, &mut cx);
         cell.applied_watermark.store(high_watermark, Ordering::SeqCst);
         if shard.shrink() {
             self.memory_freed.notify_one();
         }
-        // An alarm that is too early costs only one look at the shard, so the alarm does not move to a later time.
-        if let Some(next) = shard.next_timer_ms().into_iter().chain(inner.drop_again).min()
+
+        // Only ever move the alarm earlier. An alarm that fires too early merely costs one extra check.
+        if let Some(next) = shard.next_timer_ms().into_iter().chain(inner.retry_drop_at).min()
             && inner.alarm.is_none_or(|at| next < at)
         {
             let mut alarms = self.alarms.lock();
@@ -528,6 +573,8 @@ impl<S: Shard> Coordinator<S> {
             alarms.insert((next, cell.partition));
             let is_first = alarms.first() == Some(&(next, cell.partition));
             drop(alarms);
+
+            // The timer task sleeps until the first alarm, so it only needs waking if that has changed.
             if is_first {
                 self.alarm_changed.notify_one();
             }
@@ -550,10 +597,11 @@ impl<S: Shard> Coordinator<S> {
         {
             let Some(mut inner) = cell.inner.try_lock() else { return };
             if !matches!(inner.state, CellState::Active { .. }) {
-                // After its load, a shard looks at all topics.
+                // The queued deletions are not needed, because a shard checks all topics after its load.
                 cell.deleted_topics.lock().clear();
                 return;
             }
+
             let responses = self.settle(cell, &mut inner);
             deliver(inner, responses);
             changes::tell();
@@ -562,13 +610,17 @@ impl<S: Shard> Coordinator<S> {
 }
 
 impl<S: Shard> Cell<S> {
-    /// Locks the shard. The thread that holds the lock may hang in an append to `log`, so the wait is short.
+    /// Locks the shard, or fails with COORDINATOR_NOT_AVAILABLE. The wait is bounded because the holder may
+    /// be stuck in an append to `log`.
     fn lock(&self, log: &dyn TopicLog) -> Result<MutexGuard<'_, Inner<S>>, ErrorCode> {
         let wait = || {
-            let (began, longest) = (Instant::now(), LOCK_TIMEOUT.max(log.request_wait()));
+            let began = Instant::now();
+            let longest = LOCK_TIMEOUT.max(log.request_wait());
             let may_wait = || began.elapsed() < longest && !log.is_stalled(self.partition);
             lock::late(&self.inner, may_wait)
         };
+
+        // Try briefly first. A longer wait must not block an async worker.
         let inner = lock::soon(&self.inner).or_else(|| tokio::task::block_in_place(wait));
         inner.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
@@ -584,7 +636,7 @@ impl<S: Shard> Cell<S> {
                 state: CellState::Resigned { epoch: -1 },
                 waiting: HashMap::new(),
                 alarm: None,
-                drop_again: None,
+                retry_drop_at: None,
             }),
         }
     }
@@ -609,16 +661,17 @@ fn deliver<S: Shard>(mut inner: MutexGuard<'_, Inner<S>>, responses: Vec<(Token,
     for (token, response) in responses {
         ready.extend(inner.waiting.remove(&token).map(|sender| (sender, response)));
     }
+
     drop(inner);
     for (sender, response) in ready {
-        // The connection of the request may be closed.
+        // The receiver is gone if the request's connection has closed.
         let _ = sender.send(response);
     }
 }
 
-/// Returns the response, which may already be there.
+/// Turns a receiver into a [`Reply`], without allocating if the response has already arrived.
 fn receive<R: From<ErrorCode> + Send + 'static>(mut receiver: oneshot::Receiver<R>) -> Reply<R> {
-    // A sender is dropped without a response only together with the coordinator.
+    // A sender is dropped without a response only when its whole cell is dropped.
     let gone = || ErrorCode::NOT_COORDINATOR.into();
     match receiver.try_recv() {
         Ok(response) => Reply::ready(response),

@@ -15,7 +15,8 @@ pub struct TransactionMarker {
     pub coordinator_epoch: i32,
     /// Whether the transaction is committed. Otherwise it is aborted.
     pub is_commit: bool,
-    /// Whether the transaction had an epoch of its own (transactions v2). So a marker that comes late cannot end the next one.
+    /// Whether the transaction had its own producer epoch (transactions v2), so that a late marker cannot end
+    /// the next transaction.
     pub has_own_epoch: bool,
 }
 
@@ -27,9 +28,10 @@ impl TransactionMarker {
 
     /// The control batch for the log.
     pub fn batch(&self, now_ms: i64) -> BytesMut {
-        // Both begin with their version, which is 0.
+        // The key is a version (0) and the marker type. The value is a version (0) and the coordinator epoch.
         let key = [0, 0, 0, u8::from(self.is_commit)];
         let [a, b, c, d] = self.coordinator_epoch.to_be_bytes();
+
         let mut batch = BatchBuilder::with_capacity(0, 80)
             .producer(self.producer_id, self.producer_epoch, NO_SEQUENCE)
             .transactional(true)

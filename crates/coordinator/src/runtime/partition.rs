@@ -1,11 +1,10 @@
-//! The partition of an internal topic for the id of a group or of a transactional producer.
+//! Maps a group id or a transactional id to a partition of the coordinator's topic.
 
 use protocol::java;
 
 /// The partition of `id` among `partitions` (at least 1), as in Kafka: `Utils.abs(hashCode) % partitions`.
 ///
-/// `Utils.abs` maps the smallest integer to 0, which a mask of the
-/// sign bit does not do.
+/// `Utils.abs` maps `i32::MIN` to 0, and any other hash to its absolute value.
 pub fn partition_for(id: &str, partitions: i32) -> i32 {
     java::string_hash(id).checked_abs().unwrap_or(0) % partitions.max(1)
 }
@@ -15,7 +14,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hashes_as_java() {
+    fn string_hash_matches_java() {
         assert_eq!(java::string_hash(""), 0);
         assert_eq!(java::string_hash("hello"), 99_162_322);
         assert_eq!(java::string_hash("polygenelubricants"), i32::MIN);
@@ -23,13 +22,13 @@ mod tests {
     }
 
     #[test]
-    fn least_integer_is_partition_zero() {
+    fn minimum_hash_maps_to_partition_zero() {
         assert_eq!(partition_for("polygenelubricants", 50), 0);
     }
 
-    /// The golden 4.1.2 node has four offsets partitions.
+    /// The expected partitions come from the test data of Kafka 4.1.2, whose offsets topic has four.
     #[test]
-    fn golden_groups() {
+    fn groups_map_to_the_same_partitions_as_in_kafka() {
         assert_eq!(partition_for("g-classic", 4), 0);
         assert_eq!(partition_for("g-848-regex", 4), 0);
         assert_eq!(partition_for("console-consumer-90353", 4), 1);

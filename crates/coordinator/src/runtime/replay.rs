@@ -61,14 +61,16 @@ impl<S: Shard> Load<S> {
 
     fn batch(&mut self, batch: &RawBatch<'_>) -> Result<(), LoadError> {
         let header = batch.header()?;
+
         let mut scratch = std::mem::take(&mut self.scratch);
-        let result = self.records_of(&header, batch, &mut scratch);
+        let result = self.replay_records(&header, batch, &mut scratch);
         self.scratch = scratch;
+
         self.end_offset = header.next_offset();
         result
     }
 
-    fn records_of(
+    fn replay_records(
         &mut self,
         header: &BatchHeader,
         batch: &RawBatch<'_>,
@@ -80,35 +82,39 @@ impl<S: Shard> Load<S> {
                 record.map_err(|source| LoadError::Record { base_offset: header.base_offset, source })?;
             let offset = header.base_offset.saturating_add(i64::from(record.offset_delta));
             self.records += 1;
+
             let Some(key) = record.key else { continue };
             if header.is_control() {
-                if let Some(commit) = marker(key) {
+                if let Some(commit) = is_commit_marker(key) {
                     self.shard.replay_marker(header.producer_id, commit);
                 }
                 continue;
             }
+
             let replayed = self.shard.replay(StoredRecord { key, value: record.value, offset, producer_id });
-            self.note(replayed, offset);
+            if let Err(error) = replayed {
+                self.skip_unreadable(error, offset);
+            }
         }
         Ok(())
     }
 
-    /// Logs and skips an unreadable record. One such record must not make the whole partition unavailable.
-    fn note(&mut self, replayed: Result<(), DecodeError>, offset: i64) {
-        if let Err(error) = replayed {
-            if self.unreadable == 0 {
-                tracing::warn!(
-                    target: "minikafka_broker::coordinator::replay",
-                    partition = self.partition, offset, %error, "skipped an unreadable coordinator record"
-                );
-            }
-            self.unreadable += 1;
+    /// Skips an unreadable record, which must not make the whole partition unavailable. Only the first is
+    /// logged.
+    fn skip_unreadable(&mut self, error: DecodeError, offset: i64) {
+        if self.unreadable == 0 {
+            tracing::warn!(
+                target: "minikafka_broker::coordinator::replay",
+                partition = self.partition, offset, %error, "skipped an unreadable coordinator record"
+            );
         }
+        self.unreadable += 1;
     }
 }
 
 /// Whether a control record commits its transaction. `None` for other kinds of control records.
-fn marker(key: &[u8]) -> Option<bool> {
+fn is_commit_marker(key: &[u8]) -> Option<bool> {
+    // The type follows a two-byte version.
     match key.get(2..4)? {
         [0, 0] => Some(false),
         [0, 1] => Some(true),

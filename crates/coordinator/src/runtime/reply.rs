@@ -20,6 +20,7 @@ impl<T: Send + 'static> Reply<T> {
 
     /// Combines several responses into one.
     pub fn all(replies: Vec<Reply<T>>) -> Reply<Vec<T>> {
+        // Avoid boxing a future if there is nothing to wait for.
         if replies.iter().all(|reply| matches!(reply, Reply::Ready(_))) {
             let ready = replies.into_iter().filter_map(|reply| match reply {
                 Reply::Ready(value) => value,
@@ -27,6 +28,7 @@ impl<T: Send + 'static> Reply<T> {
             });
             return Reply::ready(ready.collect());
         }
+
         Reply::Later(Box::pin(async move {
             let mut responses = Vec::with_capacity(replies.len());
             for reply in replies {
@@ -57,7 +59,7 @@ impl<T> std::fmt::Debug for Reply<T> {
 impl<T: Unpin> Future for Reply<T> {
     type Output = T;
 
-    /// Panics if it is polled again after it was ready, as a future may do.
+    /// Panics if it is polled again after completion.
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
         match self.get_mut() {
             Reply::Ready(value) => {

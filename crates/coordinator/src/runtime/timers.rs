@@ -1,8 +1,8 @@
-//! Timers by key. They are fast for deadlines that often move to a later time and rarely expire.
+//! Keyed timers, optimized for deadlines that are often postponed and rarely expire.
 //!
-//! Invariant: for every active key, the heap has an entry at or before the key's deadline.
-//! A later deadline changes only the map. The heap's entry moves when its time comes. So a
-//! heartbeat costs one hash look-up, and [`Timers::next_ms`] may be early but never late.
+//! Invariant: for every active key, the heap has an entry at or before the key's deadline. Postponing a
+//! deadline only updates the map, and the heap entry is requeued when it comes due. A heartbeat therefore
+//! costs one hash lookup, and [`Timers::next_ms`] may be early but never late.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
@@ -12,7 +12,9 @@ use std::hash::Hash;
 #[derive(Debug)]
 pub struct Timers<K> {
     armed: HashMap<K, Armed>,
+    /// The time and the number of each entry, earliest first.
     heap: BinaryHeap<Reverse<(i64, u64)>>,
+    /// The key of each live heap entry. An entry that is missing here is stale.
     keys: HashMap<u64, K>,
     next_entry: u64,
 }
@@ -20,7 +22,9 @@ pub struct Timers<K> {
 #[derive(Clone, Copy, Debug)]
 struct Armed {
     deadline_ms: i64,
+    /// The number of the timer's heap entry.
     entry: u64,
+    /// The time of that entry, at or before the deadline.
     entry_ms: i64,
 }
 
@@ -38,6 +42,8 @@ impl<K: Clone + Eq + Hash> Timers<K> {
             if armed.entry_ms <= deadline_ms {
                 return;
             }
+
+            // The deadline has moved before the heap entry, so the entry must be replaced.
             let stale = armed.entry;
             self.keys.remove(&stale);
         }
@@ -48,8 +54,9 @@ impl<K: Clone + Eq + Hash> Timers<K> {
     pub fn cancel(&mut self, key: &K) {
         if let Some(armed) = self.armed.remove(key) {
             self.keys.remove(&armed.entry);
-            // Old entries must go at some point. Otherwise the heap grows without
-            // limit when a group rebalances again and again and no timer expires.
+
+            // Purge stale entries once they dominate the heap. Otherwise it would grow without limit when a
+            // group keeps rebalancing and no timer expires.
             if self.heap.len() > 64 && self.heap.len() > 4 * self.keys.len() {
                 let keys = &self.keys;
                 self.heap.retain(|Reverse((_, entry))| keys.contains_key(entry));
@@ -57,7 +64,7 @@ impl<K: Clone + Eq + Hash> Timers<K> {
         }
     }
 
-    /// Frees the room of timers that have ended, if most have.
+    /// Releases unused capacity once most timers have ended.
     pub fn shrink(&mut self) {
         if super::shrink(&mut self.armed) | super::shrink(&mut self.keys) {
             self.heap.shrink_to(2 * self.heap.len());
@@ -95,6 +102,8 @@ impl<K: Clone + Eq + Hash> Timers<K> {
                 self.armed.remove(&key);
                 return Some(key);
             }
+
+            // The deadline was postponed after the entry was queued.
             self.push(key, deadline_ms);
         }
         None
@@ -117,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pushing_back_keeps_one_entry() {
+    fn postponing_a_timer_adds_no_heap_entry() {
         let mut timers = Timers::default();
         for at in 10..1_000 {
             timers.set("a", at);
@@ -132,7 +141,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn same_as_a_plain_map(steps in prop::collection::vec((0u8..4, 0u8..6, 0i64..50), 0..300)) {
+        fn timers_behave_like_a_map_of_deadlines(steps in prop::collection::vec((0u8..4, 0u8..6, 0i64..50), 0..300)) {
             let mut timers = Timers::default();
             let mut plain: BTreeMap<u8, i64> = BTreeMap::new();
             let mut now = 0;

@@ -1,6 +1,6 @@
 //! Ranges of offsets, each with a value.
 //!
-//! Invariants: the ranges do not overlap. Neighbours with equal values are one range.
+//! Invariants: ranges do not overlap, and adjacent ranges with equal values are merged.
 
 use std::collections::BTreeMap;
 
@@ -31,16 +31,18 @@ impl<T: Clone + PartialEq> Ranges<T> {
         self.0.values().next_back().map(|range| range.last)
     }
 
-    /// Whether every offset from `first` to `last` has a value that `is_so` accepts.
-    pub fn all(&self, first: i64, last: i64, is_so: impl Fn(&T) -> bool) -> bool {
+    /// Whether every offset from `first` to `last` has a value that satisfies `predicate`.
+    pub fn all(&self, first: i64, last: i64, predicate: impl Fn(&T) -> bool) -> bool {
         let mut next = first;
+
+        // The range that contains `first` may start before it.
         let before = self.0.range(..first).next_back();
         for (begin, range) in before.into_iter().chain(self.0.range(first..)) {
             if next > last || *begin > next {
                 break;
             }
             if range.last >= next {
-                if !is_so(&range.value) {
+                if !predicate(&range.value) {
                     return false;
                 }
                 next = range.last.saturating_add(1);
@@ -49,21 +51,24 @@ impl<T: Clone + PartialEq> Ranges<T> {
         next > last
     }
 
-    /// Changes the values from `first` to `last`. `change` gets each range and gap there, in ascending order, with its value.
-    /// It returns the new value, or `None` for a gap.
+    /// Updates the values from `first` to `last`. `change` is called for each range and each gap in between,
+    /// in ascending order. It returns the new value, or `None` to leave a gap.
     pub fn update(
         &mut self,
         first: i64,
         last: i64,
         mut change: impl FnMut((i64, i64), Option<&T>) -> Option<T>,
     ) {
-        // No log has a record at the very last offset.
+        // Keep `last + 1` from overflowing. No log has a record at `i64::MAX`.
         let last = last.min(i64::MAX - 1);
         if first > last {
             return;
         }
+
+        // Split at both ends, so that every range is entirely inside or outside.
         self.split(first);
         self.split(last + 1);
+
         let inside: Vec<i64> = self.0.range(first..=last).map(|(first, _)| *first).collect();
         let mut next = first;
         for begin in inside {
@@ -80,6 +85,8 @@ impl<T: Clone + PartialEq> Ranges<T> {
             let value = change((next, last), None);
             self.put(next, last, value);
         }
+
+        // Reinsert the following range, so that it merges if it has the same value.
         if let Some(after) = self.0.remove(&(last + 1)) {
             self.put(last + 1, after.last, Some(after.value));
         }
@@ -91,7 +98,7 @@ impl<T: Clone + PartialEq> Ranges<T> {
         self.0 = self.0.split_off(&offset);
     }
 
-    /// Makes `offset` the first one of its range.
+    /// Splits the range that contains `offset`, so that a range starts there.
     fn split(&mut self, offset: i64) {
         let Some((_, range)) = self.0.range_mut(..offset).next_back() else { return };
         if range.last >= offset {
@@ -101,7 +108,7 @@ impl<T: Clone + PartialEq> Ranges<T> {
         }
     }
 
-    /// Adds a range behind all ranges before it.
+    /// Inserts a range, merging it into the preceding one if they are adjacent and have the same value.
     fn put(&mut self, first: i64, last: i64, value: Option<T>) {
         let Some(value) = value else { return };
         match self.0.range_mut(..first).next_back() {
@@ -119,7 +126,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn same_as_one_value_for_each_offset(
+        fn ranges_behave_like_one_value_per_offset(
             steps in prop::collection::vec((0_i64..30, 0_i64..10, prop::option::of(0_u8..3), any::<bool>()), 0..40),
         ) {
             let mut ranges = Ranges::default();

@@ -1,14 +1,15 @@
-//! The states of share partitions that one partition of `__share_group_state` holds.
+//! The share partition states in one partition of `__share_group_state`.
 //!
-//! The log is not compacted. A state is written as a snapshot from time to time, and the log begins at the oldest snapshot that
-//! is still needed.
+//! The log is not compacted. Instead, each state is periodically written as a snapshot, and the log is pruned
+//! up to the oldest snapshot that is still needed.
 //!
 //! Invariants:
-//! - A response that depends on a record leaves when the record is committed.
-//! - A snapshot leaves the log only when the record that replaces it is committed.
-//! - A state accepts no write of a leader or of a state epoch that it knows to be replaced.
-//! - Only a deletion makes a state forget its start.
-//! - Of two writes about the same record, the one with the higher delivery count wins, in whatever order they come.
+//! - A response that depends on a record is sent only once the record is committed.
+//! - A snapshot is pruned only once the record that replaces it is committed.
+//! - Writes with a stale leader epoch or state epoch are rejected.
+//! - Once a state has a start offset, only a deletion unsets it.
+//! - Of two writes for the same record, the one with the higher delivery count wins, regardless of their
+//!   order.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -29,11 +30,11 @@ use super::{PartitionState, ShareKey, ShareTopics, StateRequest};
 #[cfg(test)]
 mod tests;
 
-/// The log may have this many records more than there are states. Then old snapshots are written again.
+/// The log is pruned once it has this many records more than twice the number of states.
 const SPARE_RECORDS: i64 = 10_000;
-/// The largest number of snapshots that one request writes again.
+/// The maximum number of snapshots or tombstones in one batch.
 const SNAPSHOTS_AT_ONCE: usize = 100;
-/// The states of a record that was accepted or archived.
+/// The delivery states Acknowledged and Archived.
 const FINISHED: [i8; 2] = [2, 4];
 
 /// The settings of the share coordinator.
@@ -49,7 +50,7 @@ pub struct ShareStateConfig {
     pub codec: Codec,
 }
 
-/// What all shards have in common.
+/// The state that all shards of the share coordinator share.
 pub struct ShareStates {
     pub(super) config: ShareStateConfig,
     pub(super) metadata: Arc<dyn ShareTopics>,
@@ -67,14 +68,15 @@ impl From<ErrorCode> for StateResponse {
 
 type Cx<'a> = runtime::Cx<'a, StateResponse>;
 
-/// What the shard knows of one share partition.
+/// The in-memory state of one share partition.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct StateEntry {
     state: PartitionState,
     snapshot_epoch: i32,
     created_ms: i64,
-    /// The highest leader epoch that was ever seen. A new state begins with the leader epoch 0.
-    highest_leader: i32,
+    /// The highest leader epoch seen so far. It survives a reinitialization, which resets the state's own
+    /// leader epoch to 0.
+    highest_leader_epoch: i32,
     /// The number of updates since the last snapshot.
     updates: i32,
     /// The offset of the last snapshot.
@@ -88,9 +90,10 @@ struct Waiting {
     deadline_ms: i64,
 }
 
-/// The records before `start_offset` are not needed any more, once those before `end_offset` are committed.
+/// A planned pruning: the records before `start_offset` can be deleted once the high watermark reaches
+/// `end_offset`.
 #[derive(Clone, Copy, Debug)]
-struct Cut {
+struct PendingPrune {
     start_offset: i64,
     end_offset: i64,
 }
@@ -98,21 +101,21 @@ struct Cut {
 /// The states of one partition. See the module's documentation.
 pub struct StateShard {
     common: Arc<ShareStates>,
-    kept: HashMap<ShareKey, StateEntry>,
-    /// The keys of `kept`, by topic.
+    entries: HashMap<ShareKey, StateEntry>,
+    /// The keys of `entries`, by topic.
     by_topic: BTreeMap<Uuid, BTreeSet<ShareKey>>,
-    /// The topics that may be deleted. `None` means all, as after the load.
-    in_doubt: Option<BTreeSet<Uuid>>,
+    /// The topics to check for deletion. `None` means all topics, as after a load.
+    topics_to_check: Option<BTreeSet<Uuid>>,
     /// The last snapshot of each state, in the order of the log.
     snapshots: BTreeSet<(i64, ShareKey)>,
-    /// By the offset that commits them, and a unique number.
+    /// Keyed by the high watermark to wait for, and a unique number.
     waiting: BTreeMap<(i64, u64), Waiting>,
     end_offset: i64,
     high_watermark: i64,
-    /// The log begins here.
+    /// The log start offset that was last requested.
     pruned_to: i64,
-    /// Where the log will begin next.
-    next_cut: Option<Cut>,
+    /// The pruning that is waiting for a commit.
+    pending_prune: Option<PendingPrune>,
 }
 
 impl Shard for StateShard {
@@ -123,15 +126,15 @@ impl Shard for StateShard {
     fn new(common: &Arc<ShareStates>) -> Self {
         Self {
             common: common.clone(),
-            kept: HashMap::new(),
+            entries: HashMap::new(),
             by_topic: BTreeMap::new(),
-            in_doubt: None,
+            topics_to_check: None,
             snapshots: BTreeSet::new(),
             waiting: BTreeMap::new(),
             end_offset: 0,
             high_watermark: 0,
             pruned_to: 0,
-            next_cut: None,
+            pending_prune: None,
         }
     }
 
@@ -142,33 +145,36 @@ impl Shard for StateShard {
         Ok(())
     }
 
-    /// Nobody writes to this topic in a transaction.
+    /// This topic has no transactional records.
     fn replay_marker(&mut self, _producer_id: i64, _commit: bool) {}
 
     fn loaded(&mut self, end_offset: i64, high_watermark: i64, _cx: &mut Cx<'_>) {
-        (self.end_offset, self.high_watermark) = (end_offset, high_watermark);
+        self.end_offset = end_offset;
+        self.high_watermark = high_watermark;
     }
 
     fn note_deleted(&mut self, topics: &DeletedTopics) {
-        if let Some(in_doubt) = &mut self.in_doubt {
-            in_doubt.extend(topics.ids.iter().filter(|id| self.by_topic.contains_key(id)));
+        if let Some(topics_to_check) = &mut self.topics_to_check {
+            topics_to_check.extend(topics.ids.iter().filter(|id| self.by_topic.contains_key(id)));
         }
     }
 
     fn drop_deleted_topics(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
-        let in_doubt = self.in_doubt.get_or_insert_with(|| self.by_topic.keys().copied().collect());
-        let deleted = in_doubt.iter().filter(|id| self.common.metadata.is_topic_deleted(**id));
+        let topics_to_check =
+            self.topics_to_check.get_or_insert_with(|| self.by_topic.keys().copied().collect());
+        let deleted = topics_to_check.iter().filter(|id| self.common.metadata.is_topic_deleted(**id));
         let keys = deleted.filter_map(|id| self.by_topic.get(id)).flatten();
         let records: Vec<_> = keys.map(|key| ShareStateRecord::Snapshot(stored_key(key), None)).collect();
+
         for chunk in records.chunks(SNAPSHOTS_AT_ONCE) {
             self.write(chunk.to_vec(), cx)?;
         }
-        self.in_doubt = Some(BTreeSet::new());
+        self.topics_to_check = Some(BTreeSet::new());
         Ok(())
     }
 
     fn shrink(&mut self) -> bool {
-        shrink(&mut self.kept)
+        shrink(&mut self.entries)
     }
 
     fn unload(self, error: ErrorCode, responses: &mut Vec<(Token, StateResponse)>) {
@@ -186,9 +192,11 @@ impl Shard for StateShard {
             if !is_committed && first.get().deadline_ms > cx.now.ticks_ms {
                 return;
             }
+
             let Waiting { token, answer, .. } = first.remove();
-            let late = || write_error(ErrorCode::REQUEST_TIMED_OUT).into();
-            cx.responses.push((token, if is_committed { answer } else { late() }));
+            let response =
+                if is_committed { answer } else { write_error(ErrorCode::REQUEST_TIMED_OUT).into() };
+            cx.responses.push((token, response));
         }
     }
 }
@@ -196,12 +204,14 @@ impl Shard for StateShard {
 impl StateShard {
     /// Handles a request. The response to `token` comes through `cx`, now or later.
     pub(super) fn answer(&mut self, key: &ShareKey, request: &StateRequest, token: Token, cx: &mut Cx<'_>) {
-        let answered = self.carry_out(key, request, cx);
-        // A read may depend on a record that is not committed yet, too.
+        let answered = self.execute(key, request, cx);
+
+        // Even a read waits, because it may depend on a record that is not committed yet.
         let is_committed = self.end_offset <= self.high_watermark;
         if answered.is_err() || is_committed {
             return cx.responses.push((token, StateResponse(answered)));
         }
+
         let deadline_ms = cx.now.ticks_ms + self.common.config.write_timeout_ms;
         self.waiting.insert(
             (self.end_offset, token.0),
@@ -209,70 +219,78 @@ impl StateShard {
         );
     }
 
-    fn carry_out(
+    /// Validates a request, and writes its record if it needs one.
+    fn execute(
         &mut self,
         key: &ShareKey,
         request: &StateRequest,
         cx: &mut Cx<'_>,
     ) -> Result<PartitionState, ErrorCode> {
-        let kept = self.kept.get(key);
+        let existing = self.entries.get(key);
         let (record, answer) = match request {
             StateRequest::Initialize { state_epoch, start_offset } => {
-                if kept.is_some_and(|kept| kept.state.state_epoch > *state_epoch) {
+                if existing.is_some_and(|existing| existing.state.state_epoch > *state_epoch) {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
                 }
-                if kept.is_some() && *start_offset < 0 {
-                    // A group coordinator repeats itself, or was replaced. A new start at the log end would skip records.
+                if existing.is_some() && *start_offset < 0 {
+                    // This is a retry by the group coordinator or its successor. Starting again at the log
+                    // end would skip records.
                     return Ok(PartitionState::default());
                 }
+
                 let state = PartitionState {
                     state_epoch: *state_epoch,
                     start_offset: *start_offset,
                     finished: if *start_offset < 0 { -1 } else { 0 },
                     ..PartitionState::default()
                 };
-                (Some(snapshot(key, kept, state, cx)), PartitionState::default())
+                (Some(snapshot(key, existing, state, cx)), PartitionState::default())
             }
             StateRequest::Read { leader_epoch } => {
-                let kept = kept.ok_or(ErrorCode::INVALID_REQUEST)?;
-                if kept.highest_leader > *leader_epoch {
+                let existing = existing.ok_or(ErrorCode::INVALID_REQUEST)?;
+                if existing.highest_leader_epoch > *leader_epoch {
                     return Err(ErrorCode::FENCED_LEADER_EPOCH);
                 }
-                let is_new = kept.highest_leader != *leader_epoch;
+
+                // A new leader's epoch is written, which fences the earlier leaders.
+                let is_new = existing.highest_leader_epoch != *leader_epoch;
                 let update = ShareUpdateValue {
                     leader_epoch: *leader_epoch,
                     start_offset: -1,
                     ..ShareUpdateValue::default()
                 };
-                let record = is_new.then(|| self.change(key, kept, update, cx));
-                (record, kept.state.clone())
+                let record = is_new.then(|| self.change(key, existing, update, cx));
+                (record, existing.state.clone())
             }
-            StateRequest::Write { epochs, start_offset, finished, batches } => {
-                let kept = kept.ok_or(ErrorCode::INVALID_REQUEST)?;
-                if kept.highest_leader > epochs.1 {
+            StateRequest::Write { epochs: (state_epoch, leader_epoch), start_offset, finished, batches } => {
+                let existing = existing.ok_or(ErrorCode::INVALID_REQUEST)?;
+                if existing.highest_leader_epoch > *leader_epoch {
                     return Err(ErrorCode::FENCED_LEADER_EPOCH);
                 }
-                if kept.state.state_epoch > epochs.0 {
+                if existing.state.state_epoch > *state_epoch {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
                 }
+
                 let update = ShareUpdateValue {
                     snapshot_epoch: 0,
-                    leader_epoch: epochs.1,
+                    leader_epoch: *leader_epoch,
                     start_offset: *start_offset,
                     state_batches: batches.clone(),
                     delivery_complete_count: *finished,
                 };
-                let record = self.change(key, kept, update, cx);
+                let record = self.change(key, existing, update, cx);
                 (Some(record), PartitionState::default())
             }
-            StateRequest::Delete => {
-                (kept.map(|_| ShareStateRecord::Snapshot(stored_key(key), None)), PartitionState::default())
-            }
+            StateRequest::Delete => (
+                existing.map(|_| ShareStateRecord::Snapshot(stored_key(key), None)),
+                PartitionState::default(),
+            ),
             StateRequest::Summary => {
                 let unknown = PartitionState { start_offset: -1, finished: -1, ..PartitionState::default() };
-                return Ok(kept.map_or(unknown, |kept| kept.state.clone()));
+                return Ok(existing.map_or(unknown, |existing| existing.state.clone()));
             }
         };
+
         if let Some(record) = record {
             self.write(vec![record], cx).map_err(write_error)?;
             self.prune(cx);
@@ -280,20 +298,20 @@ impl StateShard {
         Ok(answer)
     }
 
-    /// The record of a change: an update, or a snapshot from time to time.
+    /// The record for a change: an update, or a snapshot once enough updates have accumulated.
     fn change(
         &self,
         key: &ShareKey,
-        kept: &StateEntry,
+        existing: &StateEntry,
         update: ShareUpdateValue,
         cx: &Cx<'_>,
     ) -> ShareStateRecord {
-        if kept.updates >= self.common.config.updates_per_snapshot {
-            let mut state = kept.state.clone();
+        if existing.updates >= self.common.config.updates_per_snapshot {
+            let mut state = existing.state.clone();
             state.take(&update);
-            return snapshot(key, Some(kept), state, cx);
+            return snapshot(key, Some(existing), state, cx);
         }
-        let update = ShareUpdateValue { snapshot_epoch: kept.snapshot_epoch, ..update };
+        let update = ShareUpdateValue { snapshot_epoch: existing.snapshot_epoch, ..update };
         ShareStateRecord::Update(stored_key(key), update)
     }
 
@@ -304,6 +322,7 @@ impl StateShard {
         };
         let entries: Result<Vec<_>, ErrorCode> = records.iter().map(entry).collect();
         let appended = cx.append(&entries?)?;
+
         self.end_offset = appended.end_offset;
         self.high_watermark = self.high_watermark.max(appended.high_watermark);
         records.into_iter().zip(appended.base_offset..).for_each(|(record, at)| self.apply(record, at));
@@ -316,10 +335,11 @@ impl StateShard {
             ShareStateRecord::Snapshot(key, value) => {
                 let key =
                     ShareKey { group: key.group_id.into(), topic: key.topic_id, partition: key.partition };
-                let before = self.kept.remove(&key);
+                let before = self.entries.remove(&key);
                 if let Some(before) = &before {
                     self.snapshots.remove(&(before.snapshot_at, key.clone()));
                 }
+
                 let of_topic = self.by_topic.entry(key.topic).or_default();
                 let Some(value) = value else {
                     of_topic.remove(&key);
@@ -328,12 +348,13 @@ impl StateShard {
                     }
                     return;
                 };
+
                 of_topic.insert(key.clone());
-                let highest = before.map_or(0, |before| before.highest_leader).max(value.leader_epoch);
-                let kept = StateEntry {
+                let highest = before.map_or(0, |before| before.highest_leader_epoch).max(value.leader_epoch);
+                let existing = StateEntry {
                     snapshot_epoch: value.snapshot_epoch,
                     created_ms: value.create_timestamp,
-                    highest_leader: highest,
+                    highest_leader_epoch: highest,
                     updates: 0,
                     snapshot_at: offset,
                     state: PartitionState {
@@ -349,37 +370,39 @@ impl StateShard {
                     },
                 };
                 self.snapshots.insert((offset, key.clone()));
-                self.kept.insert(key, kept);
+                self.entries.insert(key, existing);
             }
             ShareStateRecord::Update(key, value) => {
                 let key =
                     ShareKey { group: key.group_id.into(), topic: key.topic_id, partition: key.partition };
                 // An update without its snapshot belongs to a state that was deleted.
-                let Some(kept) = self.kept.get_mut(&key) else { return };
-                kept.highest_leader = kept.highest_leader.max(value.leader_epoch);
-                kept.updates += 1;
-                kept.state.take(&value);
+                let Some(existing) = self.entries.get_mut(&key) else { return };
+                existing.highest_leader_epoch = existing.highest_leader_epoch.max(value.leader_epoch);
+                existing.updates += 1;
+                existing.state.take(&value);
             }
         }
     }
 
-    /// Removes the start of the log if nobody needs it. If a few old snapshots need it, they are written again.
+    /// Prunes the log once it has grown too long. Old snapshots that would prevent this are rewritten first.
     fn prune(&mut self, cx: &Cx<'_>) {
-        self.cut(cx);
-        let limit = SPARE_RECORDS + 2 * i64::try_from(self.kept.len()).unwrap_or(i64::MAX / 4);
+        self.finish_prune(cx);
+        let limit = SPARE_RECORDS + 2 * i64::try_from(self.entries.len()).unwrap_or(i64::MAX / 4);
         if self.end_offset - self.pruned_to <= limit {
             return;
         }
+
+        // Copy the oldest snapshots to the end of the log.
         let old = self.snapshots.iter().take_while(|(at, _)| *at < self.end_offset - limit / 2);
-        let again: Vec<_> = old
+        let rewritten: Vec<_> = old
             .take(SNAPSHOTS_AT_ONCE)
             .filter_map(|(_, key)| {
-                let kept = self.kept.get(key)?;
-                Some(snapshot(key, Some(kept), kept.state.clone(), cx))
+                let existing = self.entries.get(key)?;
+                Some(snapshot(key, Some(existing), existing.state.clone(), cx))
             })
             .collect();
-        if !again.is_empty()
-            && let Err(error) = self.write(again, cx)
+        if !rewritten.is_empty()
+            && let Err(error) = self.write(rewritten, cx)
         {
             tracing::debug!(
                 target: "minikafka_broker::share::shard",
@@ -387,41 +410,52 @@ impl StateShard {
             );
             return;
         }
+
+        // Everything before the oldest live snapshot can go.
         let needed = self.snapshots.first().map_or(self.end_offset, |(at, _)| *at);
-        if needed > self.pruned_to && self.next_cut.is_none() {
-            self.next_cut = Some(Cut { start_offset: needed, end_offset: self.end_offset });
-            self.cut(cx);
+        if needed > self.pruned_to && self.pending_prune.is_none() {
+            self.pending_prune = Some(PendingPrune { start_offset: needed, end_offset: self.end_offset });
+            self.finish_prune(cx);
         }
     }
 
-    /// Moves the start of the log, if the newer snapshots are committed. Until then, another leader could make this replica
-    /// truncate them, and it would have no snapshot of these states at all.
-    fn cut(&mut self, cx: &Cx<'_>) {
-        let Some(cut) = self.next_cut.filter(|cut| cut.end_offset <= self.high_watermark) else { return };
-        cx.log.delete_before(cut.start_offset);
-        (self.pruned_to, self.next_cut) = (cut.start_offset, None);
+    /// Advances the log start offset once the newer snapshots are committed. Until then, a leader change
+    /// could truncate them, and leave these states without any snapshot.
+    fn finish_prune(&mut self, cx: &Cx<'_>) {
+        let Some(pending) = self.pending_prune.filter(|pending| pending.end_offset <= self.high_watermark)
+        else {
+            return;
+        };
+        cx.log.delete_before(pending.start_offset);
+        self.pruned_to = pending.start_offset;
+        self.pending_prune = None;
     }
 }
 
 impl PartitionState {
-    /// Takes over what a leader has written. An epoch, offset or number of -1 has not changed.
+    /// Merges an update from the partition leader. An epoch, offset or count of -1 means unchanged.
     pub fn take(&mut self, update: &ShareUpdateValue) {
         if update.leader_epoch != -1 {
             self.leader_epoch = update.leader_epoch;
         }
-        // Requests of a leader can overtake each other. But the start only moves forward, and so does this sum, because a
-        // record is finished once.
+
+        // A leader's writes can arrive out of order, so take the maximum. The start offset only moves
+        // forward, and so does its sum with the finished count, because a record finishes only once.
         let sum = |start: i64, finished: i32| start + i64::from(finished.max(0));
-        let most = sum(self.start_offset, self.finished)
+        let finished_total = sum(self.start_offset, self.finished)
             .max(sum(update.start_offset, update.delivery_complete_count));
         self.start_offset = self.start_offset.max(update.start_offset);
+
+        // For each record, the higher delivery count wins, and then the higher state.
         let mut ranges: Ranges<(i16, i8)> = Ranges::default();
         for batch in self.batches.iter().chain(&update.state_batches) {
-            let told = (batch.delivery_count, batch.delivery_state);
+            let reported = (batch.delivery_count, batch.delivery_state);
             ranges.update(batch.first_offset, batch.last_offset, |_, known| {
-                Some(known.copied().unwrap_or(told).max(told))
+                Some(known.copied().unwrap_or(reported).max(reported))
             });
         }
+
+        // Advance the start offset past the finished records at the front.
         ranges.remove_below(self.start_offset);
         for (first, last, (_, state)) in ranges.iter() {
             if first != self.start_offset || !FINISHED.contains(state) {
@@ -430,45 +464,48 @@ impl PartitionState {
             self.start_offset = last + 1;
         }
         ranges.remove_below(self.start_offset);
-        let batch = |(first_offset, last_offset, told): (i64, i64, &(i16, i8))| StateBatch {
-            first_offset,
-            last_offset,
-            delivery_state: told.1,
-            delivery_count: told.0,
-        };
-        self.batches = ranges.iter().map(batch).collect();
-        self.finished = finished(self.start_offset, most - self.start_offset, &self.batches);
+
+        self.batches = ranges
+            .iter()
+            .map(|(first_offset, last_offset, &(delivery_count, delivery_state))| StateBatch {
+                first_offset,
+                last_offset,
+                delivery_state,
+                delivery_count,
+            })
+            .collect();
+        self.finished = finished(self.start_offset, finished_total - self.start_offset, &self.batches);
     }
 }
 
-/// How many records from the start on are finished. A leader may `tell` a higher number than the batches have: it counts
-/// the offsets without a record.
-fn finished(start_offset: i64, told: i64, batches: &[StateBatch]) -> i32 {
+/// The number of finished records at or after the start offset. The leader's `reported` count can exceed what the
+/// batches show, because it includes offsets that have no record.
+fn finished(start_offset: i64, reported: i64, batches: &[StateBatch]) -> i32 {
     if start_offset < 0 {
         return -1;
     }
     let known = batches.iter().filter(|batch| FINISHED.contains(&batch.delivery_state));
     let known: i64 = known.map(|batch| batch.last_offset - batch.first_offset + 1).sum();
-    i32::try_from(known.max(told)).unwrap_or(i32::MAX)
+    i32::try_from(known.max(reported)).unwrap_or(i32::MAX)
 }
 
 fn stored_key(key: &ShareKey) -> SharePartitionKey {
     SharePartitionKey { group_id: key.group.to_string(), topic_id: key.topic, partition: key.partition }
 }
 
-/// The record with a whole state. `kept` is what was known before.
+/// A snapshot record for `state`, which replaces the `existing` entry if there is one.
 fn snapshot(
     key: &ShareKey,
-    kept: Option<&StateEntry>,
+    existing: Option<&StateEntry>,
     state: PartitionState,
     cx: &Cx<'_>,
 ) -> ShareStateRecord {
     let value = ShareSnapshotValue {
-        snapshot_epoch: kept.map_or(0, |kept| kept.snapshot_epoch + 1),
+        snapshot_epoch: existing.map_or(0, |existing| existing.snapshot_epoch + 1),
         state_epoch: state.state_epoch,
         leader_epoch: state.leader_epoch,
         start_offset: state.start_offset,
-        create_timestamp: kept.map_or(cx.now.wall_ms, |kept| kept.created_ms),
+        create_timestamp: existing.map_or(cx.now.wall_ms, |existing| existing.created_ms),
         write_timestamp: cx.now.wall_ms,
         state_batches: state.batches,
         delivery_complete_count: state.finished,

@@ -1,12 +1,13 @@
-//! The markers that are on their way to the partitions of decided transactions.
+//! Tracks the transaction markers that have yet to be written.
 //!
-//! The code is pure. [`Markers`] knows what to send to which broker, and when a transaction has all its markers. A
-//! marker that could not be written is routed again later, perhaps to a new leader.
+//! [`Markers`] does no IO. It knows what to send to each broker, and when a transaction has all its markers.
+//! A marker that could not be written is routed again later, perhaps to a new leader.
 //!
 //! Invariants:
-//! - A partition is in one place: in the queue of a broker, in a request, or among those that are routed again.
-//! - A transaction is complete when no partition is left.
-//! - A request has at most one marker of a producer, because the results name only the producer.
+//! - Each missing marker is in exactly one place: a broker's queue, a request in flight, or the retry list.
+//! - A transaction is complete when none of its markers is missing.
+//! - A request has at most one marker per producer, because the response identifies markers only by producer
+//!   id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +28,7 @@ const MAX_TRANSACTIONS_PER_REQUEST: usize = 500;
 pub enum Route {
     /// To this broker.
     Leader(i32),
-    /// The partition has no leader now, or this broker does not know it yet.
+    /// The partition has no leader, or this broker does not know the leader yet.
     Nowhere,
     /// The partition was deleted. It needs no marker.
     Deleted,
@@ -43,7 +44,8 @@ pub struct Piece {
     partitions: Partitions,
 }
 
-struct Ending {
+/// A transaction that is waiting for its markers.
+struct PendingTransaction {
     order: Order,
     /// The number of partitions without a marker.
     left: usize,
@@ -52,45 +54,50 @@ struct Ending {
 /// All missing markers. See the module's documentation.
 #[derive(Default)]
 pub struct Markers {
-    endings: BTreeMap<u64, Ending>,
+    transactions: BTreeMap<u64, PendingTransaction>,
     next: u64,
+    /// The markers to send, by broker.
     queues: BTreeMap<i32, Vec<Piece>>,
-    again: Vec<Piece>,
+    /// The markers that have no leader or could not be written.
+    retries: Vec<Piece>,
     complete: Vec<Order>,
 }
 
 impl Markers {
-    /// Takes a new order.
+    /// Queues the markers of a new order.
     pub fn add(&mut self, order: Order, route: Router<'_>) {
-        let (transaction, partitions) = (self.next, order.partitions.clone());
+        let transaction = self.next;
+        let partitions = order.partitions.clone();
         self.next += 1;
         let left = count(&partitions);
-        self.endings.insert(transaction, Ending { order, left });
+        self.transactions.insert(transaction, PendingTransaction { order, left });
+
+        // The transaction is complete at once if it has no partitions, or if all of them were deleted.
         self.route(Piece { transaction, partitions }, route);
-        self.note_complete(transaction);
+        self.maybe_complete(transaction);
     }
 
-    /// Routes the markers again that could not be written. Forgets the orders that `renew` refuses.
+    /// Reroutes the markers that could not be written. Drops the orders for which `renew` returns false.
     pub fn try_again(&mut self, route: Router<'_>, renew: impl Fn(&mut Order) -> bool) {
-        for piece in std::mem::take(&mut self.again) {
+        for piece in std::mem::take(&mut self.retries) {
             let transaction = piece.transaction;
-            if self.endings.get_mut(&transaction).is_some_and(|ending| renew(&mut ending.order)) {
+            if self.transactions.get_mut(&transaction).is_some_and(|pending| renew(&mut pending.order)) {
                 self.route(piece, route);
-                self.note_complete(transaction);
+                self.maybe_complete(transaction);
             } else {
-                self.endings.remove(&transaction);
+                self.transactions.remove(&transaction);
             }
         }
     }
 
-    /// Whether markers are in no request.
+    /// Whether any markers are waiting to be sent.
     pub fn are_waiting(&self) -> bool {
-        !self.again.is_empty() || !self.queues.is_empty()
+        !self.retries.is_empty() || !self.queues.is_empty()
     }
 
     /// The number of markers that wait for a leader, or for another attempt.
     pub fn waiting(&self) -> usize {
-        self.again.iter().map(|piece| count(&piece.partitions)).sum()
+        self.retries.iter().map(|piece| count(&piece.partitions)).sum()
     }
 
     /// The brokers that must write markers.
@@ -98,28 +105,33 @@ impl Markers {
         self.queues.keys().copied()
     }
 
-    /// Takes markers for a broker out of its queue.
+    /// Takes the markers for one request from a broker's queue.
     pub fn take(&mut self, broker: i32) -> Vec<Piece> {
-        let (mut taken, mut left, mut producers) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut taken = Vec::new();
+        let mut left = Vec::new();
+        let mut producers = BTreeSet::new();
         for piece in self.queues.remove(&broker).unwrap_or_default() {
-            let Some(ending) = self.endings.get(&piece.transaction) else { continue };
-            // An order from before a change of the coordinator can meet that of the producer's next transaction.
-            if taken.len() < MAX_TRANSACTIONS_PER_REQUEST && producers.insert(ending.order.producer.id) {
+            let Some(pending) = self.transactions.get(&piece.transaction) else { continue };
+
+            // A producer can have two orders: a stale one from before a coordinator change, and the one for
+            // its next transaction.
+            if taken.len() < MAX_TRANSACTIONS_PER_REQUEST && producers.insert(pending.order.producer.id) {
                 taken.push(piece);
             } else {
                 left.push(piece);
             }
         }
+
         if !left.is_empty() {
             self.queues.insert(broker, left);
         }
         taken
     }
 
-    /// The request with these markers.
+    /// Builds the WriteTxnMarkers request for these markers.
     pub fn request(&self, pieces: &[Piece]) -> WriteTxnMarkersRequest {
         let marker = |piece: &Piece| {
-            let Ending { order, .. } = self.endings.get(&piece.transaction)?;
+            let PendingTransaction { order, .. } = self.transactions.get(&piece.transaction)?;
             let topics = piece.partitions.iter().map(|(topic, partitions)| WritableTxnMarkerTopic {
                 name: topic.to_string(),
                 partition_indexes: partitions.iter().copied().collect(),
@@ -136,58 +148,63 @@ impl Markers {
         WriteTxnMarkersRequest { markers: pieces.iter().filter_map(marker).collect() }
     }
 
-    /// A broker has responded. `None` means that there was no response: nobody knows what is written.
+    /// Handles a broker's response. `None` means that none arrived, so all the markers are retried.
     pub fn answered(&mut self, pieces: Vec<Piece>, response: Option<&WriteTxnMarkersResponse>) {
         for mut piece in pieces {
-            let Some(ending) = self.endings.get_mut(&piece.transaction) else { continue };
-            let id = ending.order.producer.id;
+            let Some(pending) = self.transactions.get_mut(&piece.transaction) else { continue };
+
+            let id = pending.order.producer.id;
             let results = response.into_iter().flat_map(|response| &response.markers);
             for result in results.filter(|result| result.producer_id == id) {
-                ending.left -= remove_written(&mut piece.partitions, result);
+                pending.left -= remove_written(&mut piece.partitions, result);
             }
-            self.note_complete(piece.transaction);
+
+            self.maybe_complete(piece.transaction);
             if !piece.partitions.is_empty() {
-                self.again.push(piece);
+                self.retries.push(piece);
             }
         }
     }
 
-    /// Takes out the transactions that have all their markers.
+    /// Removes and returns the orders whose markers are all written.
     pub fn complete(&mut self) -> Vec<Order> {
         std::mem::take(&mut self.complete)
     }
 
-    fn note_complete(&mut self, transaction: u64) {
-        if self.endings.get(&transaction).is_some_and(|ending| ending.left == 0)
-            && let Some(ending) = self.endings.remove(&transaction)
+    fn maybe_complete(&mut self, transaction: u64) {
+        if self.transactions.get(&transaction).is_some_and(|pending| pending.left == 0)
+            && let Some(pending) = self.transactions.remove(&transaction)
         {
-            self.complete.push(ending.order);
+            self.complete.push(pending.order);
         }
     }
 
+    /// Splits a piece by partition leader, and queues the parts.
     fn route(&mut self, piece: Piece, route: Router<'_>) {
-        let Some(ending) = self.endings.get_mut(&piece.transaction) else { return };
+        let Some(pending) = self.transactions.get_mut(&piece.transaction) else { return };
+
         let mut by_leader: BTreeMap<i32, Partitions> = BTreeMap::new();
-        let mut nowhere = Partitions::new();
+        let mut leaderless = Partitions::new();
         for (topic, partitions) in piece.partitions {
             for partition in partitions {
                 let place = match route(&topic, partition) {
                     Route::Leader(broker) => by_leader.entry(broker).or_default(),
-                    Route::Nowhere => &mut nowhere,
+                    Route::Nowhere => &mut leaderless,
                     Route::Deleted => {
-                        ending.left -= 1;
+                        pending.left -= 1;
                         continue;
                     }
                 };
                 place.entry(topic.clone()).or_default().insert(partition);
             }
         }
+
         for (broker, partitions) in by_leader {
             let piece = Piece { transaction: piece.transaction, partitions };
             self.queues.entry(broker).or_default().push(piece);
         }
-        if !nowhere.is_empty() {
-            self.again.push(Piece { transaction: piece.transaction, partitions: nowhere });
+        if !leaderless.is_empty() {
+            self.retries.push(Piece { transaction: piece.transaction, partitions: leaderless });
         }
     }
 }
@@ -207,17 +224,19 @@ fn remove_written(partitions: &mut Partitions, result: &WritableTxnMarkerResult)
             }
         }
     }
+
     partitions.retain(|_, left| !left.is_empty());
     before - count(partitions)
 }
 
-/// Whether a partition with this result is done. After all other errors, the marker is sent again.
+/// Whether a partition with this error code needs no further marker. After any other error, the marker is
+/// sent again.
 fn needs_no_marker(error: ErrorCode) -> bool {
     match error {
         ErrorCode::NONE => true,
-        // The log cannot have records of a transaction.
+        // The log's format does not support transactions, so it has nothing to commit or abort.
         ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT | ErrorCode::UNSUPPORTED_VERSION => true,
-        // The log has a later epoch of this producer. So it has the marker of this transaction, or a later one.
+        // The log has a later epoch of this producer, so it already has this marker or a later one.
         ErrorCode::INVALID_PRODUCER_EPOCH => true,
         _ => false,
     }

@@ -10,25 +10,30 @@ use crate::runtime::Entry;
 
 use super::state::{NONE, Producer, State, Transaction, TransactionVersion};
 
-/// The record of a state. `cluster` decides its format.
-pub(super) fn entry(id: &str, of: &Transaction, cluster: TransactionVersion) -> Result<Entry, ErrorCode> {
-    let partitions = of.partitions.iter().map(|(topic, partitions)| TransactionPartitions {
+/// Encodes a transaction's state. The cluster's transaction version determines the record version.
+pub(super) fn entry(
+    id: &str,
+    transaction: &Transaction,
+    cluster: TransactionVersion,
+) -> Result<Entry, ErrorCode> {
+    let partitions = transaction.partitions.iter().map(|(topic, partitions)| TransactionPartitions {
         topic: topic.to_string(),
         partition_ids: partitions.iter().copied().collect(),
     });
     let value = TransactionLogValue {
-        producer_id: of.producer.id,
-        producer_epoch: of.producer.epoch,
-        transaction_timeout_ms: of.timeout_ms,
-        transaction_status: of.state as i8,
-        transaction_partitions: (of.state != State::Empty).then(|| partitions.collect()),
-        last_update_timestamp: of.updated_ms,
-        start_timestamp: of.started_ms,
-        previous_producer_id: of.previous_id,
-        next_producer_id: of.next_id,
-        client_transaction_version: of.version.0,
+        producer_id: transaction.producer.id,
+        producer_epoch: transaction.producer.epoch,
+        transaction_timeout_ms: transaction.timeout_ms,
+        transaction_status: transaction.state as i8,
+        transaction_partitions: (transaction.state != State::Empty).then(|| partitions.collect()),
+        last_update_timestamp: transaction.updated_ms,
+        start_timestamp: transaction.started_ms,
+        previous_producer_id: transaction.previous_id,
+        next_producer_id: transaction.next_id,
+        client_transaction_version: transaction.version.0,
         next_producer_epoch: NONE.into(),
     };
+
     let mut bytes = BytesMut::new();
     let version = i16::from(cluster.0 > 0);
     encode_value(&value, version, &mut bytes).map_err(|_| ErrorCode::INVALID_REQUEST)?;
@@ -42,12 +47,13 @@ pub(super) fn tombstone(id: &str) -> Result<Entry, ErrorCode> {
     Ok(Entry { key: key.freeze(), value: None })
 }
 
-/// Reads the state from its record. `None` if the state is unknown.
+/// Decodes a transaction's state. `None` if the record has an invalid status.
 pub(super) fn read(value: TransactionLogValue) -> Option<Transaction> {
     let topics = value.transaction_partitions.into_iter().flatten();
     Some(Transaction {
         producer: Producer { id: value.producer_id, epoch: value.producer_epoch },
-        // The record does not have it. A client that repeats a request is then fenced, as with Apache Kafka.
+        // The last epoch is not stored. As with Apache Kafka, a client that retries after a failover is
+        // fenced.
         last_epoch: NONE.into(),
         previous_id: value.previous_producer_id,
         next_id: value.next_producer_id,

@@ -1,15 +1,17 @@
 //! The transactional ids of one partition of `__transaction_state`.
 //!
-//! A new state is written first. It takes effect when the log has committed it; until then, all other requests for this id
-//! get CONCURRENT_TRANSACTIONS. So nobody acts on a state that can still be lost, and the markers of a transaction
-//! never contradict its record.
+//! A state change is written first, and takes effect only once the log has committed it. Until then, other
+//! requests for that id get CONCURRENT_TRANSACTIONS. Nothing therefore acts on a state that could still be
+//! lost, and a transaction's markers never contradict its record.
 //!
-//! When a transaction is decided, the shard gives an [`Order`] for its markers. After a load, it gives one for every
-//! transaction that was decided before. [`TransactionShard::finish`] is the response to an order.
+//! Once a commit or abort is decided, the shard issues an [`Order`] for its markers. After a load, it
+//! reissues the orders of all such transactions. [`TransactionShard::finish`] completes a transaction when
+//! its markers are written.
 //!
 //! Invariants:
-//! - One write at a time for each id.
-//! - A transaction that is decided has an order, or one is due when the log has committed what was loaded.
+//! - Each id has at most one uncommitted write.
+//! - Every decided transaction has an order, or gets one when the high watermark reaches the end of the
+//!   loaded log.
 
 mod clock_advances;
 
@@ -30,9 +32,9 @@ use super::{Adding, Order, Transactions, records};
 /// The response to a parked request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// The request has taken effect. This is the producer from now on.
+    /// The request succeeded. The client must use this producer id and epoch from now on.
     Done(Producer),
-    /// The request must be repeated with a new producer id.
+    /// The caller must allocate a new producer id and retry with it.
     NeedsProducerId,
     /// The request has failed.
     Refused(ErrorCode),
@@ -51,7 +53,7 @@ struct Write {
     change: Change,
     /// The request that waits for it, and its response.
     answer: Option<(Token, Answer)>,
-    /// After this time, the request gets an error. The write continues.
+    /// When the request times out. The write itself stays pending.
     deadline_ms: i64,
 }
 
@@ -60,17 +62,17 @@ enum Change {
     Delete(Vec<Arc<str>>),
 }
 
-/// A request for the next transaction of an id. It waits until the log has the end of the last one.
+/// A request that starts a new transaction, held back until the previous one has completed.
 struct Held {
     token: Token,
     producer: Producer,
     version: TransactionVersion,
     partitions: Partitions,
-    /// After this time, the client must ask again.
+    /// When the request fails with CONCURRENT_TRANSACTIONS.
     deadline_ms: i64,
 }
 
-/// How long a request is held. Clients would wait for at least 20 ms before they ask again.
+/// How long a request may be held. Holding it saves the client a retry backoff of at least 20 ms.
 const MAX_REQUEST_HOLD_MS: i64 = 100;
 /// The largest number of tombstones in one batch.
 const TOMBSTONES_PER_BATCH: usize = 1_000;
@@ -79,23 +81,23 @@ const TOMBSTONES_PER_BATCH: usize = 1_000;
 pub struct TransactionShard {
     common: Arc<Transactions>,
     transactions: HashMap<Arc<str>, Transaction>,
-    /// The ids whose transaction is open. Only these can be late.
+    /// The ids with an ongoing transaction. Only these can time out.
     open: BTreeSet<Arc<str>>,
-    /// The number of the order for each transaction that is ending.
+    /// The current order number of each transaction in PrepareCommit or PrepareAbort.
     orders: HashMap<Arc<str>, u64>,
     held: HashMap<Arc<str>, Vec<Held>>,
-    /// When requests of an id may have to be answered.
-    hold_ends: VecDeque<(i64, Arc<str>)>,
-    /// By the offset that commits them.
+    /// The deadlines of the held requests, earliest first.
+    hold_deadlines: VecDeque<(i64, Arc<str>)>,
+    /// The uncommitted writes, by the high watermark that commits them.
     writes: BTreeMap<i64, Write>,
-    /// The requests that wait for writes up to this offset already have an error.
-    revoking: i64,
+    /// The requests that wait for writes up to this offset have already timed out.
+    timed_out_up_to: i64,
     high_watermark: i64,
     /// The end of the log when it was read. Until the high watermark reaches it, the ids are not available.
     loaded_end: Option<i64>,
-    /// The next search for transactions that are open for too long. None is open otherwise.
+    /// When to look for timed-out transactions next. `None` if no transaction is open.
     next_abort_ms: Option<i64>,
-    /// The next search for unused ids. There is none otherwise.
+    /// When to look for expired ids next. `None` if there are no ids.
     next_expiry_ms: Option<i64>,
 }
 
@@ -111,9 +113,9 @@ impl Shard for TransactionShard {
             open: BTreeSet::new(),
             orders: HashMap::new(),
             held: HashMap::new(),
-            hold_ends: VecDeque::new(),
+            hold_deadlines: VecDeque::new(),
             writes: BTreeMap::new(),
-            revoking: -1,
+            timed_out_up_to: -1,
             high_watermark: 0,
             loaded_end: None,
             next_abort_ms: None,
@@ -135,7 +137,7 @@ impl Shard for TransactionShard {
         Ok(())
     }
 
-    /// Nobody writes to this topic in a transaction.
+    /// This topic has no transactional records.
     fn replay_marker(&mut self, _producer_id: i64, _commit: bool) {}
 
     fn loaded(&mut self, end_offset: i64, high_watermark: i64, _cx: &mut Cx<'_>) {
@@ -154,63 +156,76 @@ impl Shard for TransactionShard {
     }
 
     fn next_timer_ms(&mut self) -> Option<i64> {
-        let late = self.writes.range(self.revoking + 1..).next().map(|(_, write)| write.deadline_ms);
-        let hold_end = self.hold_ends.front().map(|(at, _)| *at);
-        [late, hold_end, self.next_abort_ms, self.next_expiry_ms].into_iter().flatten().min()
+        let write_deadline =
+            self.writes.range(self.timed_out_up_to + 1..).next().map(|(_, write)| write.deadline_ms);
+        let hold_deadline = self.hold_deadlines.front().map(|(at, _)| *at);
+        [write_deadline, hold_deadline, self.next_abort_ms, self.next_expiry_ms].into_iter().flatten().min()
     }
 
     fn settle(&mut self, high_watermark: i64, cx: &mut Cx<'_>) {
         self.high_watermark = self.high_watermark.max(high_watermark);
+
+        // Act on the loaded state only once it is committed.
         if self.loaded_end.is_some_and(|end| end <= self.high_watermark) {
             self.loaded_end = None;
             self.resume(cx);
-            // The last coordinator may have missed an advance.
+
+            // The previous coordinator may have missed a clock advance.
             if self.advances().older_by(i64::MIN) > 0 {
                 self.end_aged(cx);
             }
         }
+
         if self.next_abort_ms.is_some_and(|at| at <= cx.now.ticks_ms) {
             self.next_abort_ms = None;
-            self.abort_late(cx);
+            self.abort_timed_out(cx);
         }
         if self.next_expiry_ms.is_some_and(|at| at <= cx.now.ticks_ms) {
             self.next_expiry_ms = None;
-            self.delete_unused(cx);
+            self.delete_expired(cx);
         }
+
+        // Apply the writes that are now committed, in log order.
         while let Some(first) = self.writes.first_entry()
             && *first.key() <= self.high_watermark
         {
             let write = first.remove();
             self.committed(write, cx);
         }
-        self.give_up(cx);
-        while let Some((_, id)) = self.hold_ends.pop_front_if(|(at, _)| *at <= cx.now.ticks_ms) {
-            self.release(&id, cx);
+
+        self.time_out_writes(cx);
+        while let Some((_, id)) = self.hold_deadlines.pop_front_if(|(at, _)| *at <= cx.now.ticks_ms) {
+            self.retry_held(&id, cx);
         }
     }
 }
 
-/// The requests. The response to a token comes through the context, now or later.
+/// Request handling. The response to a token is delivered through the context, now or later.
 impl TransactionShard {
     /// InitProducerId.
     pub(super) fn init(&mut self, id: &str, request: Init, token: Token, cx: &mut Cx<'_>) {
         if let Err(error) = self.check_loaded() {
             return cx.responses.push((token, error.into()));
         }
+
         self.revive(id, cx.now.wall_ms);
+
+        // A new transactional id needs a producer id, which the caller allocates.
         let new = match (self.transactions.get(id), request.fresh_id) {
             (Some(_), _) => None,
             (None, Some(fresh_id)) => Some(Transaction::new(fresh_id)),
             (None, None) => return cx.responses.push((token, Answer::NeedsProducerId)),
         };
         let Some(current) = self.transactions.get(id).or(new.as_ref()) else { return };
+
         let next = current.init(request, self.common.version(), cx.now.wall_ms);
-        let Some(next) = written(next, token, cx) else { return };
+        let Some(next) = state_to_write(next, token, cx) else { return };
         let answer = match next.state {
-            // The open transaction is aborted first, and the client asks again.
+            // The open transaction must be aborted first. The client retries in the meantime.
             State::PrepareAbort => ErrorCode::CONCURRENT_TRANSACTIONS.into(),
             _ => Answer::Done(next.producer),
         };
+
         if let Some(new) = new {
             self.transactions.insert(id.into(), new);
         }
@@ -229,17 +244,19 @@ impl TransactionShard {
         let deadline_ms = cx.now.ticks_ms + if may_wait { MAX_REQUEST_HOLD_MS } else { 0 };
         let request = Held { token, producer, version, partitions: partitions.clone(), deadline_ms };
         if let Some(id) = self.add_or_hold(id, request, cx) {
-            self.hold_ends.push_back((deadline_ms, id));
+            self.hold_deadlines.push_back((deadline_ms, id));
         }
     }
 
-    /// Returns the id if the request is held.
+    /// Adds the partitions, or holds the request while the id is busy. Returns the id if the request is held.
     fn add_or_hold(&mut self, id: &str, request: Held, cx: &mut Cx<'_>) -> Option<Arc<str>> {
         let Held { token, producer, version, ref partitions, deadline_ms } = request;
+
         self.revive(id, cx.now.wall_ms);
-        self.take_back(id, producer, cx.now.wall_ms);
+        self.restore_expired_id(id, producer, cx.now.wall_ms);
         let known = self.known(id);
         let next = known.and_then(|current| current.add(producer, partitions, version, cx.now.wall_ms));
+
         if next == Err(ErrorCode::CONCURRENT_TRANSACTIONS)
             && deadline_ms > cx.now.ticks_ms
             && let Some((id, _)) = self.transactions.get_key_value(id)
@@ -247,18 +264,20 @@ impl TransactionShard {
             self.held.entry(id.clone()).or_default().push(request);
             return Some(id.clone());
         }
-        self.answer(id, producer, next, token, cx);
+
+        self.write_or_respond(id, producer, next, token, cx);
         None
     }
 
     /// EndTxn.
     pub(super) fn end(&mut self, id: &str, request: End, token: Token, cx: &mut Cx<'_>) {
         self.revive(id, cx.now.wall_ms);
-        self.take_back(id, request.producer, cx.now.wall_ms);
+        self.restore_expired_id(id, request.producer, cx.now.wall_ms);
+
         let known = self.known(id);
         let producer = known.map_or(request.producer, |current| current.producer);
         let next = known.and_then(|current| current.end(request, cx.now.wall_ms));
-        self.answer(id, producer, next, token, cx);
+        self.write_or_respond(id, producer, next, token, cx);
     }
 
     /// The state of an id.
@@ -273,7 +292,7 @@ impl TransactionShard {
         Ok(self.transactions.iter())
     }
 
-    /// All partitions of an order have their markers. Completes the transaction.
+    /// Completes a transaction whose markers have all been written.
     ///
     /// An error means that the record cannot be written now. If the order is outdated, nothing happens.
     pub(super) fn finish(&mut self, order: &Order, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
@@ -295,7 +314,8 @@ impl TransactionShard {
         if self.loaded_end.is_some() { Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS) } else { Ok(()) }
     }
 
-    fn answer(
+    /// Responds at once if the request changes nothing, or else once the next state is committed.
+    fn write_or_respond(
         &mut self,
         id: &str,
         current: Producer,
@@ -306,18 +326,19 @@ impl TransactionShard {
         if next == Ok(Next::Done) {
             return cx.responses.push((token, Answer::Done(current)));
         }
-        let Some(next) = written(next, token, cx) else { return };
+
+        let Some(next) = state_to_write(next, token, cx) else { return };
         let answer = Answer::Done(next.next_producer());
         self.write(id, next, Some((token, answer)), cx);
     }
 }
 
-/// What must be written. Everything else is answered at once.
-fn written(next: Result<Next, ErrorCode>, token: Token, cx: &mut Cx<'_>) -> Option<Box<Transaction>> {
+/// Returns the next state if there is one to write. Otherwise responds to the request at once.
+fn state_to_write(next: Result<Next, ErrorCode>, token: Token, cx: &mut Cx<'_>) -> Option<Box<Transaction>> {
     let answer = match next {
         Ok(Next::Write(next)) => return Some(next),
         Ok(Next::NeedsProducerId) => Answer::NeedsProducerId,
-        // Only `add` and `end` have this result, and they handle it before.
+        // Only `add` and `end` get this result, and `write_or_respond` has already handled it.
         Ok(Next::Done) => ErrorCode::UNKNOWN_SERVER_ERROR.into(),
         Err(error) => error.into(),
     };
@@ -325,15 +346,17 @@ fn written(next: Result<Next, ErrorCode>, token: Token, cx: &mut Cx<'_>) -> Opti
     None
 }
 
-/// Writes, and what follows from them.
+/// Writing state changes, and applying them once they are committed.
 impl TransactionShard {
+    /// Like `append`, but a failure goes to the waiting request.
     fn write(&mut self, id: &str, next: Box<Transaction>, answer: Option<(Token, Answer)>, cx: &mut Cx<'_>) {
         let id: Arc<str> = match self.transactions.get_key_value(id) {
             Some((id, _)) => id.clone(),
             None => return,
         };
+
         if let Err(error) = self.append(&id, next, answer, cx) {
-            // An id that has never had a state is forgotten.
+            // Forget a new id whose first write has failed.
             if self.transactions.get(&id).is_some_and(|current| current.producer.epoch < 0) {
                 self.transactions.remove(&id);
             }
@@ -341,6 +364,7 @@ impl TransactionShard {
         }
     }
 
+    /// Appends the next state of an id, and blocks further changes to the id until it is committed.
     fn append(
         &mut self,
         id: &Arc<str>,
@@ -349,20 +373,22 @@ impl TransactionShard {
         cx: &mut Cx<'_>,
     ) -> Result<(), ErrorCode> {
         let appended = cx.append(&[records::entry(id, &next, self.common.version())?])?;
+
         if let Some(survivors) = self.common.survivors.get() {
             survivors.written(id, &next, self.common.version());
         }
         if let Some(current) = self.transactions.get_mut(id) {
             current.is_changing = true;
         }
-        let (told, answer) =
+
+        let (early_response, answer) =
             if planted::is(Bug::DecisionToldEarly) { (answer, None) } else { (None, answer) };
-        cx.responses.extend(told);
-        self.wait(appended, Change::To(id.clone(), next), answer, cx);
+        cx.responses.extend(early_response);
+        self.await_commit(appended, Change::To(id.clone(), next), answer, cx);
         Ok(())
     }
 
-    fn wait(
+    fn await_commit(
         &mut self,
         appended: runtime::Appended,
         change: Change,
@@ -374,6 +400,7 @@ impl TransactionShard {
         self.writes.insert(appended.end_offset, Write { change, answer, deadline_ms });
     }
 
+    /// Applies a committed write, and responds to its request.
     fn committed(&mut self, write: Write, cx: &mut Cx<'_>) {
         match write.change {
             Change::To(id, next) => {
@@ -384,10 +411,11 @@ impl TransactionShard {
                     epoch = next.producer.epoch,
                     "transaction"
                 );
-                self.arm(&id, next.state, cx);
+
+                self.arm_timers(&id, next.state, cx);
                 self.transactions.insert(id.clone(), *next);
                 self.order_markers(&id, cx);
-                self.release(&id, cx);
+                self.retry_held(&id, cx);
             }
             Change::Delete(ids) => {
                 for id in &ids {
@@ -398,34 +426,36 @@ impl TransactionShard {
                 }
             }
         }
+
         cx.responses.extend(write.answer);
     }
 
     /// Tries the held requests of an id again.
-    fn release(&mut self, id: &Arc<str>, cx: &mut Cx<'_>) {
+    fn retry_held(&mut self, id: &Arc<str>, cx: &mut Cx<'_>) {
         for held in self.held.remove(id).into_iter().flatten() {
             self.add_or_hold(id, held, cx);
         }
     }
 
-    /// The requests whose writes take too long get an error.
-    fn give_up(&mut self, cx: &mut Cx<'_>) {
-        for (offset, write) in self.writes.range_mut(self.revoking + 1..) {
+    /// Fails the requests whose writes have timed out. The writes stay pending, since they may still commit.
+    fn time_out_writes(&mut self, cx: &mut Cx<'_>) {
+        for (offset, write) in self.writes.range_mut(self.timed_out_up_to + 1..) {
             if write.deadline_ms > cx.now.ticks_ms {
                 return;
             }
-            self.revoking = *offset;
+
+            self.timed_out_up_to = *offset;
             let late = write.answer.take();
             cx.responses
                 .extend(late.map(|(token, _)| (token, write_error(ErrorCode::REQUEST_TIMED_OUT).into())));
         }
     }
 
-    /// Continues what the previous coordinator has begun.
+    /// Takes over from the previous coordinator: starts the timers, and reissues the marker orders.
     fn resume(&mut self, cx: &Cx<'_>) {
         let ids: Vec<_> = self.transactions.iter().map(|(id, current)| (id.clone(), current.state)).collect();
         for (id, state) in ids {
-            self.arm(&id, state, cx);
+            self.arm_timers(&id, state, cx);
             self.order_markers(&id, cx);
         }
     }
@@ -436,6 +466,7 @@ impl TransactionShard {
         let Some(current) = self.transactions.get(id).filter(|current| current.state.is_ending()) else {
             return;
         };
+
         let number = self.common.order_number();
         self.orders.insert(id.clone(), number);
         self.common.order(Order {
@@ -450,7 +481,7 @@ impl TransactionShard {
     }
 
     /// Starts the timers that an id in this state needs.
-    fn arm(&mut self, id: &Arc<str>, state: State, cx: &Cx<'_>) {
+    fn arm_timers(&mut self, id: &Arc<str>, state: State, cx: &Cx<'_>) {
         let config = &self.common.config;
         if state == State::Ongoing {
             self.next_abort_ms.get_or_insert(cx.now.ticks_ms + config.abort_interval_ms);
@@ -461,15 +492,21 @@ impl TransactionShard {
         self.next_expiry_ms.get_or_insert(cx.now.ticks_ms + config.expiry_interval_ms);
     }
 
-    /// Returns the ids whose transactions are being aborted.
-    fn abort_late(&mut self, cx: &mut Cx<'_>) -> Vec<Arc<str>> {
-        let (cluster, advances) = (self.common.version(), self.advances());
-        let (mut late, mut aborted) = (Vec::new(), Vec::new());
+    /// Aborts the transactions that have exceeded their timeout, and returns their ids.
+    fn abort_timed_out(&mut self, cx: &mut Cx<'_>) -> Vec<Arc<str>> {
+        let cluster = self.common.version();
+        let advances = self.advances();
+        let mut late = Vec::new();
         for (id, transaction) in self.open.iter().filter_map(|id| self.transactions.get_key_value(id)) {
-            if transaction.is_late(cx.now.wall_ms.saturating_add(advances.older_by(transaction.started_ms))) {
+            if transaction
+                .has_timed_out(cx.now.wall_ms.saturating_add(advances.older_by(transaction.started_ms)))
+            {
                 late.push((id.clone(), transaction.fenced(cluster, cx.now.wall_ms)));
             }
         }
+
+        // Bumping the epoch fences the producer. A failed write is retried at the next check.
+        let mut aborted = Vec::new();
         for (id, next) in late {
             tracing::info!(
                 target: "minikafka_broker::transaction::shard",
@@ -487,39 +524,46 @@ impl TransactionShard {
                 }
             }
         }
+
         if !self.open.is_empty() {
             self.next_abort_ms = Some(cx.now.ticks_ms + self.common.config.abort_interval_ms);
         }
         aborted
     }
 
-    /// Returns the ids that are being deleted.
-    fn delete_unused(&mut self, cx: &mut Cx<'_>) -> Vec<Arc<str>> {
-        let (limit_ms, now_ms) = (self.common.config.id_expiration_ms, cx.now.wall_ms);
+    /// Writes tombstones for the ids that have been unused for too long, and returns those ids.
+    fn delete_expired(&mut self, cx: &mut Cx<'_>) -> Vec<Arc<str>> {
+        let limit_ms = self.common.config.id_expiration_ms;
+        let now_ms = cx.now.wall_ms;
         let advances = self.advances();
-        let is_unused = |(_, known): &(_, &Transaction)| {
+        let is_expired = |(_, known): &(_, &Transaction)| {
             known.is_unused_for(limit_ms, now_ms.saturating_add(advances.older_by(known.updated_ms)))
         };
-        let unused: Vec<_> = self.transactions.iter().filter(is_unused).map(|(id, _)| id.clone()).collect();
-        let (mut left, mut most) = (&unused[..], TOMBSTONES_PER_BATCH);
+        let unused: Vec<_> = self.transactions.iter().filter(is_expired).map(|(id, _)| id.clone()).collect();
+
+        // If a batch is too large for the log, the later ones start from the size that did fit.
+        let mut left = &unused[..];
+        let mut batch_size = TOMBSTONES_PER_BATCH;
         while !left.is_empty() {
             let entries: Result<Vec<_>, _> =
-                left.iter().take(most).map(|id| records::tombstone(id)).collect();
-            match entries.and_then(|entries| cx.append_first(&entries)) {
+                left.iter().take(batch_size).map(|id| records::tombstone(id)).collect();
+            match entries.and_then(|entries| cx.append_prefix(&entries)) {
                 Ok((appended, count)) => {
                     let (ids, rest) = left.split_at(count);
-                    (left, most) = (rest, count);
+                    left = rest;
+                    batch_size = count;
                     tracing::info!(
                         target: "minikafka_broker::transaction::shard",
                         ids = ids.len(), "deleted unused transactional ids"
                     );
+
                     for id in ids {
                         self.note_expired(id, now_ms);
                         if let Some(current) = self.transactions.get_mut(id) {
                             current.is_changing = true;
                         }
                     }
-                    self.wait(appended, Change::Delete(ids.to_vec()), None, cx);
+                    self.await_commit(appended, Change::Delete(ids.to_vec()), None, cx);
                 }
                 Err(error) => {
                     tracing::warn!(
@@ -530,6 +574,7 @@ impl TransactionShard {
                 }
             }
         }
+
         if !self.transactions.is_empty() {
             self.next_expiry_ms = Some(cx.now.ticks_ms + self.common.config.expiry_interval_ms);
         }

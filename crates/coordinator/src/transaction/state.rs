@@ -1,4 +1,4 @@
-//! The rules for one transactional id: which request is allowed in which state, and what follows.
+//! The state machine of one transactional id.
 //!
 //! ```text
 //!            add partitions             end                    markers written
@@ -8,14 +8,15 @@
 //!                               └── init, or the timeout: PrepareAbort, with a higher epoch
 //! ```
 //!
-//! A rule does not change the state. It returns the next one, which takes effect when the log has committed it.
+//! The methods do not modify the state. They return the next one, which takes effect once the log has
+//! committed it.
 //!
-//! Transactions v2 (KIP-890): every end increases the epoch of the producer. So a late message of a transaction
-//! can never become a part of the next one. The client gets its new epoch with the response to EndTxn.
+//! With transactions v2 (KIP-890), every commit or abort bumps the producer epoch, so a delayed message from
+//! one transaction can never become part of the next. The client gets its new epoch in the EndTxn response.
 //!
 //! Invariants:
-//! - Clients get epochs up to 32766 only. So there is always one more epoch to fence a producer.
-//! - What was decided stays: PrepareCommit becomes CompleteCommit, and PrepareAbort becomes CompleteAbort.
+//! - Clients only get epochs up to 32766, which leaves one more epoch for fencing a producer.
+//! - A decision is final: PrepareCommit becomes CompleteCommit, and PrepareAbort becomes CompleteAbort.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,10 +29,10 @@ const LAST_EPOCH: i16 = i16::MAX - 1;
 /// No producer id, epoch or time.
 pub(crate) const NONE: i8 = -1;
 
-/// A state, with Kafka's number in the log.
+/// The state of a transaction. The discriminants are Kafka's status codes in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// The producer has begun, and there was no transaction yet.
+    /// The producer is initialized and has not started a transaction yet.
     Empty = 0,
     /// A transaction is open.
     Ongoing = 1,
@@ -45,7 +46,7 @@ pub enum State {
     CompleteAbort = 5,
     /// The id is being deleted. No record has this state.
     Dead = 6,
-    /// Apache Kafka has it in memory while it fences a producer. No record has this state.
+    /// Apache Kafka uses this state in memory while it fences a producer. No record has this state.
     PrepareEpochFence = 7,
 }
 
@@ -77,7 +78,7 @@ impl State {
         (!matches!(state, State::Dead | State::PrepareEpochFence)).then_some(*state)
     }
 
-    /// Whether the transaction is decided, and markers are missing.
+    /// Whether the outcome is decided but the markers are not all written.
     pub(crate) fn is_ending(self) -> bool {
         matches!(self, State::PrepareCommit | State::PrepareAbort)
     }
@@ -124,9 +125,9 @@ impl TransactionVersion {
 pub struct Init {
     /// The timeout of the producer's transactions.
     pub timeout_ms: i32,
-    /// The producer that the client already is, if it goes on after an error (KIP-360).
+    /// The client's current producer id and epoch, if it is recovering from an error (KIP-360).
     pub expected: Option<Producer>,
-    /// An unused producer id, if the first attempt has asked for one.
+    /// A newly allocated producer id, if the first attempt needed one.
     pub fresh_id: Option<i64>,
 }
 
@@ -139,27 +140,28 @@ pub struct End {
     pub outcome: Outcome,
     /// The version that the client uses.
     pub version: TransactionVersion,
-    /// An unused producer id, if the first attempt has asked for one.
+    /// A newly allocated producer id, if the first attempt needed one.
     pub fresh_id: Option<i64>,
 }
 
-/// What follows from an allowed request.
+/// The result of a valid request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// Nothing changes: it was done before.
+    /// Nothing changes, because the request has already taken effect.
     Done,
-    /// The transaction gets this state.
+    /// This state must be written.
     Write(Box<Transaction>),
-    /// All epochs of the producer id are used. The caller gets a new id, and tries again.
+    /// The producer's epochs are exhausted. The caller must allocate a new producer id and retry.
     NeedsProducerId,
 }
 
 /// The state of one transactional id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// The producer. While a transaction of version 2 ends, this is the epoch of its markers.
+    /// The producer id and epoch. While a v2 transaction is ending, this is the bumped epoch that its markers
+    /// carry.
     pub producer: Producer,
-    /// The epoch that the client had before. It may repeat its last request with it.
+    /// The epoch before the last bump. A client may retry its last request with it.
     pub(crate) last_epoch: i16,
     /// The producer id before this one, if its epochs were exhausted.
     pub(crate) previous_id: i64,
@@ -169,7 +171,7 @@ pub struct Transaction {
     pub timeout_ms: i32,
     /// The state.
     pub state: State,
-    /// The partitions that the transaction has written to. While it ends, those that get markers.
+    /// The partitions in the transaction. While it is ending, these are the ones that get markers.
     pub partitions: Partitions,
     /// When the transaction began, by the wall clock, or -1.
     pub started_ms: i64,
@@ -177,7 +179,7 @@ pub struct Transaction {
     pub(crate) updated_ms: i64,
     /// The version that the client used last.
     pub version: TransactionVersion,
-    /// Another state was written, and the log has not committed it yet.
+    /// Whether a write of the next state is waiting to be committed.
     pub(crate) is_changing: bool,
 }
 
@@ -199,8 +201,9 @@ impl Transaction {
         }
     }
 
-    /// A producer begins, or goes on after an error. An open transaction is aborted first: the response
-    /// is then CONCURRENT_TRANSACTIONS, so that the client asks again.
+    /// InitProducerId: bumps the epoch for a producer that is starting or recovering from an error. If a
+    /// transaction is open, it is aborted instead, and the client gets CONCURRENT_TRANSACTIONS so that it
+    /// retries.
     pub(crate) fn init(
         &self,
         request: Init,
@@ -210,6 +213,8 @@ impl Transaction {
         if self.is_changing {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
+
+        // A recovering client must have the current producer id, or the previous one with an exhausted epoch.
         let is_new = self.producer.epoch == i16::from(NONE);
         let is_known = |expected: Producer| {
             is_new
@@ -219,11 +224,13 @@ impl Transaction {
         if !request.expected.is_none_or(is_known) {
             return Err(ErrorCode::PRODUCER_FENCED);
         }
+
         match self.state {
             State::Empty | State::CompleteCommit | State::CompleteAbort => {}
             State::Ongoing => return Ok(Next::Write(Box::new(self.fenced(cluster, now_ms)))),
             _ => return Err(ErrorCode::CONCURRENT_TRANSACTIONS),
         }
+
         let expected_epoch = request.expected.map(|expected| expected.epoch);
         let current = self.producer.epoch;
         let mut next = Self {
@@ -234,21 +241,27 @@ impl Transaction {
             updated_ms: now_ms,
             ..self.clone()
         };
-        // The epoch that has fenced the last one is for no client, not even for one that may go on.
-        let is_used_up = |epoch: i16| epoch == current || (current > LAST_EPOCH && epoch == self.last_epoch);
-        if current >= LAST_EPOCH && expected_epoch.is_none_or(is_used_up) {
+
+        // Switch to a new producer id when the epochs are exhausted. If fencing has used the reserved epoch,
+        // this includes a client that recovers with the epoch before it, since no client may get the reserved
+        // one.
+        let is_exhausted =
+            |epoch: i16| epoch == current || (current > LAST_EPOCH && epoch == self.last_epoch);
+        if current >= LAST_EPOCH && expected_epoch.is_none_or(is_exhausted) {
             let Some(fresh_id) = request.fresh_id else { return Ok(Next::NeedsProducerId) };
             next.previous_id = self.producer.id;
             next.producer = Producer { id: fresh_id, epoch: 0 };
             next.last_epoch = expected_epoch.unwrap_or(NONE.into());
             return Ok(Next::Write(Box::new(next)));
         }
+
+        // Otherwise bump the epoch, which fences older instances of the producer.
         match expected_epoch {
             None => (next.producer.epoch, next.last_epoch) = (current + 1, NONE.into()),
             Some(epoch) if is_new || epoch == current => {
                 (next.producer.epoch, next.last_epoch) = (current + 1, current);
             }
-            // The client repeats a request whose response was lost. Nobody has taken over since.
+            // The client is retrying after a lost response, and no other producer has taken over since.
             Some(epoch) if epoch == self.last_epoch => {}
             Some(_) => return Err(ErrorCode::PRODUCER_FENCED),
         }
@@ -267,10 +280,13 @@ impl Transaction {
         if self.is_changing || self.state.is_ending() {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
+
+        // A request that adds nothing new needs no write.
         let is_open = self.state == State::Ongoing;
         if is_open && partitions.iter().all(|(topic, asked)| asked.iter().all(|one| self.has(topic, *one))) {
             return Ok(Next::Done);
         }
+
         let mut next = Self { state: State::Ongoing, updated_ms: now_ms, version, ..self.clone() };
         if !is_open {
             next.started_ms = now_ms;
@@ -278,6 +294,7 @@ impl Transaction {
         if planted::is(Bug::EarlierPartitionsForgotten) {
             next.partitions.clear();
         }
+
         for (topic, added) in partitions {
             next.partitions.entry(topic.clone()).or_default().extend(added);
         }
@@ -320,6 +337,8 @@ impl Transaction {
         if self.is_changing {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
+
+        // A retry with the same outcome succeeds once the transaction has completed.
         match (self.state, request.outcome) {
             (State::Ongoing, outcome) => {
                 let next =
@@ -336,50 +355,60 @@ impl Transaction {
         }
     }
 
-    /// The state alone does not tell a repeated request from the next one, but the epoch does.
+    /// EndTxn with transactions v2. The epoch distinguishes a retry from the end of the next transaction.
     fn end_v2(&self, request: End, now_ms: i64) -> Result<Next, ErrorCode> {
         let Producer { id, epoch } = request.producer;
+
+        // The client already has its next producer id, which takes effect when this transaction has
+        // completed.
         if self.next_id != i64::from(NONE) && request.producer == self.next_producer() {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
-        let is_repeat_after_new_id =
-            self.previous_id == id && epoch == LAST_EPOCH && self.producer.epoch == 0;
-        let is_repeat = is_repeat_after_new_id || i32::from(self.producer.epoch) == i32::from(epoch) + 1;
-        if id != self.producer.id && !is_repeat_after_new_id {
+
+        // A retry carries the epoch from before the bump, or the old producer id if that bump exhausted the
+        // epochs.
+        let is_retry_after_new_id = self.previous_id == id && epoch == LAST_EPOCH && self.producer.epoch == 0;
+        let is_retry = is_retry_after_new_id || i32::from(self.producer.epoch) == i32::from(epoch) + 1;
+        if id != self.producer.id && !is_retry_after_new_id {
             return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
         }
-        // The client may already abort its next transaction, of which the coordinator knows nothing yet. So it is not fenced
-        // while the markers of the last one are on their way.
+
+        // Check this before the epoch. The client may already be aborting its next transaction, which the
+        // coordinator has not seen yet, and must not be fenced while the previous markers are being written.
         if self.is_changing || self.state.is_ending() {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
+
         let is_current = epoch == self.producer.epoch;
         let is_valid = match self.state {
-            State::CompleteCommit | State::CompleteAbort => is_repeat || is_current,
+            State::CompleteCommit | State::CompleteAbort => is_retry || is_current,
             _ => is_current,
         };
         if !is_valid {
             return Err(ErrorCode::PRODUCER_FENCED);
         }
+
         match (self.state, request.outcome) {
             (State::Ongoing, _) => {}
-            // The coordinator has aborted the transaction, with an epoch that is for no client.
-            (State::CompleteAbort, Outcome::Abort) if is_repeat && self.producer.epoch > LAST_EPOCH => {
+            // The coordinator aborted the transaction with the reserved epoch, so the client needs a new
+            // producer id.
+            (State::CompleteAbort, Outcome::Abort) if is_retry && self.producer.epoch > LAST_EPOCH => {
                 let Some(fresh_id) = request.fresh_id else { return Ok(Next::NeedsProducerId) };
                 let producer = Producer { id: fresh_id, epoch: 0 };
                 let next = Self { producer, previous_id: id, updated_ms: now_ms, ..self.clone() };
                 return Ok(Next::Write(Box::new(next)));
             }
-            (State::CompleteCommit, Outcome::Commit) | (State::CompleteAbort, Outcome::Abort)
-                if is_repeat =>
-            {
+            (State::CompleteCommit, Outcome::Commit) | (State::CompleteAbort, Outcome::Abort) if is_retry => {
                 return Ok(Next::Done);
             }
-            // The client does not know whether its transaction has reached the coordinator.
-            // So it may abort one that does not exist.
-            (State::Empty | State::CompleteCommit | State::CompleteAbort, Outcome::Abort) if !is_repeat => {}
+            // A client may abort a transaction that does not exist, because it cannot know whether any of its
+            // requests reached the coordinator.
+            (State::Empty | State::CompleteCommit | State::CompleteAbort, Outcome::Abort) if !is_retry => {}
             _ => return Err(ErrorCode::INVALID_TXN_STATE),
         }
+
+        // The markers carry the bumped epoch. If that exhausts the epochs, the next transaction needs a new
+        // producer id.
         let next_id = match request.fresh_id {
             _ if self.producer.epoch < LAST_EPOCH => NONE.into(),
             Some(fresh_id) => fresh_id,
@@ -389,39 +418,44 @@ impl Transaction {
         Ok(Next::Write(Box::new(next.with_next_epoch())))
     }
 
-    /// Whether the transaction is open for longer than its timeout.
-    pub(crate) fn is_late(&self, now_ms: i64) -> bool {
+    /// Whether the transaction has been open for longer than its timeout.
+    pub(crate) fn has_timed_out(&self, now_ms: i64) -> bool {
         self.state == State::Ongoing
             && !planted::is(Bug::LateTransactionForgotten)
             && !self.is_changing
             && self.started_ms.saturating_add(i64::from(self.timeout_ms)) < now_ms
     }
 
-    /// Whether nobody has used the id for this time.
+    /// Whether the id has been idle for at least `ms`.
     pub(crate) fn is_unused_for(&self, ms: i64, now_ms: i64) -> bool {
         matches!(self.state, State::Empty | State::CompleteCommit | State::CompleteAbort)
             && !self.is_changing
             && self.updated_ms.saturating_add(ms) <= now_ms
     }
 
-    /// Aborts the open transaction. No message of its producer is accepted any more.
+    /// The state that aborts the open transaction and fences its producer by bumping the epoch.
     pub(crate) fn fenced(&self, cluster: TransactionVersion, now_ms: i64) -> Self {
         let next = Self { next_id: NONE.into(), version: cluster, ..self.decided(Outcome::Abort, now_ms) };
         let next = next.with_next_epoch();
+
+        // Only with transactions v2 may the fenced producer recover with its previous epoch.
         let last_epoch = if cluster.bumps_epochs() { next.last_epoch } else { NONE.into() };
         Self { last_epoch, ..next }
     }
 
-    /// All partitions have their markers.
+    /// The state after all markers have been written.
     pub(crate) fn complete(&self, now_ms: i64) -> Self {
         let state =
             if self.state == State::PrepareCommit { State::CompleteCommit } else { State::CompleteAbort };
         let mut next = Self { state, updated_ms: now_ms, partitions: Partitions::new(), ..self.clone() };
+
+        // Switch to the next producer id, if the epochs were exhausted.
         next.producer = self.next_producer();
         if next.producer.id != self.producer.id {
             next.previous_id = self.producer.id;
         }
         next.next_id = NONE.into();
+
         next
     }
 
@@ -430,6 +464,7 @@ impl Transaction {
         if self.next_id == i64::from(NONE) { self.producer } else { Producer { id: self.next_id, epoch: 0 } }
     }
 
+    /// The PrepareCommit or PrepareAbort state for `outcome`.
     fn decided(&self, outcome: Outcome, now_ms: i64) -> Self {
         let state = match outcome {
             Outcome::Commit => State::PrepareCommit,

@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 
 use super::state::{State, Transaction, TransactionVersion};
 
-/// The maximum size of each map. A full map is cleared, and active producers enter it again with their next transaction.
+/// The maximum size of each map. A full map is cleared, and active producers are added back by their next
+/// transaction.
 const IDS_MAX: usize = 100_000;
 
 /// The latest state of each transactional id, shared by the brokers of a cluster.
@@ -26,14 +27,15 @@ struct Ids {
 }
 
 impl Survivors {
-    /// Records a state that a coordinator has written. A reset discards the records of an open transaction, so that is kept
-    /// as aborted, with its producer fenced.
+    /// Records a state that a coordinator has written. An open transaction is recorded as aborted, with its
+    /// producer fenced, because a reset discards its records.
     pub(super) fn written(&self, id: &Arc<str>, next: &Transaction, cluster: TransactionVersion) {
         let ended = match next.state {
             State::Ongoing => next.fenced(cluster, next.updated_ms).complete(next.updated_ms),
             state if state.is_ending() => next.complete(next.updated_ms),
             _ => next.clone(),
         };
+
         let current = &mut self.0.lock().current;
         if current.len() >= IDS_MAX {
             current.clear();
@@ -41,7 +43,8 @@ impl Survivors {
         current.insert(id.clone(), ended);
     }
 
-    /// A coordinator has deleted an id. If it was used since the last reset, its earlier state must not come back.
+    /// Records that a coordinator has deleted an id. If the id was used since the last reset, its older state
+    /// must not come back.
     pub(super) fn deleted(&self, id: &str) {
         let mut ids = self.0.lock();
         if ids.current.contains_key(id) {
@@ -56,7 +59,7 @@ impl Survivors {
         self.0.lock().former.get(id).filter(is_newer).cloned()
     }
 
-    /// The ids that nobody has used since the last reset expire, until the next one.
+    /// Expires the ids that have not been used since the last reset. The next reset brings them back.
     pub(crate) fn expire(&self) {
         let ids = &mut *self.0.lock();
         for (id, last) in ids.former.drain() {
@@ -64,7 +67,7 @@ impl Survivors {
         }
     }
 
-    /// The cluster is being reset, and all nodes are down.
+    /// Carries the current states over a reset. All nodes must be down.
     pub fn reset(&self) {
         let ids = &mut *self.0.lock();
         if ids.former.len() >= IDS_MAX {

@@ -79,7 +79,7 @@ impl World {
     fn new(version: i16) -> Self {
         let (orders, receiver) = mpsc::unbounded_channel();
         let common = Arc::new(Transactions {
-            ages: std::sync::OnceLock::new(),
+            dev_clock: std::sync::OnceLock::new(),
             survivors: std::sync::OnceLock::new(),
             on_loaded_id: std::sync::OnceLock::new(),
             config: CONFIG,

@@ -1,4 +1,4 @@
-//! A classic group that was a consumer group of KIP-848 before.
+//! Creates the classic group that results from downgrading a KIP-848 consumer group.
 
 use std::sync::Arc;
 
@@ -24,18 +24,21 @@ impl ClassicGroup {
         for (id, member) in members {
             group.add(id, member);
         }
+
         group.must_rebalance = leader.is_none();
         group.leader = leader.cloned().or(group.leader);
         group.protocol = group.select_protocol();
         group.subscribed = group.subscribed_topics();
+
         for (id, member) in &mut group.members {
             member.assignment = assignment(id, &member.metadata(group.protocol.as_ref()));
         }
         group
     }
 
-    /// The record of a converted group. The partitions of the members that have left belong to nobody until the next
-    /// rebalance ends. So the record has no leader, and a new coordinator starts that rebalance again.
+    /// The record of a converted group. The partitions of departed members stay unassigned until the next
+    /// rebalance completes. The record therefore names no leader, which makes a new coordinator restart that
+    /// rebalance.
     pub(in crate::group) fn stored_converted(&self) -> GroupMetadataValue {
         GroupMetadataValue { leader: None, ..self.stored() }
     }

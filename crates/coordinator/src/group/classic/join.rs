@@ -6,8 +6,8 @@ use bytes::Bytes;
 use protocol::ErrorCode;
 
 use super::{
-    AfterWrite, ClassicGroup, Effect, MIN_STATIC_WAIT_MS, Member, NEW_MEMBER_JOIN_TIMEOUT_MS, Now, Protocol,
-    Settings, State, StaticReplacement, SyncReply, Timer, Token,
+    AfterWrite, ClassicGroup, Effect, InitialDelay, MIN_STATIC_WAIT_MS, Member, NEW_MEMBER_JOIN_TIMEOUT_MS,
+    Now, Protocol, Settings, State, StaticReplacement, SyncReply, Timer, Token,
 };
 
 /// A JoinGroup request.
@@ -102,25 +102,38 @@ impl ClassicGroup {
     ) {
         let refused =
             |member_id: &Arc<str>, error| Effect::Join(token, JoinReply::error(member_id.clone(), error));
+
+        // A full group also evicts the member, which may be the last one that the join phase waited for.
         if !self.has_room_for(&request.member_id, settings) {
             self.remove(&request.member_id, out);
             out.push(refused(&"".into(), ErrorCode::GROUP_MAX_SIZE_REACHED));
             self.maybe_complete_join(now, out);
-        } else if !self.supports(&request.protocol_type, &request.protocols) {
+            return;
+        }
+        if !self.supports(&request.protocol_type, &request.protocols) {
             out.push(refused(&request.member_id, ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
-        } else if request.member_id.is_empty() {
+            return;
+        }
+
+        if request.member_id.is_empty() {
             self.join_new(request, token, now, settings, out);
-        } else if self.pending_joins.contains(&request.member_id) {
+            return;
+        }
+
+        // A pending member returns with the id from MEMBER_ID_REQUIRED. Static members are never pending.
+        if self.pending_joins.contains(&request.member_id) {
             if request.instance_id.is_some() {
                 out.push(refused(&request.member_id, ErrorCode::UNKNOWN_SERVER_ERROR));
                 return;
             }
             let id = request.member_id.clone();
             self.add_joining(id, request, token, now, settings, out);
-        } else if let Err(error) = self.check_member(&request.member_id, request.instance_id.as_deref()) {
-            out.push(refused(&request.member_id, error));
-        } else {
-            self.rejoin(request, token, now, settings, out);
+            return;
+        }
+
+        match self.check_member(&request.member_id, request.instance_id.as_deref()) {
+            Ok(()) => self.rejoin(request, token, now, settings, out),
+            Err(error) => out.push(refused(&request.member_id, error)),
         }
     }
 
@@ -129,16 +142,14 @@ impl ClassicGroup {
             State::Empty => true,
             // Counts the members that have joined, not all members. If the
             // limit was lowered, the last members to rejoin are refused.
-            State::PreparingRebalance => {
-                self.members.get(member_id).is_some_and(|member| member.joining.is_some())
-                    || self.joining < settings.max_size
-            }
+            State::PreparingRebalance => self.has_joined(member_id) || self.joining < settings.max_size,
             State::CompletingRebalance | State::Stable => {
                 self.members.contains_key(member_id) || self.members.len() < settings.max_size
             }
         }
     }
 
+    /// Handles a JoinGroup without a member id.
     fn join_new(
         &mut self,
         request: JoinRequest,
@@ -150,9 +161,12 @@ impl ClassicGroup {
         let id = request.new_member_id.clone();
         let replaced =
             request.instance_id.as_ref().and_then(|instance| self.static_members.get(instance)).cloned();
+
         if let Some(old_id) = replaced {
+            // A static member has restarted, and takes over from its previous incarnation.
             self.replace_static(old_id, request, token, now, settings, out);
         } else if request.instance_id.is_none() && request.requires_member_id {
+            // KIP-394: the client must join again with its id, so that its retries cannot add more members.
             self.pending_joins.insert(id.clone());
             let deadline = now.ticks_ms + i64::from(request.session_timeout_ms);
             out.push(Effect::SetTimer(Timer::Session(id.clone()), deadline));
@@ -162,6 +176,7 @@ impl ClassicGroup {
         }
     }
 
+    /// Adds a new member and parks its request.
     fn add_joining(
         &mut self,
         id: Arc<str>,
@@ -174,9 +189,12 @@ impl ClassicGroup {
         if self.members.is_empty() {
             self.protocol_type = Some(request.protocol_type);
         }
+
+        // Each new member may extend the initial delay. See `join_expired`.
         if self.state == State::PreparingRebalance && self.came_from_empty {
             self.new_member_added = true;
         }
+
         let member = Member {
             instance_id: request.instance_id,
             client_id: request.client_id,
@@ -190,10 +208,12 @@ impl ClassicGroup {
             is_new: true,
         };
         self.add(id.clone(), member);
+
         out.push(Effect::SetTimer(Timer::Session(id), now.ticks_ms + NEW_MEMBER_JOIN_TIMEOUT_MS));
         self.rebalance_or_complete_join(now, settings, out);
     }
 
+    /// Handles a JoinGroup from an existing member.
     fn rejoin(
         &mut self,
         request: JoinRequest,
@@ -203,28 +223,32 @@ impl ClassicGroup {
         out: &mut Vec<Effect>,
     ) {
         let id = request.member_id.clone();
+
+        // A member whose metadata is unchanged may just have lost the response. It gets that again, without a
+        // rebalance.
         let unchanged = self.members.get(&id).is_some_and(|member| member.protocols == request.protocols);
-        let repeat = match self.state {
+        let is_retry = match self.state {
             State::PreparingRebalance => false,
             State::CompletingRebalance => unchanged,
-            // The leader may join again to start a new assignment. Its
-            // metadata may not show the reason, for example new partitions.
+            // The leader always triggers a rebalance. It may have a reason that its metadata does not show,
+            // such as new partitions.
             State::Stable => unchanged && !self.is_leader(&id),
             State::Empty => {
                 out.push(Effect::Join(token, JoinReply::error(id, ErrorCode::UNKNOWN_MEMBER_ID)));
                 return;
             }
         };
-        if repeat {
-            out.push(Effect::Join(token, self.joined(&id)));
+        if is_retry {
+            out.push(Effect::Join(token, self.join_reply(&id)));
             return;
         }
+
         self.update(&id, request, token, out);
         self.rebalance_or_complete_join(now, settings, out);
     }
 
     /// The response for the current generation. Only the leader gets the list of members.
-    fn joined(&self, id: &Arc<str>) -> JoinReply {
+    fn join_reply(&self, id: &Arc<str>) -> JoinReply {
         let members = if self.is_leader(id) { self.join_members() } else { Vec::new() };
         JoinReply {
             error: ErrorCode::NONE,
@@ -239,18 +263,27 @@ impl ClassicGroup {
     }
 
     fn join_members(&self) -> Vec<JoinMember> {
-        let seen_by_leader = |(id, member): (&Arc<str>, &Member)| JoinMember {
-            member_id: id.clone(),
-            instance_id: member.instance_id.clone(),
-            metadata: member.metadata(self.protocol.as_ref()),
-        };
-        self.members.iter().map(seen_by_leader).collect()
+        self.members
+            .iter()
+            .map(|(id, member)| JoinMember {
+                member_id: id.clone(),
+                instance_id: member.instance_id.clone(),
+                metadata: member.metadata(self.protocol.as_ref()),
+            })
+            .collect()
     }
 
-    /// Stores the new offer of a member and parks its request.
+    /// Updates a member from its JoinGroup and parks the request. An earlier parked JoinGroup gets
+    /// REBALANCE_IN_PROGRESS.
     fn update(&mut self, id: &Arc<str>, request: JoinRequest, token: Token, out: &mut Vec<Effect>) {
-        self.set_offer(id, request.protocols, request.rebalance_timeout_ms, request.session_timeout_ms);
+        self.set_protocols_and_timeouts(
+            id,
+            request.protocols,
+            request.rebalance_timeout_ms,
+            request.session_timeout_ms,
+        );
         let Some(member) = self.members.get_mut(id) else { return };
+
         let before = member.joining.replace(token);
         self.joining += 1;
         if let Some(token) = before {
@@ -259,7 +292,13 @@ impl ClassicGroup {
         }
     }
 
-    fn set_offer(&mut self, id: &str, protocols: Vec<Protocol>, rebalance_ms: i32, session_ms: i32) {
+    fn set_protocols_and_timeouts(
+        &mut self,
+        id: &str,
+        protocols: Vec<Protocol>,
+        rebalance_ms: i32,
+        session_ms: i32,
+    ) {
         self.support.add(protocols.iter().map(|(name, _)| name));
         let Some(member) = self.members.get_mut(id) else { return };
         member.rebalance_timeout_ms = rebalance_ms;
@@ -268,6 +307,7 @@ impl ClassicGroup {
         self.support.remove(before.iter().map(|(name, _)| name));
     }
 
+    /// Handles the JoinGroup of a restarted static member, which gets a new member id (KIP-345).
     fn replace_static(
         &mut self,
         old_id: Arc<str>,
@@ -277,18 +317,23 @@ impl ClassicGroup {
         settings: &Settings,
         out: &mut Vec<Effect>,
     ) {
+        // Remember the old values, so that a failed write can be undone.
         let old_leader = self.leader.clone();
         let new_id = request.new_member_id.clone();
         let can_skip_assignment = request.can_skip_assignment;
         let Some(member) = self.rename(&old_id, &new_id, out) else { return };
         let old_protocols = member.protocols.clone();
-        let (old_rebalance_timeout_ms, old_session_timeout_ms) =
-            (member.rebalance_timeout_ms, member.session_timeout_ms);
+        let old_rebalance_timeout_ms = member.rebalance_timeout_ms;
+        let old_session_timeout_ms = member.session_timeout_ms;
+
         self.update(&new_id, request, token, out);
         if let Some(member) = self.members.get(&new_id) {
-            self.touch(&new_id, member, now, out);
+            self.restart_session(&new_id, member, now, out);
         }
+
         match self.state {
+            // If the protocol stays the same, no rebalance is needed. The response waits until the new member
+            // id is durable.
             State::Stable if self.protocol == self.select_protocol() => {
                 let undo = StaticReplacement {
                     token,
@@ -312,6 +357,7 @@ impl ClassicGroup {
     /// Gives a static member a new id. Parked requests of the old id get FENCED_INSTANCE_ID.
     fn rename(&mut self, old_id: &str, new_id: &Arc<str>, out: &mut Vec<Effect>) -> Option<&Member> {
         let mut member = self.members.remove(old_id)?;
+
         if let Some(token) = member.joining.take() {
             self.joining -= 1;
             out.push(Effect::Join(token, JoinReply::error(old_id.into(), ErrorCode::FENCED_INSTANCE_ID)));
@@ -321,6 +367,7 @@ impl ClassicGroup {
         }
         out.push(Effect::CancelTimer(Timer::Session(old_id.into())));
         member.is_new = false;
+
         if self.is_leader(old_id) {
             self.leader = Some(new_id.clone());
         }
@@ -334,7 +381,7 @@ impl ClassicGroup {
         self.members.get(new_id)
     }
 
-    /// The write of a static member's new id has ended.
+    /// Responds to a static member's JoinGroup once the write of its new id has committed or failed.
     pub(super) fn static_member_written(
         &mut self,
         done: StaticReplacement,
@@ -343,30 +390,37 @@ impl ClassicGroup {
         out: &mut Vec<Effect>,
     ) {
         // If a rebalance has begun since then, the member waits in it like any other member that has joined.
-        let waits =
+        let is_still_parked =
             self.members.get(&done.new_member_id).is_some_and(|member| member.joining == Some(done.token));
-        if self.state != State::Stable || !waits {
+        if self.state != State::Stable || !is_still_parked {
             return;
         }
+
         if let Some(member) = self.members.get_mut(&done.new_member_id) {
             member.joining = None;
             self.joining -= 1;
         }
+
         let mut reply = match outcome {
             Ok(()) if done.can_skip_assignment => {
-                let mut reply = self.joined(&done.new_member_id);
+                let mut reply = self.join_reply(&done.new_member_id);
                 reply.skip_assignment = self.is_leader(&done.new_member_id);
                 reply
             }
-            // An older client must not think that it is the leader. So it
+            // An older client cannot skip the assignment, so it must not believe that it is the leader. It
             // gets the previous leader id, which may be its own old id.
             Ok(()) => JoinReply {
                 leader: done.old_leader.clone().unwrap_or_default(),
-                ..self.joined(&done.new_member_id)
+                ..self.join_reply(&done.new_member_id)
             },
             Err(error) => {
-                let (rebalance_ms, session_ms) = (done.old_rebalance_timeout_ms, done.old_session_timeout_ms);
-                self.set_offer(&done.new_member_id, done.old_protocols.clone(), rebalance_ms, session_ms);
+                // Undo the replacement, so that memory matches the log.
+                self.set_protocols_and_timeouts(
+                    &done.new_member_id,
+                    done.old_protocols.clone(),
+                    done.old_rebalance_timeout_ms,
+                    done.old_session_timeout_ms,
+                );
                 self.rename(&done.new_member_id, &done.old_member_id, out);
                 JoinReply {
                     generation: self.generation,
@@ -380,10 +434,11 @@ impl ClassicGroup {
         if !done.can_skip_assignment {
             reply.members.clear();
         }
+
         // The session was suspended while the request was parked.
         let id = if outcome.is_ok() { &done.new_member_id } else { &done.old_member_id };
         if let Some(member) = self.members.get(id) {
-            self.touch(id, member, now, out);
+            self.restart_session(id, member, now, out);
         }
         out.push(Effect::Join(done.token, reply));
     }
@@ -401,23 +456,29 @@ impl ClassicGroup {
         }
     }
 
+    /// Starts the join phase of a rebalance.
     pub(in crate::group) fn prepare_rebalance(
         &mut self,
         now: Now,
         settings: &Settings,
         out: &mut Vec<Effect>,
     ) {
+        // Abandon the sync phase of the previous rebalance.
         if self.state == State::CompletingRebalance {
             self.reset_assignments(ErrorCode::REBALANCE_IN_PROGRESS, now, out);
         }
         self.pending_syncs.clear();
         out.push(Effect::CancelTimer(Timer::Sync));
+
         self.enter(State::PreparingRebalance, now);
         if self.came_from_empty {
-            let delay = settings.initial_rebalance_delay_ms;
-            self.initial_delay = Some((delay, (self.max_rebalance_timeout_ms() - delay).max(0)));
+            // The first rebalance waits for more members, so that consumers that start together cause only
+            // one.
+            let delay_ms = settings.initial_rebalance_delay_ms;
+            let remaining_ms = (self.max_rebalance_timeout_ms() - delay_ms).max(0);
+            self.initial_delay = Some(InitialDelay { delay_ms, remaining_ms });
             self.new_member_added = false;
-            out.push(Effect::SetTimer(Timer::Join, now.ticks_ms + delay));
+            out.push(Effect::SetTimer(Timer::Join, now.ticks_ms + delay_ms));
         } else if self.all_joined() {
             self.complete_join(now, out);
         } else {
@@ -432,7 +493,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Whether the join timer only ends the wait for more members (`group.initial.rebalance.delay.ms`).
+    /// Whether the first rebalance is still waiting for more members (`group.initial.rebalance.delay.ms`).
     pub(in crate::group) fn is_in_initial_delay(&self) -> bool {
         self.initial_delay.is_some()
     }
@@ -442,33 +503,43 @@ impl ClassicGroup {
         if self.state != State::PreparingRebalance {
             return;
         }
-        if let Some((delay, remaining)) = self.initial_delay.filter(|(_, remaining)| *remaining > 0)
+
+        // Extend the initial delay while new members keep arriving, up to the rebalance timeout.
+        if let Some(InitialDelay { delay_ms, remaining_ms }) = self.initial_delay
+            && remaining_ms > 0
             && self.new_member_added
         {
             self.new_member_added = false;
-            let next = settings.initial_rebalance_delay_ms.min(remaining);
-            self.initial_delay = Some((next, (remaining - delay).max(0)));
-            out.push(Effect::SetTimer(Timer::Join, now.ticks_ms + next));
+            let next_ms = settings.initial_rebalance_delay_ms.min(remaining_ms);
+            self.initial_delay =
+                Some(InitialDelay { delay_ms: next_ms, remaining_ms: (remaining_ms - delay_ms).max(0) });
+            out.push(Effect::SetTimer(Timer::Join, now.ticks_ms + next_ms));
             return;
         }
+
         self.complete_join(now, out);
     }
 
+    /// Ends the join phase with the members that have joined so far.
     pub(super) fn complete_join(&mut self, now: Now, out: &mut Vec<Effect>) {
         out.push(Effect::CancelTimer(Timer::Join));
         self.initial_delay = None;
-        let gone: Vec<Arc<str>> = self
+
+        // Remove the dynamic members that have not rejoined. Static members stay until their sessions expire.
+        let absent: Vec<Arc<str>> = self
             .members
             .iter()
             .filter(|(_, member)| member.joining.is_none() && member.instance_id.is_none())
             .filter(|_| !planted::is(planted::Bug::AbsentMemberKept))
             .map(|(id, _)| id.clone())
             .collect();
-        for id in gone {
+        for id in absent {
             self.remove(&id, out);
             out.push(Effect::CancelTimer(Timer::Session(id)));
         }
+
         if self.members.is_empty() {
+            // No SyncGroup will follow to write this generation, so write it now.
             self.generation = self.generation.wrapping_add(1);
             self.protocol = None;
             self.subscribed = self.subscribed_topics();
@@ -486,26 +557,30 @@ impl ClassicGroup {
 
     /// Keeps the leader if it has joined. Otherwise selects a member that has joined. Returns false if there is none.
     fn elect_leader(&mut self) -> bool {
-        let joined = |group: &Self, id: &Arc<str>| {
-            group.members.get(id).is_some_and(|member| member.joining.is_some())
-        };
-        if self.leader.as_ref().is_some_and(|leader| joined(self, leader)) {
+        if self.leader.as_ref().is_some_and(|leader| self.has_joined(leader)) {
             return true;
         }
-        let next = self.members.keys().find(|id| joined(self, id)).cloned();
-        let found = next.is_some();
-        if found {
-            self.leader = next;
-        }
-        found
+
+        let Some(next) = self.members.keys().find(|id| self.has_joined(id)).cloned() else { return false };
+        self.leader = Some(next);
+        true
     }
 
+    /// Whether a member has a parked JoinGroup request.
+    fn has_joined(&self, id: &str) -> bool {
+        self.members.get(id).is_some_and(|member| member.joining.is_some())
+    }
+
+    /// Starts the next generation and its sync phase.
     fn begin_generation(&mut self, now: Now, out: &mut Vec<Effect>) {
         self.generation = self.generation.wrapping_add(1);
         self.protocol = self.select_protocol();
         self.subscribed = self.subscribed_topics();
         self.enter(State::CompletingRebalance, now);
+
         self.pending_syncs = self.members.keys().cloned().collect();
+
+        // Respond to every parked JoinGroup, and restart all sessions.
         self.joining = 0;
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         for id in ids {
@@ -513,12 +588,14 @@ impl ClassicGroup {
             member.is_new = false;
             let token = member.joining.take();
             if let Some(token) = token {
-                out.push(Effect::Join(token, self.joined(&id)));
+                out.push(Effect::Join(token, self.join_reply(&id)));
             }
             if let Some(member) = self.members.get(&id) {
-                self.touch(&id, member, now, out);
+                self.restart_session(&id, member, now, out);
             }
         }
+
+        // A member that sends no SyncGroup within the rebalance timeout is removed.
         out.push(Effect::SetTimer(Timer::Sync, now.ticks_ms + self.max_rebalance_timeout_ms()));
     }
 }

@@ -27,7 +27,7 @@ pub struct LeaveResult {
 }
 
 impl ClassicGroup {
-    /// Heartbeat. REBALANCE_IN_PROGRESS tells the member to join again. It also extends the session.
+    /// Heartbeat. Extends the member's session. REBALANCE_IN_PROGRESS tells the member to rejoin.
     pub fn heartbeat(
         &self,
         member_id: &str,
@@ -42,6 +42,7 @@ impl ClassicGroup {
         if generation != self.generation {
             return ErrorCode::ILLEGAL_GENERATION;
         }
+
         self.extend_session(member_id, now, out);
         match self.state {
             State::Empty => ErrorCode::UNKNOWN_MEMBER_ID,
@@ -52,7 +53,7 @@ impl ClassicGroup {
 
     fn extend_session(&self, member_id: &str, now: Now, out: &mut Vec<Effect>) {
         if let Some((id, member)) = self.members.get_key_value(member_id) {
-            self.touch(id, member, now, out);
+            self.restart_session(id, member, now, out);
         }
     }
 
@@ -65,20 +66,21 @@ impl ClassicGroup {
         out: &mut Vec<Effect>,
     ) -> Vec<LeaveResult> {
         let mut results = Vec::with_capacity(requests.len());
-        let mut anyone = false;
+        let mut any_removed = false;
         for LeaveRequest { member_id, instance_id } in requests {
-            let error = match self.leaving(&member_id, instance_id.as_deref()) {
+            let error = match self.resolve_leaving_member(&member_id, instance_id.as_deref()) {
                 Ok(id) => {
                     self.remove(&id, out);
                     out.push(Effect::CancelTimer(Timer::Session(id)));
-                    anyone = true;
+                    any_removed = true;
                     ErrorCode::NONE
                 }
                 Err(error) => error,
             };
             results.push(LeaveResult { member_id, instance_id, error });
         }
-        if anyone {
+
+        if any_removed {
             match self.state {
                 State::Stable | State::CompletingRebalance => self.prepare_rebalance(now, settings, out),
                 State::PreparingRebalance => self.maybe_complete_join(now, out),
@@ -89,11 +91,16 @@ impl ClassicGroup {
     }
 
     /// Finds the id of the member, or the pending id, for a LeaveGroup request.
-    fn leaving(&self, member_id: &Arc<str>, instance_id: Option<&str>) -> Result<Arc<str>, ErrorCode> {
+    fn resolve_leaving_member(
+        &self,
+        member_id: &Arc<str>,
+        instance_id: Option<&str>,
+    ) -> Result<Arc<str>, ErrorCode> {
         if member_id.is_empty() {
             let id = instance_id.and_then(|instance| self.static_members.get(instance));
             return id.cloned().ok_or(ErrorCode::UNKNOWN_MEMBER_ID);
         }
+
         if !self.pending_joins.contains(member_id) {
             self.check_member(member_id, instance_id)?;
         }
@@ -113,11 +120,12 @@ impl ClassicGroup {
         if self.pending_joins.contains(id) {
             self.remove(id, out);
         } else if let Some(member) = self.members.get(id) {
-            // A parked request shows that the client is alive. The
-            // join of a new member does not: that client may be gone.
+            // A member cannot send heartbeats while its request is parked, so it stays. A new member is the
+            // exception: its timer is the join timeout, and its client may be gone.
             if !member.is_new && (member.joining.is_some() || member.syncing.is_some()) {
                 return;
             }
+
             self.remove(id, out);
             if matches!(self.state, State::Stable | State::CompletingRebalance) {
                 self.prepare_rebalance(now, settings, out);
@@ -126,6 +134,8 @@ impl ClassicGroup {
         } else {
             return;
         }
+
+        // The removed member may have been the last one that the join phase waited for.
         if self.state == State::PreparingRebalance && self.all_joined() {
             self.complete_join(now, out);
         }
@@ -136,6 +146,8 @@ impl ClassicGroup {
         if !running || self.pending_syncs.is_empty() {
             return;
         }
+
+        // Remove the members that never sent SyncGroup, and reassign their partitions.
         for id in std::mem::take(&mut self.pending_syncs) {
             self.remove(&id, out);
             out.push(Effect::CancelTimer(Timer::Session(id)));
@@ -151,9 +163,13 @@ impl ClassicGroup {
         generation: i32,
         transactional: bool,
     ) -> Result<(), ErrorCode> {
+        // Clients that assign partitions manually may use an empty group to store offsets.
         if generation < 0 && self.state == State::Empty {
             return Ok(());
         }
+
+        // A sender that claims to be a member must be in the current generation. Any other sender must be
+        // transactional, because old TxnOffsetCommit versions carry no member id.
         if generation >= 0 || !member_id.is_empty() || instance_id.is_some() {
             self.check_member(member_id, instance_id)?;
             if generation != self.generation {
@@ -162,6 +178,8 @@ impl ClassicGroup {
         } else if !transactional && self.state != State::Empty {
             return Err(ErrorCode::UNKNOWN_MEMBER_ID);
         }
+
+        // The member has the new generation, but not its new assignment yet.
         if !transactional && self.state == State::CompletingRebalance {
             return Err(ErrorCode::REBALANCE_IN_PROGRESS);
         }
@@ -178,8 +196,9 @@ impl ClassicGroup {
     /// The log has been read. Each member now has one session timeout to send a request.
     pub fn loaded(&mut self, now: Now, settings: &Settings, out: &mut Vec<Effect>) {
         for (id, member) in &self.members {
-            self.touch(id, member, now, out);
+            self.restart_session(id, member, now, out);
         }
+
         // If `group.max.size` was lowered, the rebalance removes the surplus members. They can still commit before it.
         if std::mem::take(&mut self.must_rebalance) || self.members.len() > settings.max_size {
             self.prepare_rebalance(now, settings, out);

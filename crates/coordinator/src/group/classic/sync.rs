@@ -52,23 +52,28 @@ impl ClassicGroup {
             out.push(Effect::Sync(token, SyncReply::error(error)));
             return;
         }
+
         let Some(member) = self.members.get_mut(&request.member_id) else { return };
         let session_deadline = now.ticks_ms + i64::from(member.session_timeout_ms);
+
         match self.state {
             State::CompletingRebalance => {
+                // Park the request until the assignment is committed. A retry replaces the earlier request.
                 if let Some(before) = member.syncing.replace(token) {
                     out.push(Effect::Sync(before, SyncReply::error(ErrorCode::REBALANCE_IN_PROGRESS)));
                 }
                 self.sync_arrived(&request.member_id, out);
+
+                // A member that the leader omitted gets an empty assignment.
                 if self.is_leader(&request.member_id) {
                     let assignments = request.assignments;
-                    let of = |id: &Arc<str>| assignments.get(id).cloned().unwrap_or_default();
-                    let record = self.stored_with(|id, _| of(id));
+                    let record = self.stored_with(|id, _| assignments.get(id).cloned().unwrap_or_default());
                     let generation = self.generation;
                     out.push(Effect::Write(record, AfterWrite::Assignment { generation, assignments }));
                 }
             }
             State::Stable => {
+                // The assignment is already committed.
                 let assignment = member.assignment.clone();
                 out.push(Effect::SetTimer(Timer::Session(request.member_id.clone()), session_deadline));
                 self.sync_arrived(&request.member_id, out);
@@ -84,10 +89,12 @@ impl ClassicGroup {
         if self.state == State::Empty {
             return Err(ErrorCode::UNKNOWN_MEMBER_ID);
         }
+
         self.check_member(&request.member_id, request.instance_id.as_deref())?;
         if request.generation != self.generation {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
+
         let differs = |theirs: &Option<Arc<str>>, ours: &Option<Arc<str>>| {
             theirs.is_some() && ours.is_some() && theirs != ours
         };
@@ -132,6 +139,7 @@ impl ClassicGroup {
                 if self.state != State::CompletingRebalance || self.generation != generation {
                     return;
                 }
+
                 match outcome {
                     Ok(()) => {
                         for (id, member) in &mut self.members {
@@ -141,6 +149,7 @@ impl ClassicGroup {
                         self.enter(State::Stable, now);
                     }
                     Err(error) => {
+                        // The assignment may be lost, so no member may act on it.
                         self.reset_assignments(error, now, out);
                         self.prepare_rebalance(now, settings, out);
                     }
@@ -158,7 +167,8 @@ impl ClassicGroup {
     }
 
     fn respond_to_syncs(&mut self, error: ErrorCode, now: Now, out: &mut Vec<Effect>) {
-        let (protocol_type, protocol) = (self.protocol_type.clone(), self.protocol.clone());
+        let protocol_type = self.protocol_type.clone();
+        let protocol = self.protocol.clone();
         for (id, member) in &mut self.members {
             let Some(token) = member.syncing.take() else { continue };
             let reply = match error {
@@ -171,6 +181,7 @@ impl ClassicGroup {
                 error => SyncReply::error(error),
             };
             out.push(Effect::Sync(token, reply));
+
             // The session was suspended while the request was parked.
             let deadline = now.ticks_ms + i64::from(member.session_timeout_ms);
             out.push(Effect::SetTimer(Timer::Session(id.clone()), deadline));

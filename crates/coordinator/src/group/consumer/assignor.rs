@@ -1,10 +1,11 @@
-//! The assignors of the coordinator: they decide which member should have which partitions.
+//! The server-side assignors, which compute a group's target assignment.
 //!
-//! For the same input, they give the same assignment as those of Apache Kafka 4.4. So nothing moves when a broker of
-//! Apache Kafka takes over the group. Kafka goes through its hash maps, and so does this code ([`java::sort`]).
+//! For the same input, they produce the same assignment as Apache Kafka 4.4, so no partition moves when an
+//! Apache Kafka broker takes over the group. Kafka's results depend on the iteration order of its hash maps,
+//! which [`java::sort`] reproduces.
 //!
-//! Invariants: every partition of every subscribed topic gets one member that subscribes to the topic. A member gets
-//! nothing else.
+//! Invariant: every partition of a subscribed topic is assigned to exactly one member that subscribes to the
+//! topic, and nothing else is assigned.
 
 mod mixed;
 mod range;
@@ -26,7 +27,8 @@ use super::partitions::Partitions;
 pub enum Assignor {
     /// All members get the same number of partitions. Few partitions move.
     Uniform,
-    /// Each topic is divided into ranges, so that equal partitions of several topics get the same member.
+    /// Each topic is divided into ranges, so that partitions with the same number in different topics go to
+    /// the same member.
     Range,
 }
 
@@ -52,9 +54,9 @@ impl Assignor {
 
 /// Whether all members subscribe to the same topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Subscribed {
-    Alike,
-    Differently,
+pub(super) enum SubscriptionType {
+    Homogeneous,
+    Heterogeneous,
 }
 
 /// A member that takes part in an assignment.
@@ -64,7 +66,7 @@ pub(super) struct Candidate<'a> {
     pub(super) instance_id: Option<&'a str>,
     /// The subscribed topics that exist.
     pub(super) topics: Rc<[Uuid]>,
-    /// The partitions of the last assignment.
+    /// The member's previous target assignment.
     pub(super) before: &'a Partitions,
 }
 
@@ -74,16 +76,17 @@ pub(super) type PartitionCounts = HashMap<Uuid, i32>;
 /// Computes an assignment. Sorts the members, and returns the partitions of each in the new order.
 pub(super) fn assign(
     assignor: Assignor,
-    subscribed: Subscribed,
+    subscribed: SubscriptionType,
     members: &mut [Candidate<'_>],
     counts: &PartitionCounts,
 ) -> Vec<Partitions> {
     if assignor == Assignor::Range {
         return range::assign(members, counts);
     }
+
     java::sort(members, java::grown_to(members.len()), |member| java::string_hash(member.id));
     match subscribed {
-        Subscribed::Alike => uniform::assign(members, counts),
-        Subscribed::Differently => mixed::assign(members, counts),
+        SubscriptionType::Homogeneous => uniform::assign(members, counts),
+        SubscriptionType::Heterogeneous => mixed::assign(members, counts),
     }
 }

@@ -1,8 +1,8 @@
-//! Members that speak the classic protocol, in a consumer group that others have changed to the newer one.
+//! Members that use the classic protocol in an upgraded consumer group.
 //!
-//! JoinGroup and SyncGroup do at once what a heartbeat of the newer protocol does. The member epoch is their
-//! generation, and the assignment comes from the coordinator. A classic member learns of a new assignment when
-//! Heartbeat tells it to join again.
+//! Their JoinGroup and SyncGroup together do the work of a ConsumerGroupHeartbeat. The member epoch serves as
+//! their generation, and the coordinator computes their assignment. A classic member learns of a new
+//! assignment when Heartbeat tells it to rejoin.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -36,6 +36,7 @@ impl ConsumerGroup {
         let is_unknown = request.member_id.is_empty();
         let member_id = if is_unknown { &request.new_member_id } else { &request.member_id };
         let refuse = |message: &str| Refused::new(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, message);
+
         if !view.settings.may_upgrade && !view.settings.may_downgrade {
             return Err(refuse("The group uses the consumer protocol, and protocol migration is disabled."));
         }
@@ -43,34 +44,48 @@ impl ConsumerGroup {
         if !self.supports(&request.protocol_type, &request.protocols) {
             return Err(refuse("The group does not support the protocols of the member."));
         }
+
+        // A new dynamic member must first come back with its member id (KIP-394).
         if is_unknown && request.instance_id.is_none() && request.requires_member_id {
             return Ok(self.unchanged(JoinReply::error(member_id.clone(), ErrorCode::MEMBER_ID_REQUIRED)));
         }
+
         let subscription = request.protocols.first().and_then(|(_, metadata)| subscription(metadata));
         let subscription = subscription.ok_or_else(|| refuse("The subscription cannot be read."))?;
         let owned = owned(&subscription, view);
+
         if !is_unknown && request.instance_id.is_some() {
-            // A replaced process must hear that it is fenced. After any other error it joins anew, and replaces its successor.
+            // A replaced static member must get FENCED_INSTANCE_ID. After any other error it would join
+            // afresh, and replace its successor.
             self.known(member_id, request.instance_id.as_deref())?;
         }
+
         let was_removed = !is_unknown && !self.members.contains_key(member_id);
         if was_removed && !owned.is_empty() && !planted::is(planted::Bug::RemovedMemberForgiven) {
-            // The group has removed this member, and others may read its partitions. With this error it gives them up. Apache
-            // Kafka takes the member back, which then reads them until it has its next assignment.
+            // The member was removed, and its partitions may have new owners. This error makes it give them
+            // up. Apache Kafka instead readmits the member, which then keeps reading them until its next
+            // assignment.
             return Err(ErrorCode::UNKNOWN_MEMBER_ID.into());
         }
+
+        // A static member without a member id has restarted, and replaces its previous incarnation.
         let old = request.instance_id.as_ref().and_then(|instance| self.static_members.get(instance));
         let old = old.and_then(|id| self.members.get_key_value(id));
         let (sender, records) = match old {
             Some((old_id, old)) if is_unknown => self.replace(old_id, old, member_id),
             _ => (self.new_or_known(member_id), Vec::new()),
         };
-        let metadata = told(&sender.member.metadata, request, &subscription);
-        let mut followed = self.follow(&sender, &Cow::Owned(metadata), Some(&owned), view, records)?;
+
+        let metadata = updated_metadata(&sender.member.metadata, request, &subscription);
+        let mut change =
+            self.update_group_and_member(&sender, &Cow::Owned(metadata), Some(&owned), view, records)?;
+
+        // The member has rejoined, and must now send SyncGroup within its rebalance timeout.
         let alarm = |timer, when| Alarm { member: member_id.clone(), timer, when };
-        followed.alarms.push(alarm(MemberTimer::Join, When::Never));
-        followed.alarms.push(alarm(MemberTimer::Sync, When::In(request.rebalance_timeout_ms)));
-        Ok(followed.map(|current| JoinReply {
+        change.alarms.push(alarm(MemberTimer::Join, When::Never));
+        change.alarms.push(alarm(MemberTimer::Sync, When::In(request.rebalance_timeout_ms)));
+
+        Ok(change.map(|current| JoinReply {
             error: ErrorCode::NONE,
             generation: current.epoch,
             protocol_type: Some(CONSUMER_PROTOCOL_TYPE.into()),
@@ -82,7 +97,7 @@ impl ConsumerGroup {
         }))
     }
 
-    /// SyncGroup: the member gets its partitions.
+    /// SyncGroup: returns the member's assignment.
     pub(crate) fn classic_sync(
         &self,
         request: &SyncRequest,
@@ -91,20 +106,27 @@ impl ConsumerGroup {
         let instance_id = request.instance_id.as_deref();
         let (id, member, classic) =
             self.classic_member(&request.member_id, instance_id, request.generation)?;
+
+        // The request must name the protocol from the JoinGroup response.
         let protocol = classic.supported_protocols.first();
         let is_other_type =
             request.protocol_type.as_ref().is_some_and(|name| **name != *CONSUMER_PROTOCOL_TYPE);
-        let is_other =
-            request.protocol.as_ref().is_some_and(|name| protocol.is_none_or(|own| *own.name != **name));
-        if is_other_type || is_other {
+        let is_other_protocol = request
+            .protocol
+            .as_ref()
+            .is_some_and(|name| protocol.is_none_or(|offered| *offered.name != **name));
+        if is_other_type || is_other_protocol {
             let message = "The protocol is not the one that the member got when it joined.";
             return Err(Refused::new(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, message));
         }
+
+        // A member with an outdated assignment must rejoin, unless it first has to learn what to revoke.
         if self.is_behind(member) && member.current.state != Reconciliation::Unrevoked {
             let mut change = self.unchanged(SyncReply::error(ErrorCode::REBALANCE_IN_PROGRESS));
-            change.alarms.push(join_in_time(id, member));
+            change.alarms.push(join_timeout(id, member));
             return Ok(change);
         }
+
         let version = protocol.map_or(0, |protocol| version_of(&protocol.metadata));
         let mut change = self.unchanged(SyncReply {
             error: ErrorCode::NONE,
@@ -112,6 +134,7 @@ impl ConsumerGroup {
             protocol: request.protocol.clone(),
             assignment: assignment(&member.current.assigned, version, &view.metadata.topics),
         });
+
         let alarm = |timer, when| Alarm { member: id.clone(), timer, when };
         change.alarms.push(alarm(MemberTimer::Sync, When::Never));
         change.alarms.push(alarm(MemberTimer::Session, When::In(classic.session_timeout_ms)));
@@ -129,6 +152,9 @@ impl ConsumerGroup {
         let mut change = self.unchanged(ErrorCode::NONE);
         let session = When::In(classic.session_timeout_ms);
         change.alarms.push(Alarm { member: id.clone(), timer: MemberTimer::Session, when: session });
+
+        // The member must rejoin to get a newer assignment, to revoke partitions, or to pick up those that
+        // have become free.
         let must_join = self.is_behind(member)
             || match member.current.state {
                 Reconciliation::Unrevoked => true,
@@ -137,18 +163,19 @@ impl ConsumerGroup {
             };
         if must_join {
             change.answer = ErrorCode::REBALANCE_IN_PROGRESS;
-            change.alarms.push(join_in_time(id, member));
+            change.alarms.push(join_timeout(id, member));
         }
         Ok(change)
     }
 
-    /// Whether a classic member must rejoin to get a newer assignment. While that assignment is still to be computed, rejoining
-    /// only interrupts the member, unless no member of the consumer protocol is there to trigger the computation.
+    /// Whether a classic member must rejoin to get a newer assignment. If that assignment has not been
+    /// computed yet, rejoining would only interrupt the member. It is then left to a member with the consumer
+    /// protocol to trigger the computation, if there is one.
     fn is_behind(&self, member: &Member) -> bool {
-        let triggers =
+        let can_trigger_assignment =
             |other: &Member| other.metadata.classic.is_none() && other.current.epoch != STATIC_LEAVE_EPOCH;
         member.current.epoch < self.assignment_epoch
-            || member.current.epoch < self.epoch && !self.members.values().any(triggers)
+            || (member.current.epoch < self.epoch && !self.members.values().any(can_trigger_assignment))
     }
 
     /// LeaveGroup, with one result for each member.
@@ -157,26 +184,28 @@ impl ConsumerGroup {
         requests: Vec<LeaveRequest>,
         view: &View<'_>,
     ) -> Change<Vec<LeaveResult>> {
-        let mut gone: Vec<&Arc<str>> = Vec::new();
+        let mut leaving: Vec<&Arc<str>> = Vec::new();
         let mut results = Vec::with_capacity(requests.len());
         for LeaveRequest { member_id, instance_id } in requests {
+            // An administrator may identify a static member by its instance id alone.
             let by_instance = instance_id.as_ref().and_then(|instance| self.static_members.get(instance));
             let id = by_instance.filter(|_| member_id.is_empty()).unwrap_or(&member_id);
             let error = match self.known(id, instance_id.as_deref()) {
                 Ok((id, _)) => {
-                    gone.push(id);
+                    leaving.push(id);
                     ErrorCode::NONE
                 }
                 Err(refused) => refused.error,
             };
             results.push(LeaveResult { member_id, instance_id, error });
         }
-        gone.sort();
-        gone.dedup();
-        if gone.is_empty() { self.unchanged(results) } else { self.without(&gone, view, results) }
+
+        leaving.sort();
+        leaving.dedup();
+        if leaving.is_empty() { self.unchanged(results) } else { self.without(&leaving, view, results) }
     }
 
-    /// A member that speaks the classic protocol and has this generation.
+    /// Looks up a member, and checks that it uses the classic protocol and has this generation.
     fn classic_member(
         &self,
         member_id: &str,
@@ -188,6 +217,7 @@ impl ConsumerGroup {
             let message = "The member does not use the classic protocol.";
             return Err(Refused::new(ErrorCode::UNKNOWN_MEMBER_ID, message));
         };
+
         if member.current.epoch != generation {
             return Err(Refused::new(
                 ErrorCode::ILLEGAL_GENERATION,
@@ -201,28 +231,29 @@ impl ConsumerGroup {
     pub(super) fn supports(&self, protocol_type: &str, protocols: &[Protocol]) -> bool {
         let classic = || self.members.values().filter_map(|member| member.metadata.classic.as_ref());
         let by_all = |(name, _): &Protocol| {
-            classic().all(|member| member.supported_protocols.iter().any(|own| *own.name == **name))
+            classic().all(|member| member.supported_protocols.iter().any(|offered| *offered.name == **name))
         };
         protocol_type == CONSUMER_PROTOCOL_TYPE && protocols.iter().any(by_all)
     }
 
-    /// Whether other members still have partitions that this one should get.
+    /// Whether other members still own partitions from this member's target assignment.
     fn waits_for_others(&self, id: &Arc<str>, member: &Member) -> bool {
         let mut missing = self.targets.get(id).into_iter().flat_map(Partitions::iter);
         missing.any(|(topic, partition)| {
             !member.current.assigned.contains(topic, partition)
-                && self.holders.contains_key(&(topic, partition))
+                && self.owners.contains_key(&(topic, partition))
         })
     }
 }
 
-/// The member has the time of a rebalance to join again.
-fn join_in_time(id: &Arc<str>, member: &Member) -> Alarm {
+/// Gives the member its rebalance timeout to rejoin.
+fn join_timeout(id: &Arc<str>, member: &Member) -> Alarm {
     let when = When::InUnlessSet(member.metadata.rebalance_timeout_ms);
     Alarm { member: id.clone(), timer: MemberTimer::Join, when }
 }
 
-fn told(
+/// The member's metadata after a JoinGroup.
+fn updated_metadata(
     known: &MemberMetadata,
     request: &JoinRequest,
     subscription: &ConsumerProtocolSubscription,
@@ -241,7 +272,7 @@ fn told(
     }
 }
 
-/// What a group keeps of a classic member, so that it can become a classic group again.
+/// The metadata that is stored for a classic member, so that the group can be downgraded again.
 pub(super) fn classic_metadata(session_timeout_ms: i32, protocols: &[Protocol]) -> ClassicMemberMetadata {
     let protocols = protocols
         .iter()
@@ -249,12 +280,12 @@ pub(super) fn classic_metadata(session_timeout_ms: i32, protocols: &[Protocol]) 
     ClassicMemberMetadata { session_timeout_ms, supported_protocols: protocols.collect() }
 }
 
-/// Reads what a consumer embeds in JoinGroup. `None` if it is not a subscription.
+/// Decodes the subscription in a JoinGroup's protocol metadata. `None` if it is malformed.
 pub(super) fn subscription(metadata: &Bytes) -> Option<ConsumerProtocolSubscription> {
     guard::decode_embedded(Embedded::ConsumerSubscription, metadata.clone()).ok()
 }
 
-/// The partitions that a consumer reads while it joins.
+/// The partitions that a joining consumer reports as owned.
 pub(super) fn owned(subscription: &ConsumerProtocolSubscription, view: &View<'_>) -> Partitions {
     let owned = subscription.owned_partitions.iter().filter_map(|topic| {
         let id = view.metadata.topics.by_name(&topic.topic)?.id;
@@ -263,23 +294,24 @@ pub(super) fn owned(subscription: &ConsumerProtocolSubscription, view: &View<'_>
     owned.flatten().collect()
 }
 
-/// The version with which an embedded message begins.
+/// The version prefix of an embedded message, clamped to the supported range.
 pub(super) fn version_of(metadata: &[u8]) -> i16 {
     metadata.first_chunk().map_or(0, |version| i16::from_be_bytes(*version)).clamp(0, ASSIGNMENT_VERSION)
 }
 
-/// The partitions as a classic consumer reads them.
+/// Encodes partitions as a classic consumer's assignment.
 pub(super) fn assignment(partitions: &Partitions, version: i16, topics: &TopicsImage) -> Bytes {
     let topics = partitions.topics().filter_map(|(id, partitions)| {
         let name = TopicName(topics.by_id(id)?.name.clone());
         Some(TopicPartition::default().with_topic(name).with_partitions(partitions.iter().copied().collect()))
     });
     let assignment = ConsumerProtocolAssignment::default().with_assigned_partitions(topics.collect());
+
     let mut out = BytesMut::new();
     out.put_i16(version);
     match assignment.encode(&mut out, version) {
         Ok(()) => out.freeze(),
-        // No topic has a name that is too long for this message.
+        // Encoding fails only for a name that is too long, and topic names never are.
         Err(_) => Bytes::new(),
     }
 }

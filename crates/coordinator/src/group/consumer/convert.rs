@@ -1,20 +1,22 @@
-//! The online migration of a group from the classic to the newer protocol, and back (`group.consumer.migration.policy`).
+//! Online migration between the classic and the consumer protocol (`group.consumer.migration.policy`).
 //!
-//! A classic group changes when the first member of the newer protocol joins. A consumer group
-//! changes back when the last such member leaves. All members keep their partitions.
+//! A classic group is upgraded when the first member with the consumer protocol joins. A consumer group is
+//! downgraded when the last such member leaves. All members keep their partitions.
 //!
-//! A group that has changed back must rebalance, unless a static member has only changed its protocol. Until then:
-//! - It remembers what its members still read, not what they should have. So it can change again at once, and no
-//!   partition gets a second reader.
-//! - Its record has no leader. So a new coordinator starts the rebalance again, and no partition is left unread.
+//! A downgraded group must rebalance, unless a static member has merely switched protocols. Until it does:
+//! - It stores the partitions that its members own, not their targets. It can thus be upgraded again at once
+//!   without giving a partition a second owner.
+//! - Its record names no leader, so a new coordinator restarts the rebalance and no partition is left
+//!   unassigned.
 //!
-//! A cooperative member reads its partitions while the group waits for its next assignment, and the classic group may have
-//! forgotten by then what they are. So a member also keeps the owned partitions of its JoinGroup, unless they were reassigned.
-//! Apache Kafka 4.1 does not look at that, and can give such a partition to a second reader.
+//! A cooperative member keeps reading its partitions during a rebalance, when the classic group may already
+//! have cleared its assignment. In an upgrade, a member therefore also keeps the owned partitions from its
+//! JoinGroup, unless they were reassigned. Apache Kafka 4.1 ignores them, and can give such a partition a
+//! second owner.
 //!
-//! A classic group may change while partitions have no reader: during a rebalance, or before its leader has heard of new ones.
-//! A static member that rejoins under a new member id causes no new assignment, so the change itself must. In Apache Kafka 4.1,
-//! these partitions stay unread.
+//! An upgrade can happen while partitions are unassigned: during a rebalance, or before the leader has
+//! noticed new partitions. A static member that rejoins under a new member id does not trigger an assignment,
+//! so the upgrade itself must. In Apache Kafka 4.1, these partitions stay unassigned.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -36,12 +38,12 @@ use super::{Change, ConsumerGroup, Partitions, Subscriptions, View};
 use crate::group::classic::{ClassicGroup, JoinRequest, Member, Protocol, State};
 use crate::group::modern::{Alarm, MemberTimer, ModernGroup, Reconciliation, Refused, When};
 
-/// A consumer group that is new, or was a classic group before.
+/// A consumer group that was just created or upgraded.
 pub(crate) struct Upgrade {
     pub(crate) group: ConsumerGroup,
     /// The records that create the group.
     pub(crate) records: Vec<OffsetsRecord>,
-    /// The sessions of the members.
+    /// The members' session timers.
     pub(crate) alarms: Vec<Alarm>,
 }
 
@@ -54,7 +56,7 @@ impl ConsumerGroup {
         Upgrade { group, records, alarms: Vec::new() }
     }
 
-    /// Makes a consumer group of a classic group with members.
+    /// Upgrades a classic group that has members.
     pub(crate) fn from_classic(
         id: Arc<str>,
         classic: &ClassicGroup,
@@ -64,6 +66,7 @@ impl ConsumerGroup {
             let message = format!("The classic group {id} cannot change to the consumer protocol: {reason}.");
             Err(Refused::new(ErrorCode::GROUP_ID_NOT_FOUND, message))
         };
+
         if !view.settings.may_upgrade {
             return refuse("group.consumer.migration.policy does not allow it");
         }
@@ -73,6 +76,8 @@ impl ConsumerGroup {
         if classic.members.len() > view.settings.max_size {
             return refuse("it has too many members");
         }
+
+        // Convert each member. One that cannot be converted prevents the upgrade.
         let mut members: Vec<(&Arc<str>, MemberMetadata, Partitions)> = Vec::new();
         let mut claims: Vec<Claim> = Vec::new();
         for (member_id, member) in &classic.members {
@@ -86,6 +91,7 @@ impl ConsumerGroup {
             let Some(assigned) = assigned(&member.assignment, view) else {
                 return refuse("its assignor stores custom user data, which would be lost");
             };
+
             claims.push(Claim {
                 member: members.len(),
                 generation: subscription.generation_id,
@@ -106,25 +112,31 @@ impl ConsumerGroup {
             };
             members.push((member_id, metadata, assigned));
         }
+
         keep_claimed(&mut members, claims);
         Ok(Self::with_members(id, classic, &members, view))
     }
 
+    /// Builds the upgraded group and its records. The classic generation becomes the group epoch.
     fn with_members(
         id: Arc<str>,
         classic: &ClassicGroup,
         members: &[(&Arc<str>, MemberMetadata, Partitions)],
         view: &View<'_>,
     ) -> Upgrade {
-        let (mut group, epoch) = (Self::new(id), classic.generation);
+        let mut group = Self::new(id);
+        let epoch = classic.generation;
+
         let matches = std::collections::BTreeMap::new();
         let subscriptions = Subscriptions::new(members.iter().map(|(_, metadata, _)| metadata), &matches);
         let targets = targets(members, view);
         let assigned: usize = targets.iter().map(|target| target.iter().count()).sum();
         let is_complete =
             classic.state() == State::Stable && assigned == subscriptions.partitions(view.metadata);
-        // With the hash of no topics, the group assigns at once, even if the member that joins changes nothing.
+        // If partitions may be unassigned, store a hash of 0. The mismatch forces a new assignment, even if
+        // the joining member changes nothing.
         let hash = if is_complete { subscriptions.hash(view.metadata) } else { 0 };
+
         let mut records: Vec<OffsetsRecord> = Vec::with_capacity(3 * members.len() + 2);
         records.extend(members.iter().map(|(id, metadata, _)| group.member_record(id, Some(metadata))));
         records.push(group.epoch_record(epoch, hash));
@@ -132,24 +144,30 @@ impl ConsumerGroup {
             members.iter().zip(&targets).map(|((id, _, _), target)| group.target_record(id, Some(target))),
         );
         records.push(group.assignment_record(epoch));
+
         let mut alarms = Vec::with_capacity(members.len());
         for (id, metadata, assigned) in members {
-            let state = Reconciliation::Stable;
-            let (assigned, revoking) = (assigned.clone(), Partitions::default());
-            let current =
-                Current { epoch, previous_epoch: epoch, state, assigned, revoking, ..Current::default() };
+            let current = Current {
+                epoch,
+                previous_epoch: epoch,
+                state: Reconciliation::Stable,
+                assigned: assigned.clone(),
+                ..Current::default()
+            };
             records.push(group.current_record(id, Some(&current)));
             let when = When::In(metadata.session_timeout_ms(view.settings));
             alarms.push(Alarm { member: (*id).clone(), timer: MemberTimer::Session, when });
         }
+
         for record in &records {
             group.apply(record.clone());
         }
         Upgrade { group, records, alarms }
     }
 
-    /// The change to the classic group that is left without these members. It rebalances, unless it is given a `leader`.
-    /// `None` if others speak the newer protocol, or if the group may not change back.
+    /// Downgrades the group, leaving out the members in `gone`. The classic group rebalances unless it is
+    /// given a `leader`. `None` if a remaining member uses the consumer protocol, or the downgrade is not
+    /// allowed.
     pub(super) fn to_classic(
         &self,
         gone: &[&Arc<str>],
@@ -175,12 +193,15 @@ impl ConsumerGroup {
                 Some((id.clone(), converted))
             })
             .collect();
+
         let settings = view.settings;
-        let members = members.filter(|members| {
-            !members.is_empty() && settings.may_downgrade && members.len() <= settings.classic_max_size
-        })?;
-        // What the members still read, not what they should have. The next member of the newer protocol may come before
-        // they have joined again, and must not get their partitions.
+        let members = members?;
+        if members.is_empty() || !settings.may_downgrade || members.len() > settings.classic_max_size {
+            return None;
+        }
+
+        // Store the partitions that the members own, not their targets. The group may be upgraded again
+        // before they rejoin, and the new member must not get those partitions.
         let assigned = |member_id: &str, metadata: &Bytes| {
             let held = if planted::is(Bug::TargetsTakenForHeld) {
                 self.targets.get(member_id).cloned()
@@ -189,33 +210,37 @@ impl ConsumerGroup {
             };
             assignment(&held.unwrap_or_default(), version_of(metadata), &view.metadata.topics)
         };
+
         let classic =
             Some(Box::new(ClassicGroup::converted(self.epoch, leader, members, assigned, view.now)));
         let alarms = self.members.keys().flat_map(stop_timers).collect();
         Some(Change { records: self.tombstone_records(), alarms, classic, ..self.unchanged(()) })
     }
 
-    /// The classic group after `member` has replaced the last member of the newer protocol. If all have their partitions,
-    /// they keep them, and `member` leads.
+    /// Downgrades the group after `member` has replaced the last member with the consumer protocol. If the
+    /// group is stable, it does not rebalance, and `member` becomes its leader.
     pub(crate) fn led_by(&self, member: &Arc<str>, view: &View<'_>) -> Option<Change<()>> {
         self.to_classic(&[], (self.state() == GroupState::Stable).then_some(member), view)
     }
 
-    /// Whether the only member of the newer protocol is a static one that comes back with this JoinGroup. Then the group is a
-    /// classic one again. A request with a member id is from a process that was replaced, and must not take the place back.
+    /// Whether this JoinGroup comes from a restart of the only member with the consumer protocol, which is
+    /// static. A request with a member id does not qualify: it comes from a replaced process, which must not
+    /// take its place back.
     pub(crate) fn is_last_replaced_by(&self, request: &JoinRequest) -> bool {
         let Some(id) = request.instance_id.as_ref().and_then(|instance| self.static_members.get(instance))
         else {
             return false;
         };
+
         let is_last =
             self.members.iter().all(|(other, member)| (other == id) == member.metadata.classic.is_none());
         is_last && request.member_id.is_empty()
     }
 }
 
-/// What the members should keep: partitions that exist, of their own topics, each of them once. The assignors rely on that, but
-/// the leader of a classic group may have had older metadata, or other rules.
+/// The initial target assignments: each member's existing partitions of its subscribed topics, with no
+/// partition assigned twice. The assignors rely on this, but the classic leader may have had stale metadata
+/// or other rules.
 fn targets(members: &[(&Arc<str>, MemberMetadata, Partitions)], view: &View<'_>) -> Vec<Partitions> {
     let mut taken: HashSet<(Uuid, i32)> = HashSet::new();
     let mut targets: Vec<Partitions> = Vec::with_capacity(members.len());
@@ -231,17 +256,17 @@ fn targets(members: &[(&Arc<str>, MemberMetadata, Partitions)], view: &View<'_>)
     targets
 }
 
-/// What a member told when it joined: the partitions that it read then.
+/// The partitions that a member reported as owned when it joined.
 struct Claim {
-    /// The position of the member.
+    /// The member's index.
     member: usize,
     /// The generation in which it got them.
     generation: i32,
     partitions: Partitions,
 }
 
-/// Lets members keep what they may still read, if nobody is assigned to it. A member that has missed a generation may claim
-/// what another one has got since.
+/// Lets members keep the partitions that they claim, unless those are assigned to another member. The newest
+/// generation wins, because a member that missed a generation may claim partitions that have moved since.
 fn keep_claimed(members: &mut [(&Arc<str>, MemberMetadata, Partitions)], mut claims: Vec<Claim>) {
     let mut taken: HashSet<(Uuid, i32)> =
         members.iter().flat_map(|(_, _, assigned)| assigned.iter()).collect();
@@ -254,7 +279,7 @@ fn keep_claimed(members: &mut [(&Arc<str>, MemberMetadata, Partitions)], mut cla
     }
 }
 
-/// The partitions in a member's assignment. `None` if there is more in it.
+/// Decodes the partitions in a classic assignment. `None` if it is malformed or has user data.
 fn assigned(assignment: &Bytes, view: &View<'_>) -> Option<Partitions> {
     if assignment.is_empty() {
         return Some(Partitions::default());
@@ -264,6 +289,7 @@ fn assigned(assignment: &Bytes, view: &View<'_>) -> Option<Partitions> {
     if assignment.user_data.is_some_and(|data| !data.is_empty()) {
         return None;
     }
+
     let topics = assignment.assigned_partitions.iter().filter_map(|topic| {
         let id = view.metadata.topics.by_name(&topic.topic)?.id;
         Some(topic.partitions.iter().map(move |partition| (id, *partition)))

@@ -12,26 +12,27 @@ use protocol::internal_topics::offsets::OffsetsRecord;
 use super::leave::stop_timers;
 use super::member::{Current, Member, MemberMetadata};
 use super::reconcile::{self, Target};
-use super::target::Joined;
+use super::target::UpdatedMember;
 use super::{Change, ConsumerGroup, Matches, Partitions, Subscriptions, View};
 use crate::group::modern::{Alarm, MemberTimer, Reconciliation, Refused, When};
 use crate::pattern::Pattern;
 
-/// The shortest time between two look-ups of the topics for the patterns.
+/// The minimum time between two resolutions of a group's patterns.
 const MIN_REGEX_REFRESH_INTERVAL_MS: i64 = 10_000;
 
-/// The member that sent a request, as the group has it.
+/// The member that sent a request, in its state before the request.
 pub(super) struct Sender<'a> {
     pub(super) id: Arc<str>,
     pub(super) member: Cow<'a, Member>,
-    /// The id under which the static member was known before.
+    /// The previous member id of a static member that has restarted.
     pub(super) replaces: Option<&'a Arc<str>>,
 }
 
 impl ConsumerGroup {
-    /// Brings the group and the member forward. `records` has what must be written before.
+    /// Runs the three steps for the sender of a request. `records` has any records that must be written
+    /// first.
     #[expect(clippy::ptr_arg, reason = "owned metadata has changed, borrowed metadata has not")]
-    pub(super) fn follow<'a>(
+    pub(super) fn update_group_and_member<'a>(
         &self,
         sender: &'a Sender<'_>,
         metadata: &Cow<'_, MemberMetadata>,
@@ -43,16 +44,22 @@ impl ConsumerGroup {
         if let Cow::Owned(metadata) = metadata {
             records.push(self.member_record(&sender.id, Some(metadata)));
         }
+
+        // Step 1: bump the group epoch if the subscriptions, the preferred assignor or the metadata of the
+        // subscribed topics have changed.
         let (has_new_pattern, look_up) = self.check_patterns(before, metadata, view, &mut records)?;
-        let joined = Joined { id: &sender.id, metadata, replaces: sender.replaces };
-        let has_new_assignor = before.assignor != metadata.assignor && self.changes_assignor(joined, view);
+        let updated = UpdatedMember { id: &sender.id, metadata, replaces: sender.replaces };
+        let has_new_assignor = before.assignor != metadata.assignor && self.changes_assignor(updated, view);
         let has_changed =
             self.epoch == 0 || before.topics != metadata.topics || has_new_pattern || has_new_assignor;
+
+        // Most heartbeats do not need the subscriptions, so collect them lazily.
         let subscriptions = LazyCell::new(|| {
-            let gone = [joined.id].into_iter().chain(joined.replaces.filter(|old| *old != joined.id));
-            Subscriptions::of(self, gone, Some(joined.metadata), &self.matches)
+            let gone = [updated.id].into_iter().chain(updated.replaces.filter(|old| *old != updated.id));
+            Subscriptions::of(self, gone, Some(updated.metadata), &self.matches)
         });
-        let (mut epoch, mut soft) = (self.epoch, self.soft);
+        let mut epoch = self.epoch;
+        let mut soft = self.soft;
         if has_changed || soft.checked_at.is_none_or(|at| at < view.topics_changed) {
             let hash = subscriptions.hash(view.metadata);
             if has_changed || hash != self.metadata_hash {
@@ -64,18 +71,25 @@ impl ConsumerGroup {
             }
             soft.checked_at = Some(view.metadata.provenance.last_offset);
         }
-        let nothing = Partitions::default();
+
+        // Step 2: compute a new target assignment if the current one is out of date and the assignment
+        // interval has passed.
+        let empty = Partitions::default();
         let assigns = epoch > self.assignment_epoch
             && view.may_assign(soft.assigned_ms, view.settings.assignment_interval_ms);
         let partitions = if assigns {
             soft.assigned_ms = Some(view.now.ticks_ms);
-            Cow::Owned(self.assign(epoch, joined, subscriptions.kind(), view, &mut records))
+            Cow::Owned(self.assign(epoch, updated, subscriptions.kind(), view, &mut records))
         } else {
-            Cow::Borrowed(self.target_of(&sender.id, sender.replaces).unwrap_or(&nothing))
+            Cow::Borrowed(self.target_of(&sender.id, sender.replaces).unwrap_or(&empty))
         };
         let target =
             Target { epoch: if assigns { epoch } else { self.assignment_epoch }, partitions: &partitions };
+
+        // Step 3: move the member towards its target.
         let (answer, mut alarms) = self.reconcile(sender, metadata, target, owned, view, &mut records)?;
+
+        // Extend the member's session, and stop the timers of the id that it replaces.
         alarms.push(Alarm {
             member: sender.id.clone(),
             timer: MemberTimer::Session,
@@ -85,7 +99,7 @@ impl ConsumerGroup {
         Ok(Change { records, alarms, soft, look_up, classic: None, answer })
     }
 
-    /// Takes the next step of the member towards the target.
+    /// Moves the member one step towards its target assignment, and writes a record if its state changes.
     fn reconcile<'a>(
         &self,
         sender: &'a Sender<'_>,
@@ -100,11 +114,14 @@ impl ConsumerGroup {
         if !has_resubscribed && before.has_reached(target.epoch) {
             return Ok((Cow::Borrowed(before), Vec::new()));
         }
-        // The target may be older than the subscription. A pattern has no topics until it is resolved.
+
+        // Drop unsubscribed topics from the target, which may predate the subscription. A pattern has no
+        // topics until it is resolved.
         let topics: HashSet<_> = self.topics_of(metadata, &view.metadata.topics).iter().copied().collect();
         let (partitions, _) = target.partitions.split(|topic, _| topics.contains(&topic));
         let target = Target { epoch: target.epoch, partitions: &partitions };
-        let is_held = |topic, partition| self.holders.contains_key(&(topic, partition));
+
+        let is_held = |topic, partition| self.owners.contains_key(&(topic, partition));
         let mut next =
             reconcile::next(before, target, owned, is_held).map_err(|reconcile::UnknownState| {
                 let message = "The member is in a state that this broker does not know. It must join again.";
@@ -113,12 +130,16 @@ impl ConsumerGroup {
         if has_resubscribed {
             next = reconcile::revoke_unsubscribed(next, &topics, owned);
         }
+
         if next == *before {
             return Ok((Cow::Borrowed(before), Vec::new()));
         }
+
         records.push(self.current_record(&sender.id, Some(&next)));
+
+        // The rebalance timeout limits how long a member may take to revoke partitions.
         let when = match next.state {
-            // A classic member must join again in time.
+            // A classic member has its join timer instead.
             Reconciliation::Unrevoked if metadata.classic.is_none() => {
                 When::In(metadata.rebalance_timeout_ms)
             }
@@ -128,8 +149,8 @@ impl ConsumerGroup {
         Ok((Cow::Owned(next), vec![alarm]))
     }
 
-    /// Looks at the member's pattern. Returns whether the group has a new epoch because of it, and the
-    /// patterns whose topics must be looked up. That takes time, and the heartbeat does not wait for it.
+    /// Handles a change to the member's pattern. Returns whether it requires a new group epoch, and the
+    /// patterns that are due to be resolved. Resolving is slow, so the heartbeat does not wait for it.
     fn check_patterns(
         &self,
         before: &MemberMetadata,
@@ -137,32 +158,39 @@ impl ConsumerGroup {
         view: &View<'_>,
         records: &mut Vec<OffsetsRecord>,
     ) -> Result<(bool, BTreeSet<Arc<str>>), Refused> {
-        let (old, new) = (before.pattern(), now.pattern());
+        let old = before.pattern();
+        let new = now.pattern();
         let users = |pattern: &Arc<str>| self.patterns.get(pattern).copied().unwrap_or(0);
-        let (mut has_changed, mut is_unknown) = (false, false);
+
+        // Delete the old pattern's record if this member was its last user.
         let dropped = old.filter(|old| Some(*old) != new && users(old) == 1);
         if let Some(dropped) = dropped {
             records.push(self.pattern_record(dropped, None));
         }
-        if old != new {
-            is_unknown = new.is_some_and(|new| users(new) == 0);
-            has_changed = new.is_none_or(|new| self.matches.contains_key(new));
-        }
-        if let Some(new) = new.filter(|_| is_unknown) {
+
+        // A new pattern bumps the epoch now if it is already resolved, and otherwise when the result arrives.
+        let is_unknown = old != new && new.is_some_and(|new| users(new) == 0);
+        let has_changed = old != new && new.is_none_or(|new| self.matches.contains_key(new));
+        if is_unknown && let Some(new) = new {
             Pattern::compile(new).map_err(|error| {
                 let message = format!("The regular expression `{new}` for topics is invalid: {error}");
                 Refused::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message)
             })?;
         }
+
+        // Resolutions run one at a time, and are rate limited.
         let has_patterns = is_unknown || !self.patterns.is_empty();
         if !has_patterns || self.soft.is_looking_up {
             return Ok((has_changed, BTreeSet::new()));
         }
+
         let last = self.matches.values().next();
         let since_ms = last.map_or(i64::MAX, |last| view.now.wall_ms.saturating_sub(last.at_ms));
         if since_ms <= MIN_REGEX_REFRESH_INTERVAL_MS {
             return Ok((has_changed, BTreeSet::new()));
         }
+
+        // Resolve all patterns if one is unresolved, a topic was created, or the refresh interval has passed.
         let kept = self.patterns.keys().filter(|pattern| Some(*pattern) != dropped);
         let patterns: BTreeSet<Arc<str>> = kept.chain(new).cloned().collect();
         let is_due = is_unknown
@@ -172,8 +200,9 @@ impl ConsumerGroup {
         Ok((has_changed, if is_due { patterns } else { BTreeSet::new() }))
     }
 
-    /// Whether a member with this pattern, which has no topics, should still have partitions of the pattern that it had before.
-    fn has_older_targets(&self, pattern: &Arc<str>, view: &View<'_>) -> bool {
+    /// Whether a member with this pattern, which matches nothing, still has target partitions from its
+    /// previous pattern.
+    fn has_targets_from_old_pattern(&self, pattern: &Arc<str>, view: &View<'_>) -> bool {
         let mut users = self.members.iter().filter(|(_, member)| member.metadata.pattern() == Some(pattern));
         users.any(|(id, member)| {
             let targets = self.targets.get(id).into_iter().flat_map(Partitions::topics);
@@ -182,10 +211,16 @@ impl ConsumerGroup {
         })
     }
 
-    /// The topics for the patterns are known. They may be the same as before.
-    pub(crate) fn looked_up(&self, found: BTreeMap<Arc<str>, Matches>, view: &View<'_>) -> Change<()> {
+    /// Stores the resolved patterns, and bumps the group epoch if the subscribed topics have changed.
+    pub(crate) fn patterns_resolved(
+        &self,
+        found: BTreeMap<Arc<str>, Matches>,
+        view: &View<'_>,
+    ) -> Change<()> {
         let mut change = self.unchanged(());
         change.soft.is_looking_up = false;
+
+        // Skip the patterns that lost their last user during the resolution.
         let mut matches = self.matches.clone();
         let mut has_changed = false;
         for (pattern, found) in found.into_iter().filter(|(pattern, _)| self.patterns.contains_key(pattern)) {
@@ -193,11 +228,12 @@ impl ConsumerGroup {
             let topics = self.matches.get(&pattern).map(|matches| &matches.topics);
             has_changed |= match topics {
                 Some(topics) => *topics != found.topics,
-                None => !found.topics.is_empty() || self.has_older_targets(&pattern, view),
+                None => !found.topics.is_empty() || self.has_targets_from_old_pattern(&pattern, view),
             };
             change.records.push(self.pattern_record(&pattern, Some(&found)));
             matches.insert(pattern, found);
         }
+
         let hash = Subscriptions::of(self, [], None, &matches).hash(view.metadata);
         if has_changed || hash != self.metadata_hash {
             change.records.push(self.epoch_record(self.epoch + 1, hash));

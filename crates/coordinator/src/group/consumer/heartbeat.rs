@@ -1,6 +1,6 @@
-//! ConsumerGroupHeartbeat of a member that joins or stays.
+//! ConsumerGroupHeartbeat from a member that joins or is already in the group.
 //!
-//! Invariant: most heartbeats change nothing, and only extend the session.
+//! Most heartbeats change nothing, and only extend the session.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -18,8 +18,8 @@ use crate::group::ClientContext;
 use crate::group::modern::{Refused, STATIC_LEAVE_EPOCH};
 
 impl ConsumerGroup {
-    /// A heartbeat. The request has the form that its epoch asks for. If the group
-    /// does not exist yet, `self` is a new one, and the request has the epoch 0.
+    /// Handles a heartbeat that the caller has validated. If the group does not exist yet, `self` is a new
+    /// group and the member epoch is 0.
     pub(crate) fn heartbeat(
         &self,
         request: &ConsumerGroupHeartbeatRequest,
@@ -29,35 +29,43 @@ impl ConsumerGroup {
         if request.member_epoch < 0 {
             return self.leave(request, view);
         }
+
         self.check_capacity(&request.member_id, request.instance_id.as_deref(), view)?;
         let owned = request.topic_partitions.as_ref().map(|topics| {
             let topics =
                 topics.iter().flat_map(|topic| topic.partitions.iter().map(|p| (topic.topic_id, *p)));
             topics.collect::<Partitions>()
         });
+
+        // Find or create the member. An epoch of 0 means that it is joining.
         let instance_id = request.instance_id.as_ref().map(|id| id.as_str());
         let (sender, records) = match request.member_epoch {
-            0 => self.joining(&request.member_id, instance_id)?,
-            _ => (self.staying(&request.member_id, instance_id)?, Vec::new()),
+            0 => self.joining_sender(&request.member_id, instance_id)?,
+            _ => (self.existing_sender(&request.member_id, instance_id)?, Vec::new()),
         };
         sender.check_epoch(request.member_epoch, owned.as_ref())?;
-        let metadata = told(&sender.member.metadata, request, client);
-        let mut followed = self.follow(&sender, &metadata, owned.as_ref(), view, records)?;
-        // Only a heartbeat starts a look-up. After the JoinGroup of a classic member, it is still due.
-        followed.soft.is_looking_up |= !followed.look_up.is_empty();
-        let current = &followed.answer;
+
+        let metadata = updated_metadata(&sender.member.metadata, request, client);
+        let mut change = self.update_group_and_member(&sender, &metadata, owned.as_ref(), view, records)?;
+        // Only a heartbeat starts the resolution of patterns. A classic JoinGroup leaves it due.
+        change.soft.is_looking_up |= !change.look_up.is_empty();
+
+        // Send the assignment only if it has changed, the member is joining, or the request has all fields,
+        // as it does after an error.
+        let current = &change.answer;
         let is_full_request = request.rebalance_timeout_ms != -1
             && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
             && owned.is_some();
         let sends_assignment = request.member_epoch == 0
             || is_full_request
             || current.assigned != sender.member.current.assigned;
+
         let answer = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(request.member_id.clone()))
             .with_member_epoch(current.epoch)
             .with_heartbeat_interval_ms(view.settings.heartbeat_interval_ms)
             .with_assignment(sends_assignment.then(|| assignment(&current.assigned)));
-        Ok(followed.map(|_| answer))
+        Ok(change.map(|_| answer))
     }
 
     /// Refuses a new member if the group is full. A static member that restarts is not new, although its member id is.
@@ -78,9 +86,9 @@ impl ConsumerGroup {
         Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
     }
 
-    /// The member that joins. It is new, or was fenced, or is a static member that
-    /// rejoins under a new member id, for which it needs records.
-    fn joining(
+    /// Finds the sender of a heartbeat with epoch 0. It is new, was fenced, or is a restarted static member.
+    /// In the last case, this also returns the records that replace its old member id.
+    fn joining_sender(
         &self,
         member_id: &str,
         instance_id: Option<&str>,
@@ -89,6 +97,8 @@ impl ConsumerGroup {
         let Some((old_id, old)) = old_id.and_then(|id| self.members.get_key_value(id)) else {
             return Ok((self.new_or_known(member_id), Vec::new()));
         };
+
+        // The previous incarnation must have left first, unless it used the classic protocol.
         if old.metadata.classic.is_none() && old.current.epoch != STATIC_LEAVE_EPOCH {
             if **old_id == *member_id {
                 return Ok((self.new_or_known(member_id), Vec::new()));
@@ -98,13 +108,13 @@ impl ConsumerGroup {
         Ok(self.replace(old_id, old, member_id))
     }
 
-    /// A member that stays.
-    fn staying(&self, member_id: &str, instance_id: Option<&str>) -> Result<Sender<'_>, Refused> {
+    /// Finds the sender of a heartbeat with a positive epoch.
+    fn existing_sender(&self, member_id: &str, instance_id: Option<&str>) -> Result<Sender<'_>, Refused> {
         let (id, member) = self.known(member_id, instance_id)?;
         Ok(Sender { id: id.clone(), member: Cow::Borrowed(member), replaces: None })
     }
 
-    /// A member that the group may not have yet.
+    /// The existing member with this id, or a new one.
     pub(super) fn new_or_known(&self, member_id: &str) -> Sender<'_> {
         match self.members.get_key_value(member_id) {
             Some((id, member)) => Sender { id: id.clone(), member: Cow::Borrowed(member), replaces: None },
@@ -112,7 +122,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// A static member comes back under another id. It keeps its partitions.
+    /// Moves a static member to a new member id. It keeps its partitions.
     pub(super) fn replace<'a>(
         &'a self,
         old_id: &'a Arc<str>,
@@ -131,30 +141,31 @@ impl ConsumerGroup {
 }
 
 impl Sender<'_> {
-    /// Refuses a member that does not have the epoch that the coordinator gave it. A member
-    /// that has not got the last response may still have the epoch before. A member that was refused has
-    /// given up its partitions, and joins again with epoch 0 (KAFKA-19233).
+    /// Fences a member whose epoch is wrong. The previous epoch is accepted if the member may have missed the
+    /// last response. Epoch 0 is accepted too: a fenced member gives up its partitions and rejoins with it
+    /// (KAFKA-19233).
     fn check_epoch(&self, epoch: i32, owned: Option<&Partitions>) -> Result<(), Refused> {
         let current = &self.member.current;
-        let has_missed_one = epoch == current.previous_epoch
+        let has_missed_response = epoch == current.previous_epoch
             && epoch < current.epoch
-            && owned.is_some_and(|owned| owned.is_within(&current.assigned));
-        if epoch == 0 || epoch == current.epoch || has_missed_one {
+            && owned.is_some_and(|owned| owned.is_subset_of(&current.assigned));
+        if epoch == 0 || epoch == current.epoch || has_missed_response {
             return Ok(());
         }
         Err(Refused::fenced_epoch(epoch, current.epoch))
     }
 }
 
-/// What the group knows of a member after the request. A field that is null keeps its value.
-fn told<'a>(
+/// The member's metadata after the request. A null field keeps its value. The result is borrowed if nothing
+/// has changed.
+fn updated_metadata<'a>(
     known: &'a MemberMetadata,
     request: &ConsumerGroupHeartbeatRequest,
     client: ClientContext<'_>,
 ) -> Cow<'a, MemberMetadata> {
     let host = client.host();
-    let same = |known: &Option<Arc<str>>, told: &Option<StrBytes>| {
-        told.as_ref().is_none_or(|told| known.as_deref() == Some(told.as_str()))
+    let same = |known: &Option<Arc<str>>, sent: &Option<StrBytes>| {
+        sent.as_ref().is_none_or(|sent| known.as_deref() == Some(sent.as_str()))
     };
     let is_same = same(&known.instance_id, &request.instance_id)
         && same(&known.rack_id, &request.rack_id)
@@ -168,7 +179,8 @@ fn told<'a>(
     if is_same {
         return Cow::Borrowed(known);
     }
-    let new = |told: &Option<StrBytes>| told.as_ref().map(|told| Arc::from(told.as_str()));
+
+    let new = |sent: &Option<StrBytes>| sent.as_ref().map(|sent| Arc::from(sent.as_str()));
     Cow::Owned(MemberMetadata {
         instance_id: new(&request.instance_id).or_else(|| known.instance_id.clone()),
         rack_id: new(&request.rack_id).or_else(|| known.rack_id.clone()),
@@ -181,7 +193,7 @@ fn told<'a>(
         pattern: new(&request.subscribed_topic_regex).unwrap_or_else(|| known.pattern.clone()),
         rebalance_timeout_ms: match request.rebalance_timeout_ms {
             -1 => known.rebalance_timeout_ms,
-            told => told,
+            sent => sent,
         },
         assignor: new(&request.server_assignor).or_else(|| known.assignor.clone()),
         classic: None,
@@ -189,8 +201,8 @@ fn told<'a>(
 }
 
 fn has_topics(known: &MemberMetadata, names: &[TopicName]) -> bool {
-    let told: BTreeSet<&str> = names.iter().map(|name| name.as_str()).collect();
-    told.into_iter().eq(known.topics.iter().map(|topic| &**topic))
+    let sent: BTreeSet<&str> = names.iter().map(|name| name.as_str()).collect();
+    sent.into_iter().eq(known.topics.iter().map(|topic| &**topic))
 }
 
 fn assignment(partitions: &Partitions) -> Assignment {

@@ -10,7 +10,7 @@ use super::{Change, ConsumerGroup, Partitions, Settings, Subscriptions, View};
 use crate::group::modern::{Alarm, MemberTimer, Reconciliation, Refused, STATIC_LEAVE_EPOCH, When};
 
 impl ConsumerGroup {
-    /// A heartbeat with the epoch -1 (the member leaves) or -2 (the static member will come back).
+    /// A heartbeat with epoch -1 (the member leaves) or -2 (a static member leaves temporarily).
     pub(super) fn leave(
         &self,
         request: &ConsumerGroupHeartbeatRequest,
@@ -23,15 +23,16 @@ impl ConsumerGroup {
         if request.member_epoch != STATIC_LEAVE_EPOCH || request.instance_id.is_none() {
             return Ok(self.without(&[id], view, answer));
         }
-        // The member keeps its partitions for the time of its session.
+
+        // The static member keeps its partitions until its session expires.
         let away =
             Current { epoch: STATIC_LEAVE_EPOCH, revoking: Partitions::default(), ..member.current.clone() };
-        // It comes back with the epoch 0.
-        let away = away.dated(&Current::default(), 0);
+        // It will rejoin with epoch 0, so reset the assignment epochs to match.
+        let away = away.with_assignment_epochs(&Current::default(), 0);
         Ok(Change { records: vec![self.current_record(id, Some(&away))], ..self.unchanged(answer) })
     }
 
-    /// The member with this id. A static member must have both ids right.
+    /// Looks up a member. If an instance id is given, it must belong to this member.
     pub(super) fn known(
         &self,
         member_id: &str,
@@ -48,32 +49,38 @@ impl ConsumerGroup {
         self.members.get_key_value(member_id).ok_or_else(unknown)
     }
 
-    /// The group without these members. Their partitions are free at once.
-    /// If all others speak the classic protocol, it is a classic group again.
+    /// Removes members, which frees their partitions at once. The group is downgraded if only classic members
+    /// remain.
     pub(crate) fn without<T>(&self, gone: &[&Arc<str>], view: &View<'_>, answer: T) -> Change<T> {
         if let Some(change) = self.to_classic(gone, None, view) {
             return change.map(|()| answer);
         }
+
         let mut records: Vec<_> = gone.iter().flat_map(|id| self.removal(id)).collect();
         let mut soft = self.soft;
+
+        // Recompute the hash of the subscribed topics, unless the removal cannot have changed it.
         let hash = if matches!(gone, [id] if self.keeps_hash_without(id, view)) {
             self.metadata_hash
         } else {
             let subscriptions = Subscriptions::of(self, gone.iter().copied(), None, &self.matches);
             let unused = self.matches.keys().filter(|pattern| !subscriptions.has_pattern(pattern));
             records.extend(unused.map(|pattern| self.pattern_record(pattern, None)));
-            // The look of a heartbeat also deletes the old record.
+            // If the old metadata record exists, leave the check to the next heartbeat, which also deletes
+            // it.
             if !self.has_old_metadata {
                 soft.checked_at = Some(view.metadata.provenance.last_offset);
             }
             subscriptions.hash(view.metadata)
         };
+
         records.push(self.epoch_record(self.epoch + 1, hash));
         if gone.len() == self.members.len() {
             // An empty group has nothing to assign, and its next member does not wait for the assignment interval.
             records.push(self.assignment_record(self.epoch + 1));
             soft.assigned_ms = None;
         }
+
         Change {
             records,
             soft,
@@ -82,8 +89,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// Whether the hash is up to date, and the group subscribes to the same existing topics without this member. It looks only at
-    /// what the member names.
+    /// Whether the hash is up to date and stays the same without this member. Only the member's own
+    /// subscription is examined.
     fn keeps_hash_without(&self, member_id: &str, view: &View<'_>) -> bool {
         let Some(Member { metadata, .. }) = self.members.get(member_id) else { return false };
         let stays =
@@ -94,20 +101,20 @@ impl ConsumerGroup {
             && metadata.topics.iter().all(stays)
     }
 
-    /// A timer of a member has fired. `None` if the member need not go.
+    /// Handles an expired member timer. `None` if the member need not be removed.
     pub(crate) fn expired(&self, member_id: &str, timer: MemberTimer, view: &View<'_>) -> Option<Change<()>> {
         let (id, member) = self.members.get_key_value(member_id)?;
-        let must_go = match timer {
+        let must_remove = match timer {
             MemberTimer::Session | MemberTimer::Join | MemberTimer::Sync => true,
             MemberTimer::Rebalance => {
                 member.current.state == Reconciliation::Unrevoked
                     && member.current.epoch != STATIC_LEAVE_EPOCH
             }
         };
-        must_go.then(|| self.without(&[id], view, ()))
+        must_remove.then(|| self.without(&[id], view, ()))
     }
 
-    /// The timers of a group that was read from the log. Each member has the time of one session to send a heartbeat.
+    /// The timers to start after a load. Each member has one session timeout to send a heartbeat.
     pub(crate) fn loaded(&self, settings: &Settings) -> Vec<Alarm> {
         let mut alarms = Vec::with_capacity(self.members.len());
         for (id, member) in &self.members {

@@ -20,7 +20,7 @@ pub(crate) struct Member {
     pub(crate) current: Current,
 }
 
-/// What a member told of itself.
+/// The metadata that a member has sent.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct MemberMetadata {
     pub(crate) instance_id: Option<Arc<str>>,
@@ -31,28 +31,28 @@ pub(crate) struct MemberMetadata {
     pub(crate) topics: BTreeSet<Arc<str>>,
     /// The regular expression for further topics. Empty if there is none.
     pub(crate) pattern: Arc<str>,
-    /// How long the member may take to give up partitions.
+    /// How long the member may take to revoke partitions.
     pub(crate) rebalance_timeout_ms: i32,
-    /// The assignor that it asks for.
+    /// The server-side assignor that it prefers.
     pub(crate) assignor: Option<Arc<str>>,
-    /// Set if the member speaks the classic protocol.
+    /// Set if the member uses the classic protocol.
     pub(crate) classic: Option<ClassicMemberMetadata>,
 }
 
-/// How far a member has followed the assignments.
+/// A member's current assignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Current {
-    /// The epoch of the group that the member has reached.
+    /// The member epoch.
     pub(crate) epoch: i32,
-    /// The epoch before. A member that did not get the last response still sends it.
+    /// The previous member epoch, which the member still sends if it missed the last response.
     pub(super) previous_epoch: i32,
     pub(crate) state: Reconciliation,
     /// The partitions that the member may read.
     pub(crate) assigned: Partitions,
-    /// The partitions that the member must give up. Nobody else may have them yet.
+    /// The partitions pending revocation. No other member may get them yet.
     pub(super) revoking: Partitions,
-    /// For each partition of both sets: the epoch with which the member got it.
-    pub(super) since: BTreeMap<(Uuid, i32), i32>,
+    /// The epoch in which the member got each assigned or revoking partition.
+    pub(super) assigned_since: BTreeMap<(Uuid, i32), i32>,
 }
 
 impl Default for MemberMetadata {
@@ -77,7 +77,7 @@ impl MemberMetadata {
         Some(&self.pattern).filter(|pattern| !pattern.is_empty())
     }
 
-    /// How long the member may be silent. A classic member chooses it.
+    /// The member's session timeout. A classic member chooses its own.
     pub(super) fn session_timeout_ms(&self, settings: &Settings) -> i32 {
         self.classic.as_ref().map_or(settings.session_timeout_ms, |classic| classic.session_timeout_ms)
     }
@@ -119,7 +119,7 @@ impl Default for Current {
             state: Reconciliation::Stable,
             assigned: Partitions::default(),
             revoking: Partitions::default(),
-            since: BTreeMap::new(),
+            assigned_since: BTreeMap::new(),
         }
     }
 }
@@ -130,24 +130,26 @@ impl Current {
         Self { epoch: LEAVE_EPOCH, previous_epoch: LEAVE_EPOCH, ..Self::default() }
     }
 
-    /// The partitions that nobody else may have.
+    /// The partitions that the member owns, including those pending revocation.
     pub(super) fn held(&self) -> impl Iterator<Item = (Uuid, i32)> {
         self.assigned.iter().chain(self.revoking.iter())
     }
 
-    /// Dates the partitions: those that it has had `before` keep their epoch, and the others get `epoch`.
-    pub(super) fn dated(self, before: &Self, epoch: i32) -> Self {
-        let date = |partition| (partition, before.since.get(&partition).copied().unwrap_or(epoch));
-        Self { since: self.held().map(date).collect(), ..self }
+    /// Sets the assignment epochs. Partitions that the member owned `before` keep theirs, and new ones get
+    /// `epoch`.
+    pub(super) fn with_assignment_epochs(self, before: &Self, epoch: i32) -> Self {
+        let with_epoch =
+            |partition| (partition, before.assigned_since.get(&partition).copied().unwrap_or(epoch));
+        Self { assigned_since: self.held().map(with_epoch).collect(), ..self }
     }
 
-    /// Whether the member has everything that the assignment of `epoch` gives it.
+    /// Whether the member has fully reconciled with the assignment of `epoch`.
     pub(super) fn has_reached(&self, epoch: i32) -> bool {
         self.state == Reconciliation::Stable && self.epoch == epoch
     }
 
     pub(super) fn from_record(value: &ConsumerGroupCurrentMemberAssignmentValue) -> Self {
-        let since =
+        let assigned_since =
             value.assigned_partitions.iter().chain(&value.partitions_pending_revocation).flat_map(|topic| {
                 // Records of Apache Kafka 4.2 and older have no epochs.
                 let epochs = topic
@@ -159,7 +161,7 @@ impl Current {
                 topic.partitions.iter().map(|partition| (topic.topic_id, *partition)).zip(epochs)
             });
         Self {
-            since: since.collect(),
+            assigned_since: assigned_since.collect(),
             epoch: value.member_epoch,
             previous_epoch: value.previous_member_epoch,
             state: Reconciliation::from_code(value.state, 0),
@@ -172,8 +174,9 @@ impl Current {
         let with_epochs = |partitions: &Partitions| {
             let mut topics = partitions.to_record();
             for topic in &mut topics {
-                let since = |partition: &i32| self.since.get(&(topic.topic_id, *partition)).copied();
-                topic.assignment_epochs = topic.partitions.iter().map(since).collect();
+                let assigned_since =
+                    |partition: &i32| self.assigned_since.get(&(topic.topic_id, *partition)).copied();
+                topic.assignment_epochs = topic.partitions.iter().map(assigned_since).collect();
             }
             topics
         };

@@ -1,6 +1,6 @@
-//! A set of partitions of topics, which are named by their ids.
+//! A set of partitions, grouped by topic id.
 //!
-//! Invariant: no topic in it is without partitions.
+//! Invariant: every topic in the set has at least one partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,19 +37,19 @@ impl Partitions {
         self.0.get(&topic).into_iter().flatten().copied()
     }
 
-    /// The single partitions.
+    /// All partitions, as pairs of topic id and partition number.
     pub fn iter(&self) -> impl Iterator<Item = (Uuid, i32)> {
         self.topics()
             .flat_map(|(topic, partitions)| partitions.iter().map(move |partition| (topic, *partition)))
     }
 
     /// Whether the sets have a partition in common.
-    pub(super) fn meets(&self, other: &Self) -> bool {
+    pub(super) fn intersects(&self, other: &Self) -> bool {
         self.iter().any(|(topic, partition)| other.contains(topic, partition))
     }
 
     /// Whether `other` has all partitions of this set.
-    pub(super) fn is_within(&self, other: &Self) -> bool {
+    pub(super) fn is_subset_of(&self, other: &Self) -> bool {
         self.iter().all(|(topic, partition)| other.contains(topic, partition))
     }
 

@@ -8,13 +8,13 @@ use protocol::internal_topics::offsets::ConsumerGroupRegularExpressionValue;
 
 use crate::pattern::Pattern;
 
-/// The topics that match a pattern, and when they were looked up.
+/// The topics that match a pattern, and when it was resolved.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Matches {
     pub(crate) topics: BTreeSet<Arc<str>>,
-    /// The offset of the metadata in which the topics were looked up.
+    /// The metadata offset at which the pattern was resolved.
     pub(crate) metadata_offset: i64,
-    /// The time of the look-up, in ms since 1970.
+    /// The time of the resolution, in ms since 1970.
     pub(crate) at_ms: i64,
 }
 
@@ -36,19 +36,23 @@ impl Matches {
     }
 }
 
-/// The topics that match each pattern, and that `sees` allows. An invalid pattern, which an older broker may have accepted, matches nothing.
+/// Resolves each pattern to the matching topics that `may_describe` allows. An invalid pattern, which an older broker
+/// may have accepted, matches nothing.
 pub(crate) fn look_up(
     patterns: &BTreeSet<Arc<str>>,
     metadata: &MetadataImage,
-    sees: impl Fn(&str) -> bool,
+    may_describe: impl Fn(&str) -> bool,
 ) -> BTreeMap<Arc<str>, Matches> {
-    let one = |pattern: &Arc<str>| {
+    let resolve = |pattern: &Arc<str>| {
         let found = Pattern::compile(pattern).map(|compiled| {
             let names = metadata.topics.iter().map(|topic| topic.name.as_str());
-            names.filter(|name| compiled.matches(name) == Ok(true) && sees(name)).map(Arc::from).collect()
+            names
+                .filter(|name| compiled.matches(name) == Ok(true) && may_describe(name))
+                .map(Arc::from)
+                .collect()
         });
         let metadata_offset = metadata.provenance.last_offset;
         (pattern.clone(), Matches { topics: found.unwrap_or_default(), metadata_offset, at_ms: 0 })
     };
-    patterns.iter().map(one).collect()
+    patterns.iter().map(resolve).collect()
 }

@@ -1,4 +1,4 @@
-//! The next step of one member from the partitions that it has to those that it should have.
+//! Reconciliation: moves one member a step from its current assignment towards its target assignment.
 //!
 //! ```text
 //!             gives up partitions ┌───────────┐ has given them up
@@ -11,9 +11,9 @@
 //! ```
 //!
 //! Invariants:
-//! - A member never gets a partition that another member may still read.
-//! - The epoch of a member never goes back, and is never above that of the target.
-//! - A member goes on to a new epoch only after it has given up what it must.
+//! - A member never gets a partition that another member still owns.
+//! - The member epoch never decreases, and never exceeds the target's epoch.
+//! - A member advances to a new epoch only after it has revoked the partitions that it loses.
 
 use std::collections::HashSet;
 
@@ -24,10 +24,10 @@ use super::member::Current;
 use super::partitions::Partitions;
 use crate::group::modern::Reconciliation;
 
-/// The partitions that a member should have.
+/// A member's target assignment.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Target<'a> {
-    /// The epoch of the group for which they were computed.
+    /// The group epoch for which it was computed.
     pub(super) epoch: i32,
     pub(super) partitions: &'a Partitions,
 }
@@ -36,78 +36,89 @@ pub(super) struct Target<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct UnknownState;
 
-/// The next state of a member. `owned` is what the member says that it has. `None` if it says nothing.
-/// `is_held` tells whether any member may still read a partition.
+/// Computes a member's next state. `owned` has the partitions that the member reports, if it reports any.
+/// `is_held` tells whether any member still owns a partition.
 pub(super) fn next(
-    now: &Current,
+    current: &Current,
     target: Target<'_>,
     owned: Option<&Partitions>,
     is_held: impl Fn(Uuid, i32) -> bool,
 ) -> Result<Current, UnknownState> {
     let still_has = |partitions: &Partitions| {
-        !planted::is(Bug::RevocationAssumed) && owned.is_none_or(|owned| owned.meets(partitions))
+        !planted::is(Bug::RevocationAssumed) && owned.is_none_or(|owned| owned.intersects(partitions))
     };
     let is_held = |topic, partition| !planted::is(Bug::HeldPartitionGiven) && is_held(topic, partition);
-    let from_epoch = match now.state {
-        Reconciliation::Stable if now.epoch == target.epoch => return Ok(now.clone()),
-        Reconciliation::Unrevoked if still_has(&now.revoking) => return Ok(now.clone()),
-        Reconciliation::Stable | Reconciliation::Unreleased | Reconciliation::Unrevoked => now.epoch,
+
+    // Nothing changes if the member is already reconciled, or has yet to confirm a revocation.
+    let from_epoch = match current.state {
+        Reconciliation::Stable if current.epoch == target.epoch => return Ok(current.clone()),
+        Reconciliation::Unrevoked if still_has(&current.revoking) => return Ok(current.clone()),
+        Reconciliation::Stable | Reconciliation::Unreleased | Reconciliation::Unrevoked => current.epoch,
         Reconciliation::Unknown if owned.is_some_and(Partitions::is_empty) => target.epoch,
         Reconciliation::Unknown => return Err(UnknownState),
     };
+
+    // Revoke first. The member stays in its epoch until it has given up the partitions that are not in its
+    // target.
     let (mut assigned, revoking) =
-        now.assigned.split(|topic, partition| target.partitions.contains(topic, partition));
+        current.assigned.split(|topic, partition| target.partitions.contains(topic, partition));
     if !revoking.is_empty() && still_has(&revoking) {
         let state = Reconciliation::Unrevoked;
         let next = Current {
             epoch: from_epoch,
-            previous_epoch: now.epoch,
+            previous_epoch: current.epoch,
             state,
             assigned,
             revoking,
             ..Current::default()
         };
-        return Ok(next.dated(now, from_epoch));
+        return Ok(next.with_assignment_epochs(current, from_epoch));
     }
-    let mut waits = false;
+
+    // Then assign the new partitions that are free. The others must wait until their owners revoke them.
+    let mut has_unreleased = false;
     for (topic, partition) in
-        target.partitions.iter().filter(|(topic, partition)| !now.assigned.contains(*topic, *partition))
+        target.partitions.iter().filter(|(topic, partition)| !current.assigned.contains(*topic, *partition))
     {
-        if is_held(topic, partition) && !now.revoking.contains(topic, partition) {
-            waits = true;
+        if is_held(topic, partition) && !current.revoking.contains(topic, partition) {
+            has_unreleased = true;
         } else {
             assigned.insert(topic, partition);
         }
     }
-    // A partition that it has given up is a new one, if it gets it back at once.
-    let mut kept = now.clone();
-    kept.since.retain(|(topic, partition), _| now.assigned.contains(*topic, *partition));
+
+    // A partition that was revoked and is assigned again at once gets a new assignment epoch.
+    let mut kept = current.clone();
+    kept.assigned_since.retain(|(topic, partition), _| current.assigned.contains(*topic, *partition));
     let next = Current {
         epoch: target.epoch,
-        previous_epoch: now.epoch,
-        state: if waits { Reconciliation::Unreleased } else { Reconciliation::Stable },
+        previous_epoch: current.epoch,
+        state: if has_unreleased { Reconciliation::Unreleased } else { Reconciliation::Stable },
         assigned,
         ..Current::default()
     };
-    Ok(next.dated(&kept, target.epoch))
+    Ok(next.with_assignment_epochs(&kept, target.epoch))
 }
 
-/// Revokes the partitions of all topics but `subscribed`, without waiting for a new target or for an earlier revocation.
+/// Revokes the partitions of topics that are not in `subscribed`, without waiting for a new target or an
+/// earlier revocation.
 pub(super) fn revoke_unsubscribed(
-    now: Current,
+    current: Current,
     subscribed: &HashSet<Uuid>,
     owned: Option<&Partitions>,
 ) -> Current {
-    let (assigned, mut revoking) = now.assigned.split(|topic, _| subscribed.contains(&topic));
+    let (assigned, mut revoking) = current.assigned.split(|topic, _| subscribed.contains(&topic));
     if revoking.is_empty() {
-        return now;
+        return current;
     }
-    revoking.extend(now.revoking.iter());
-    let mut next = Current { previous_epoch: now.epoch, assigned, ..now.clone() };
-    if owned.is_none_or(|owned| owned.meets(&revoking)) {
-        (next.state, next.revoking) = (Reconciliation::Unrevoked, revoking);
+
+    revoking.extend(current.revoking.iter());
+    let mut next = Current { previous_epoch: current.epoch, assigned, ..current.clone() };
+    if owned.is_none_or(|owned| owned.intersects(&revoking)) {
+        next.state = Reconciliation::Unrevoked;
+        next.revoking = revoking;
     }
-    next.dated(&now, now.epoch)
+    next.with_assignment_epochs(&current, current.epoch)
 }
 
 #[cfg(test)]
@@ -124,14 +135,14 @@ mod tests {
         Current { epoch, previous_epoch: epoch - 1, assigned: set(partitions), ..Current::default() }
     }
 
-    fn step(now: &Current, epoch: i32, target: &[i32], owned: Option<&[i32]>, held: &[i32]) -> Current {
+    fn step(current: &Current, epoch: i32, target: &[i32], owned: Option<&[i32]>, held: &[i32]) -> Current {
         let (partitions, owned, held) = (set(target), owned.map(set), set(held));
         let target = Target { epoch, partitions: &partitions };
-        next(now, target, owned.as_ref(), |topic, partition| held.contains(topic, partition)).unwrap()
+        next(current, target, owned.as_ref(), |topic, partition| held.contains(topic, partition)).unwrap()
     }
 
     #[test]
-    fn gives_up_before_it_gets() {
+    fn member_revokes_partitions_before_it_gets_new_ones() {
         let before = stable(1, &[0, 1]);
         let unrevoked = step(&before, 2, &[1, 2], None, &[0, 1]);
         assert_eq!((unrevoked.state, unrevoked.epoch), (Reconciliation::Unrevoked, 1));
@@ -144,16 +155,16 @@ mod tests {
     }
 
     #[test]
-    fn waits_for_what_others_have() {
-        let waits = step(&stable(1, &[0]), 2, &[0, 1, 2], None, &[0, 1]);
-        assert_eq!((waits.state, waits.epoch), (Reconciliation::Unreleased, 2));
-        assert_eq!(waits.assigned, set(&[0, 2]));
-        let done = step(&waits, 2, &[0, 1, 2], None, &[0, 2]);
+    fn member_waits_for_partitions_that_others_still_own() {
+        let waiting = step(&stable(1, &[0]), 2, &[0, 1, 2], None, &[0, 1]);
+        assert_eq!((waiting.state, waiting.epoch), (Reconciliation::Unreleased, 2));
+        assert_eq!(waiting.assigned, set(&[0, 2]));
+        let done = step(&waiting, 2, &[0, 1, 2], None, &[0, 2]);
         assert_eq!((done.state, done.assigned), (Reconciliation::Stable, set(&[0, 1, 2])));
     }
 
     #[test]
-    fn a_target_that_moves_on_takes_more() {
+    fn newer_target_can_require_another_revocation() {
         let unrevoked = step(&stable(1, &[0, 1]), 2, &[1], None, &[0, 1]);
         let more = step(&unrevoked, 3, &[2], Some(&[1]), &[0, 1]);
         assert_eq!((more.state, more.epoch), (Reconciliation::Unrevoked, 1));
@@ -161,14 +172,14 @@ mod tests {
     }
 
     #[test]
-    fn gets_back_what_it_was_giving_up() {
+    fn revoked_partition_can_be_reassigned_to_the_same_member() {
         let unrevoked = step(&stable(1, &[0, 1]), 2, &[1], None, &[0, 1]);
         let back = step(&unrevoked, 3, &[0, 1], Some(&[1]), &[0, 1]);
         assert_eq!((back.state, back.epoch, back.assigned), (Reconciliation::Stable, 3, set(&[0, 1])));
     }
 
     #[test]
-    fn an_unknown_state_needs_a_new_start() {
+    fn member_in_an_unknown_state_must_give_up_its_partitions() {
         let unknown = Current { state: Reconciliation::Unknown, ..stable(1, &[0]) };
         let partitions = set(&[1]);
         let target = Target { epoch: 2, partitions: &partitions };

@@ -1,5 +1,5 @@
-//! The records that a consumer group writes. Kafka loads tombstones only in this order:
-//! first the partitions of a member, then the member, and the group last.
+//! The records that a consumer group writes. Kafka can load tombstones only in this order: a member's
+//! assignments, then the member, and the group last.
 
 use std::sync::Arc;
 
@@ -14,13 +14,13 @@ use super::member::{Current, MemberMetadata};
 use super::{ConsumerGroup, Matches, Partitions};
 
 impl ConsumerGroup {
-    /// A new epoch of the group, with the hash of its topics.
+    /// The record for a group epoch, with the hash of the subscribed topics.
     pub(super) fn epoch_record(&self, epoch: i32, metadata_hash: i64) -> OffsetsRecord {
         let value = ConsumerGroupMetadataValue { epoch, metadata_hash };
         OffsetsRecord::ConsumerGroup(ConsumerGroupMetadataKey { group_id: self.id.to_string() }, Some(value))
     }
 
-    /// The partitions are assigned for this epoch.
+    /// The record for the epoch of the target assignment.
     pub(super) fn assignment_record(&self, assignment_epoch: i32) -> OffsetsRecord {
         let key = ConsumerGroupTargetAssignmentMetadataKey { group_id: self.id.to_string() };
         let value = ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch };
@@ -28,14 +28,16 @@ impl ConsumerGroup {
     }
 
     pub(super) fn member_record(&self, member_id: &str, metadata: Option<&MemberMetadata>) -> OffsetsRecord {
-        let (group_id, member_id) = (self.id.to_string(), member_id.to_owned());
-        let key = ConsumerGroupMemberMetadataKey { group_id, member_id };
+        let key =
+            ConsumerGroupMemberMetadataKey { group_id: self.id.to_string(), member_id: member_id.to_owned() };
         OffsetsRecord::ConsumerGroupMember(key, metadata.map(MemberMetadata::to_record))
     }
 
     pub(super) fn target_record(&self, member_id: &str, partitions: Option<&Partitions>) -> OffsetsRecord {
-        let (group_id, member_id) = (self.id.to_string(), member_id.to_owned());
-        let key = ConsumerGroupTargetAssignmentMemberKey { group_id, member_id };
+        let key = ConsumerGroupTargetAssignmentMemberKey {
+            group_id: self.id.to_string(),
+            member_id: member_id.to_owned(),
+        };
         let value = partitions.map(|partitions| ConsumerGroupTargetAssignmentMemberValue {
             topic_partitions: partitions.to_record(),
         });
@@ -43,18 +45,22 @@ impl ConsumerGroup {
     }
 
     pub(super) fn current_record(&self, member_id: &str, current: Option<&Current>) -> OffsetsRecord {
-        let (group_id, member_id) = (self.id.to_string(), member_id.to_owned());
-        let key = ConsumerGroupCurrentMemberAssignmentKey { group_id, member_id };
+        let key = ConsumerGroupCurrentMemberAssignmentKey {
+            group_id: self.id.to_string(),
+            member_id: member_id.to_owned(),
+        };
         OffsetsRecord::ConsumerGroupCurrentMember(key, current.map(Current::to_record))
     }
 
     pub(super) fn pattern_record(&self, pattern: &str, matches: Option<&Matches>) -> OffsetsRecord {
-        let (group_id, regular_expression) = (self.id.to_string(), pattern.to_owned());
-        let key = ConsumerGroupRegularExpressionKey { group_id, regular_expression };
+        let key = ConsumerGroupRegularExpressionKey {
+            group_id: self.id.to_string(),
+            regular_expression: pattern.to_owned(),
+        };
         OffsetsRecord::ConsumerGroupRegularExpression(key, matches.map(Matches::to_record))
     }
 
-    /// Deletes the record that brokers before 4.1 need.
+    /// Deletes the partition metadata record, which only Kafka before 4.1 needs.
     pub(super) fn old_metadata_tombstone(&self) -> OffsetsRecord {
         let key = ConsumerGroupPartitionMetadataKey { group_id: self.id.to_string() };
         OffsetsRecord::ConsumerGroupPartitions(key, None)
@@ -76,8 +82,10 @@ impl ConsumerGroup {
         records.extend(ids().map(|id| self.target_record(id, None)));
         let key = ConsumerGroupTargetAssignmentMetadataKey { group_id: self.id.to_string() };
         records.push(OffsetsRecord::ConsumerGroupTarget(key, None));
+
         records.extend(ids().map(|id| self.member_record(id, None)));
         records.extend(self.matches.keys().map(|pattern| self.pattern_record(pattern, None)));
+
         records.push(self.old_metadata_tombstone());
         let key = ConsumerGroupMetadataKey { group_id: self.id.to_string() };
         records.push(OffsetsRecord::ConsumerGroup(key, None));

@@ -7,7 +7,7 @@ use metadata::image::{MetadataImage, TopicImage};
 use twox_hash::XxHash3_64;
 
 use super::ConsumerGroup;
-use super::assignor::Subscribed;
+use super::assignor::SubscriptionType;
 use super::member::MemberMetadata;
 use super::pattern::Matches;
 
@@ -38,11 +38,12 @@ impl<'a> Subscriptions<'a> {
         Self::default().with(members, matches)
     }
 
-    /// The subscriptions of a group in which members come and go. It does not look at the other members.
+    /// The subscriptions of a group after removing the members in `removed` and adding `added`. It starts from
+    /// the group's counts, and does not iterate over the other members.
     pub(super) fn of(
         group: &'a ConsumerGroup,
-        gone: impl IntoIterator<Item = &'a Arc<str>>,
-        come: Option<&'a MemberMetadata>,
+        removed: impl IntoIterator<Item = &'a Arc<str>>,
+        added: Option<&'a MemberMetadata>,
         matches: &'a BTreeMap<Arc<str>, Matches>,
     ) -> Self {
         let topics = group
@@ -52,7 +53,8 @@ impl<'a> Subscriptions<'a> {
         let patterns = group.patterns.iter().map(|(pattern, users)| (&**pattern, *users));
         let mut all =
             Self { topics: topics.collect(), patterns: patterns.collect(), members: group.members.len() };
-        for member in gone.into_iter().filter_map(|id| group.members.get(id)) {
+
+        for member in removed.into_iter().filter_map(|id| group.members.get(id)) {
             all.members -= 1;
             for topic in &member.metadata.topics {
                 all.topics.entry(topic).and_modify(|topic| topic.by_name -= 1);
@@ -63,7 +65,8 @@ impl<'a> Subscriptions<'a> {
         }
         all.topics.retain(|_, topic| topic.by_name > 0);
         all.patterns.retain(|_, users| *users > 0);
-        all.with(come, matches)
+
+        all.with(added, matches)
     }
 
     /// Adds members, and then the topics of all patterns.
@@ -81,6 +84,7 @@ impl<'a> Subscriptions<'a> {
                 *self.patterns.entry(pattern).or_default() += 1;
             }
         }
+
         let used = matches.iter().filter(|(pattern, _)| self.patterns.contains_key(&***pattern));
         for topic in used.flat_map(|(_, matches)| &matches.topics) {
             self.topics.entry(topic).or_default().by_pattern += 1;
@@ -93,16 +97,16 @@ impl<'a> Subscriptions<'a> {
     }
 
     /// Whether all members subscribe to the same topics.
-    pub(super) fn kind(&self) -> Subscribed {
+    pub(super) fn kind(&self) -> SubscriptionType {
         let mut topics = self.topics.values();
-        let alike = match self.patterns.values().next() {
+        let is_homogeneous = match self.patterns.values().next() {
             None => topics.all(|topic| topic.by_name == self.members),
             Some(members) => {
                 *members == self.members
                     && topics.all(|topic| *topic == Subscribers { by_name: 0, by_pattern: 1 })
             }
         };
-        if alike { Subscribed::Alike } else { Subscribed::Differently }
+        if is_homogeneous { SubscriptionType::Homogeneous } else { SubscriptionType::Heterogeneous }
     }
 
     /// The number of partitions of all subscribed topics.
@@ -111,13 +115,13 @@ impl<'a> Subscriptions<'a> {
         topics.map(|topic| topic.partitions.len()).sum()
     }
 
-    /// A hash of all that an assignment depends on.
+    /// A hash of the topic metadata that an assignment depends on.
     pub(super) fn hash(&self, image: &MetadataImage) -> i64 {
         hash_of_topics(self.topics.keys().copied(), image)
     }
 }
 
-/// A hash of topics, which are sorted by name, as in Kafka. 0 if none of them exists.
+/// Kafka's hash of a list of topics, which must be sorted by name. 0 if none of them exists.
 pub(crate) fn hash_of_topics<'a>(names: impl IntoIterator<Item = &'a str>, image: &MetadataImage) -> i64 {
     let mut hasher = XxHash3_64::with_seed(0);
     let mut is_empty = true;
@@ -136,6 +140,7 @@ fn topic_hash(topic: &TopicImage, image: &MetadataImage) -> u64 {
     bytes.extend(low.to_le_bytes());
     put_text(&topic.name, &mut bytes);
     put_size(topic.partitions.len(), &mut bytes);
+
     for (index, partition) in topic.partitions.values().enumerate() {
         put_size(index, &mut bytes);
         let brokers = partition.replicas.iter().filter_map(|id| image.cluster.broker(*id));
@@ -149,7 +154,7 @@ fn topic_hash(topic: &TopicImage, image: &MetadataImage) -> u64 {
     XxHash3_64::oneshot(&bytes)
 }
 
-/// A text as Kafka's hash takes it: its UTF-16 units, and then their number.
+/// Appends a string as Kafka's hasher does: its UTF-16 units, followed by their count.
 fn put_text(text: &str, out: &mut Vec<u8>) {
     out.extend(text.encode_utf16().flat_map(u16::to_le_bytes));
     put_size(text.encode_utf16().count(), out);

@@ -8,79 +8,83 @@ use metadata::image::TopicsImage;
 use protocol::internal_topics::offsets::OffsetsRecord;
 use uuid::Uuid;
 
-use super::assignor::{self, Candidate, PartitionCounts, Subscribed};
+use super::assignor::{self, Candidate, PartitionCounts, SubscriptionType};
 use super::member::MemberMetadata;
 use super::{Assignor, ConsumerGroup, Partitions, View};
 
-/// A member as it is after an event, while the group still has it as before.
+/// A member with its new metadata, which the group has not applied yet.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Joined<'a> {
+pub(super) struct UpdatedMember<'a> {
     pub(super) id: &'a Arc<str>,
     pub(super) metadata: &'a MemberMetadata,
-    /// The id under which the static member was known before.
+    /// The previous member id of a static member that has restarted.
     pub(super) replaces: Option<&'a Arc<str>>,
 }
 
 impl ConsumerGroup {
-    /// All members after an event.
+    /// All members as they will be once the update is applied.
     pub(super) fn members_with<'a>(
         &'a self,
-        joined: Joined<'a>,
+        updated: UpdatedMember<'a>,
     ) -> impl Iterator<Item = (&'a Arc<str>, &'a MemberMetadata)> {
         let others =
-            self.members.iter().filter(move |(id, _)| *id != joined.id && Some(*id) != joined.replaces);
-        others.map(|(id, member)| (id, &member.metadata)).chain([(joined.id, joined.metadata)])
+            self.members.iter().filter(move |(id, _)| *id != updated.id && Some(*id) != updated.replaces);
+        others.map(|(id, member)| (id, &member.metadata)).chain([(updated.id, updated.metadata)])
     }
 
-    /// The partitions that the last assignment gave to a member, under whatever id.
+    /// A member's target assignment, which may still be stored under the id that it replaces.
     pub(super) fn target_of(&self, id: &str, replaces: Option<&Arc<str>>) -> Option<&Partitions> {
         self.targets.get(replaces.map_or(id, |old| old))
     }
 
-    /// Whether the group prefers another assignor with this member.
-    pub(super) fn changes_assignor(&self, joined: Joined<'_>, view: &View<'_>) -> bool {
-        let before = most_wanted(self.members.values().map(|member| &member.metadata));
-        let after = most_wanted(self.members_with(joined).map(|(_, member)| member));
+    /// Whether the update changes the group's preferred assignor.
+    pub(super) fn changes_assignor(&self, updated: UpdatedMember<'_>, view: &View<'_>) -> bool {
+        let before = preferred_assignor(self.members.values().map(|member| &member.metadata));
+        let after = preferred_assignor(self.members_with(updated).map(|(_, member)| member));
         before.unwrap_or(view.settings.assignor) != after.unwrap_or(view.settings.assignor)
     }
 
-    /// Assigns the partitions for `epoch`. Returns those of the member that has joined.
+    /// Computes the target assignment for `epoch` and adds its records. Returns the updated member's target.
     pub(super) fn assign(
         &self,
         epoch: i32,
-        joined: Joined<'_>,
-        subscribed: Subscribed,
+        updated: UpdatedMember<'_>,
+        subscribed: SubscriptionType,
         view: &View<'_>,
         records: &mut Vec<OffsetsRecord>,
     ) -> Partitions {
-        let nothing = Partitions::default();
+        // Collect the assignor's input. In a homogeneous group, all members share one list of topics.
+        let empty = Partitions::default();
         let mut shared: Option<Rc<[Uuid]>> = None;
         let mut candidates: Vec<Candidate<'_>> = Vec::with_capacity(self.members.len() + 1);
-        for (id, metadata) in self.members_with(joined) {
+        for (id, metadata) in self.members_with(updated) {
             let topics = match (&shared, subscribed) {
-                (Some(topics), Subscribed::Alike) => topics.clone(),
+                (Some(topics), SubscriptionType::Homogeneous) => topics.clone(),
                 _ => self.topics_of(metadata, &view.metadata.topics),
             };
             shared.get_or_insert_with(|| topics.clone());
-            let replaces = joined.replaces.filter(|_| id == joined.id);
-            let before = self.target_of(id, replaces).unwrap_or(&nothing);
+            let replaces = updated.replaces.filter(|_| id == updated.id);
+            let before = self.target_of(id, replaces).unwrap_or(&empty);
             candidates.push(Candidate { id, instance_id: metadata.instance_id.as_deref(), topics, before });
         }
+
         let counts = partition_counts(&candidates, &view.metadata.topics);
-        let wanted = most_wanted(self.members_with(joined).map(|(_, member)| member));
+        let wanted = preferred_assignor(self.members_with(updated).map(|(_, member)| member));
         let assignor = wanted.unwrap_or(view.settings.assignor);
         let assigned = assignor::assign(assignor, subscribed, &mut candidates, &counts);
-        let mut of_joined = Partitions::default();
+
+        // Write only the targets that have changed.
+        let mut own_target = Partitions::default();
         for (candidate, partitions) in candidates.iter().zip(assigned) {
             if self.targets.get(candidate.id) != Some(&partitions) {
                 records.push(self.target_record(candidate.id, Some(&partitions)));
             }
-            if *candidate.id == **joined.id {
-                of_joined = partitions;
+            if *candidate.id == **updated.id {
+                own_target = partitions;
             }
         }
         records.push(self.assignment_record(epoch));
-        of_joined
+        own_target
     }
 
     /// The existing topics that a member subscribes to.
@@ -92,12 +96,14 @@ impl ConsumerGroup {
     }
 }
 
-/// The assignor that most members ask for.
-pub(super) fn most_wanted<'a>(members: impl Iterator<Item = &'a MemberMetadata>) -> Option<Assignor> {
+/// The assignor that most members prefer.
+pub(super) fn preferred_assignor<'a>(members: impl Iterator<Item = &'a MemberMetadata>) -> Option<Assignor> {
     let mut votes: HashMap<&str, usize> = HashMap::new();
     for name in members.filter_map(|member| member.assignor.as_deref()) {
         *votes.entry(name).or_default() += 1;
     }
+
+    // `max_by_key` returns the last maximum, so reversing makes the first assignor win a tie.
     let known = Assignor::ALL.into_iter().rev().filter(|assignor| votes.contains_key(assignor.name()));
     known.max_by_key(|assignor| votes.get(assignor.name()))
 }

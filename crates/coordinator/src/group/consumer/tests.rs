@@ -287,7 +287,7 @@ fn a_partition_stays_with_its_latest_holder_if_a_release_is_missing() {
     for (member, current) in [("m1", &holds), ("m2", &holds), ("m1", &Current::default())] {
         group.apply(group.current_record(member, Some(current)));
     }
-    assert_eq!(&*group.holders[&partition], "m2");
+    assert_eq!(&*group.owners[&partition], "m2");
 }
 
 #[test]
@@ -300,7 +300,7 @@ fn tombstones_end_a_group() {
     for record in others {
         assert_eq!(group.apply(record.clone()), Applied::Exists);
     }
-    assert!(group.is_empty() && group.holders.is_empty() && group.targets.is_empty());
+    assert!(group.is_empty() && group.owners.is_empty() && group.targets.is_empty());
     assert_eq!(group.apply(last.clone()), Applied::IsGone);
 }
 

@@ -19,7 +19,7 @@ pub(crate) enum State {
     Empty,
     /// The next heartbeat computes a new assignment.
     Assigning,
-    /// Some members have not reached the assignment.
+    /// Some members have not reached their target assignment.
     Reconciling,
     /// Every member has its partitions.
     Stable,
@@ -60,7 +60,7 @@ impl ConsumerGroup {
 
     /// Checks whether this sender may commit offsets. `epoch` is negative for a sender outside of the group.
     ///
-    /// It may be an older epoch, if the member has had all the partitions since then (KIP-1251).
+    /// An older epoch is accepted if the member has owned all the partitions since then (KIP-1251).
     pub(crate) fn check_commit(
         &self,
         member_id: &str,
@@ -71,16 +71,22 @@ impl ConsumerGroup {
         if epoch < 0 && self.members.is_empty() {
             return Ok(());
         }
+
         let member = self.members.get(member_id).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         if member.metadata.classic.is_none() && !has_member_epochs {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
-        let Current { since, epoch: now, .. } = &member.current;
-        let has_had = |partition| since.get(&partition).is_some_and(|since| *since <= epoch);
-        if epoch < *now && partitions.all(has_had) { Ok(()) } else { member.check_epoch(epoch) }
+
+        let Current { assigned_since, epoch: current_epoch, .. } = &member.current;
+        let was_owned_at_epoch =
+            |partition| assigned_since.get(&partition).is_some_and(|from| *from <= epoch);
+        if epoch < *current_epoch && partitions.all(was_owned_at_epoch) {
+            return Ok(());
+        }
+        member.check_epoch(epoch)
     }
 
-    /// Checks whether this sender may read committed offsets. Without a member id, anybody may.
+    /// Checks whether this sender may fetch committed offsets. A client outside the group always may.
     pub(crate) fn check_fetch(&self, member_id: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
         match member_id {
             None if epoch < 0 => Ok(()),
@@ -95,7 +101,7 @@ impl ConsumerGroup {
     pub(crate) fn describe(&self, default: Assignor, topics: &TopicsImage) -> DescribedGroup {
         let members =
             self.members.iter().map(|(id, member)| member.describe(id, self.targets.get(id), topics));
-        let wanted = super::target::most_wanted(self.members.values().map(|member| &member.metadata));
+        let wanted = super::target::preferred_assignor(self.members.values().map(|member| &member.metadata));
         DescribedGroup::default()
             .with_group_state(self.state().name().into())
             .with_group_epoch(self.epoch)

@@ -16,7 +16,7 @@ use super::GroupCoordinator;
 use crate::group::modern::Refused;
 
 impl GroupCoordinator {
-    /// ShareGroupHeartbeat. The caller has checked the form of the request.
+    /// ShareGroupHeartbeat. The caller has validated the request.
     pub fn share_heartbeat(
         &self,
         client: ClientContext<'_>,
@@ -27,7 +27,7 @@ impl GroupCoordinator {
         })
     }
 
-    /// The share coordinator has begun to keep the state of these partitions, or it could not.
+    /// Records whether the share coordinator succeeded in initializing the state of these partitions.
     pub fn share_states_begun(
         &self,
         group_id: &str,
@@ -37,8 +37,8 @@ impl GroupCoordinator {
         self.change_share_group(group_id, |group, view| Ok(group.initialized(partitions, is_done, view)))
     }
 
-    /// The start offsets of partitions of an empty group will change. A group that does not exist is created, as in
-    /// Apache Kafka 4.2. Returns the epoch of the group.
+    /// Records the intent to alter the start offsets of an empty group, and returns the group epoch. As in
+    /// Apache Kafka 4.2, a group that does not exist is created.
     pub fn alter_share_offsets(
         &self,
         group_id: &str,
@@ -54,7 +54,8 @@ impl GroupCoordinator {
         })
     }
 
-    /// The states of an empty group will be deleted, for some topics or for all. Returns the partitions that have one.
+    /// Records the intent to delete an empty group's share state, for some topics or for all. Returns the
+    /// partitions that have state.
     pub fn delete_share_states(
         &self,
         group_id: &str,
@@ -66,7 +67,7 @@ impl GroupCoordinator {
         })
     }
 
-    /// The states of these topics are deleted.
+    /// Records that the share state of these topics has been deleted.
     pub fn share_states_deleted(
         &self,
         group_id: &str,
@@ -96,7 +97,7 @@ impl GroupCoordinator {
         self.with_id(group_id, |shard, _| shard.kind_of(group_id)) == Ok(Some(SHARE))
     }
 
-    /// The partitions that a share group reads. None if no share group has this id.
+    /// The partitions that a share group reads. Empty if no share group has this id.
     pub fn share_partitions(&self, group_id: &str) -> Result<Partitions, ErrorCode> {
         self.with_id(group_id, |shard, _| shard.share_partitions(group_id))
     }

@@ -1,5 +1,5 @@
-//! Keeps what the coordinator knows of topics up to date ([`topic_identity`](super::super::topic_identity)). It asks the
-//! source of the metadata whether they are deleted.
+//! Keeps the coordinator's view of the topics up to date ([`topic_identity`](super::super::topic_identity)),
+//! and asks the metadata source whether missing topics were deleted.
 
 use std::sync::{Arc, Weak};
 
@@ -15,7 +15,7 @@ use super::super::cluster_view::within_limits;
 use super::GroupCoordinator;
 
 impl GroupCoordinator {
-    /// Applies the limits in the broker's properties to the settings that groups have stored.
+    /// Makes the limits in the broker's properties apply to the groups' own configuration.
     pub fn limit_settings_by(&self, properties: &Arc<StaticConfig>) {
         self.shared.cluster.properties.get_or_init(|| properties.clone());
     }
@@ -30,10 +30,12 @@ impl GroupCoordinator {
         }
     }
 
-    /// The metadata is about to change. This must be complete before a shard is loaded because of the change.
+    /// Announces a metadata change. This must return before the change causes any shard to load.
     pub fn metadata_coming(self: &Arc<Self>, delta: &MetadataDelta, image: Arc<MetadataImage>) {
         let cluster = &self.shared.cluster;
         cluster.known.write().follow(delta, image);
+
+        // Start the task that confirms deletions on the first call.
         cluster.missing.get_or_init(|| {
             let (sender, names) = mpsc::unbounded_channel();
             tokio::spawn(look_for_missing(Arc::downgrade(self), cluster.rules.clone(), names));
@@ -41,13 +43,13 @@ impl GroupCoordinator {
         });
     }
 
-    /// The metadata has changed, and the API handlers see it already.
+    /// Reports a metadata change that is already visible to the API handlers.
     pub fn metadata_changed(&self, delta: &MetadataDelta) {
         self.shared.cluster.note(delta);
     }
 }
 
-/// Finds out whether the topics are deleted that have offsets and are not in the metadata.
+/// Confirms the deletion of topics that have offsets but are missing from the metadata.
 async fn look_for_missing(
     groups: Weak<GroupCoordinator>,
     rules: Arc<dyn SourceRules>,
@@ -56,11 +58,12 @@ async fn look_for_missing(
     while let Some(names) = missing.recv().await {
         let deleted = rules.deleted(names).await;
         let Some(groups) = groups.upgrade() else { return };
-        let mut has_news = false;
+
+        let mut has_new_deletions = false;
         for name in &deleted {
-            has_news |= groups.shared.cluster.known.write().confirm_deleted(name);
+            has_new_deletions |= groups.shared.cluster.known.write().confirm_deleted(name);
         }
-        if has_news {
+        if has_new_deletions {
             groups.drop_topics(DeletedTopics { names: deleted, ids: Vec::new() });
         }
     }

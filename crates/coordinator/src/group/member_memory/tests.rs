@@ -83,7 +83,7 @@ fn history(seed: u64, kind: usize, least: usize, modest: usize) {
             }
         }
         let used: usize = greedy.iter().chain(&others).map(|member| member.bytes).sum();
-        let free: usize = memory.parts.lock().iter().map(|part| part.free).sum();
+        let free: usize = memory.pools.lock().iter().map(|pool| pool.free).sum();
         assert_eq!(used + free, LIMIT, "seed {seed}");
     }
     let taken: usize = greedy.iter().map(|member| member.bytes).sum();
@@ -92,7 +92,7 @@ fn history(seed: u64, kind: usize, least: usize, modest: usize) {
         "seed {seed}, kind {kind}: one user has got only {taken} bytes"
     );
     drop((greedy, others));
-    assert!(memory.parts.lock().iter().all(|part| part.held.is_empty()), "seed {seed}");
+    assert!(memory.pools.lock().iter().all(|pool| pool.held.is_empty()), "seed {seed}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The classic groups of a shard.
 //!
-//! Invariant: `counts` has the number of groups in each state. So a group changes only through this module.
+//! Invariant: `counts` has the number of groups in each state, which is why all changes to a group go through
+//! this module.
 
 use std::collections::HashMap;
 use std::ops::Deref;
@@ -14,7 +15,7 @@ use super::super::classic::{ClassicGroup, State};
 #[derive(Default)]
 pub(super) struct ClassicGroups {
     groups: HashMap<Arc<str>, ClassicGroup>,
-    /// By the number of the state.
+    /// Indexed by `State as usize`.
     counts: [u64; 4],
 }
 
@@ -39,7 +40,7 @@ impl ClassicGroups {
         self.groups.remove(id).inspect(|group| self.counts[group.state() as usize] -= 1)
     }
 
-    /// Lets `change` change a group. `None` if no group has the id.
+    /// Runs `change` on a group, and keeps the counts up to date. `None` if the group does not exist.
     pub(super) fn change<R>(&mut self, id: &str, change: impl FnOnce(&mut ClassicGroup) -> R) -> Option<R> {
         let group = self.groups.get_mut(id)?;
         self.counts[group.state() as usize] -= 1;
@@ -54,7 +55,7 @@ impl ClassicGroups {
         states.map(|state| (state.name(), self.counts[state as usize]))
     }
 
-    /// Frees the room of groups that have gone. Returns whether most have.
+    /// Shrinks the map if most groups have been removed, and returns whether it did.
     pub(super) fn shrink(&mut self) -> bool {
         shrink(&mut self.groups)
     }

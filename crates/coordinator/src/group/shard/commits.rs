@@ -62,8 +62,8 @@ pub struct FetchedOffset {
     pub error: ErrorCode,
 }
 
-/// The topics of one group's fetch with their partitions. They have the
-/// order of the request, or are sorted by name if the request asks for all.
+/// The result of an OffsetFetch for one group. Topics are in request order, or sorted by name if the request
+/// asks for all.
 pub type FetchedTopics = Vec<(Arc<str>, Vec<FetchedOffset>)>;
 
 /// An OffsetFetch request for one group.
@@ -80,12 +80,13 @@ pub(in crate::group) struct FetchRequest<'a> {
 pub(in crate::group) struct Fetched {
     /// The result if the awaited writes are committed in time.
     pub(in crate::group) in_time: FetchedTopics,
-    /// The result otherwise. `None` if the shard does not know which offsets are committed.
+    /// The result if they time out. `None` if the shard does not know which offsets are committed.
     pub(in crate::group) late: Option<FetchedTopics>,
 }
 
 impl CommitRequest<'_> {
-    /// Whether the request has version 9 or later, which has member epochs. Only it has this error.
+    /// Whether the request has version 9 or later, which supports member epochs. Only those versions use
+    /// GROUP_ID_NOT_FOUND.
     fn has_member_epochs(&self) -> bool {
         self.unknown_group == ErrorCode::GROUP_ID_NOT_FOUND
     }
@@ -115,7 +116,7 @@ impl FetchedOffset {
 pub(super) const TOMBSTONES_PER_BATCH: usize = 1_000;
 
 impl Shard {
-    /// Commits offsets, all or none. Errors are those of the append, before [`super::write_error`] maps them.
+    /// Commits offsets atomically. Errors are not yet mapped by [`super::write_error`].
     pub(in crate::group) fn commit(
         &mut self,
         group_id: &str,
@@ -124,15 +125,20 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) -> Result<Wait, ErrorCode> {
         self.check_committer(group_id, &request, cx)?;
+
+        // Tag each offset with its topic id, which tells it apart from offsets of a later topic with the same
+        // name.
         let mut committed = Vec::with_capacity(request.offsets.len());
         let image = self.cluster.topics.metadata();
         for of_topic in request.offsets.chunk_by(|a, b| a.topic == b.topic) {
             let topic_id = match image.topics.by_name(of_topic[0].topic) {
                 Some(topic) => topic.id,
-                // The topic was deleted while the request waited. So are its offsets.
+                // The topic was deleted while the request was waiting, so its offsets are dropped.
                 None if image.provenance.last_offset >= 0 => continue,
+                // This broker has no metadata yet. The id is filled in later.
                 None => Uuid::nil(),
             };
+
             let expire_ms = request.retention_ms.map(|retention| cx.now.wall_ms.saturating_add(retention));
             for &PartitionCommit { topic, partition, offset, leader_epoch, metadata } in of_topic {
                 let metadata = metadata.into();
@@ -151,28 +157,33 @@ impl Shard {
         if committed.is_empty() {
             return Ok(Wait::No);
         }
+
         let newest = self.cluster.rules.offset_version();
         let mut append =
             |version| self.append_offsets(group_id, &mut committed, version, request.transaction, cx);
         match append(newest) {
-            // The second records of these offsets must not make a commit fail.
+            // An offset with a retention time takes two records. If that makes the batch too large, fall back
+            // to the older version, which takes one.
             Err(ErrorCode::MESSAGE_TOO_LARGE) if request.retention_ms.is_some() => {
                 append(newest.min(records::VERSION_WITH_TOPIC_ID - 1))?
             }
             appended => appended?,
         }
-        let id = self.existing_or_simple(group_id);
+
+        // Apply the offsets now. Transactional ones stay pending until their marker is committed.
+        let id = self.get_or_create_simple_group(group_id);
         for (topic, partition, value) in committed {
             match request.transaction {
-                None => self.change(&id, (topic, partition), Some(value), cx.now),
+                None => self.set_offset(&id, (topic, partition), Some(value), cx.now),
                 Some(by) => self.offsets.commit_pending(by.producer_id, &id, topic, partition, value),
             }
         }
+
         self.arm_retention(cx.now);
         Ok(self.wait_committed(token, cx))
     }
 
-    /// Writes offsets in one batch, and sets their places in the log.
+    /// Appends offsets in one batch, and sets the `record_offset` of each.
     fn append_offsets(
         &mut self,
         group_id: &str,
@@ -186,10 +197,12 @@ impl Shard {
             records::offset((group_id, topic, *partition), value, newest_version, &mut entries)?;
             value.record_offset = entries.len() as i64 - 1;
         }
+
         let appended = match transaction {
             None => self.append(&entries, cx)?,
             Some(writer) => self.append_transactional(TransactionalBatch::Records(writer, &entries), cx)?,
         };
+
         offsets.iter_mut().for_each(|(_, _, value)| value.record_offset += appended.base_offset);
         Ok(())
     }
@@ -203,41 +216,51 @@ impl Shard {
     ) -> Result<(), ErrorCode> {
         let is_transactional = request.transaction.is_some();
         if let Some(group) = self.groups.get(group_id) {
-            let (member, instance) = (request.member_id, request.instance_id);
-            group.check_commit(member, instance, request.generation, is_transactional)?;
+            let member = request.member_id;
+            group.check_commit(member, request.instance_id, request.generation, is_transactional)?;
             if !is_transactional {
                 self.with_group(group_id, cx, |group, now, _, out| group.committed(member, now, out));
             }
-        } else if let Some(served) = self.consumers.get(group_id) {
-            // A transactional producer need not name a member.
-            if !is_transactional || !request.is_anonymous() {
-                let knows_epochs = is_transactional || request.has_member_epochs();
+            return Ok(());
+        }
+
+        // A transactional producer need not name a member.
+        let must_be_member = !is_transactional || !request.is_anonymous();
+        let knows_epochs = is_transactional || request.has_member_epochs();
+
+        if let Some(entry) = self.consumers.get(group_id) {
+            if must_be_member {
                 let partitions = request.offsets.iter().map(|commit| {
                     let topic =
                         self.cluster.topics.metadata().topics.by_name(commit.topic).map(|topic| topic.id);
                     (topic.unwrap_or_default(), commit.partition)
                 });
-                served.group.check_commit(request.member_id, request.generation, knows_epochs, partitions)?;
+                entry.group.check_commit(request.member_id, request.generation, knows_epochs, partitions)?;
             }
-        } else if self.shares.contains_key(group_id) {
-            // The leaders of the partitions keep the offsets of share groups.
+            return Ok(());
+        }
+
+        // Share groups do not commit offsets. Partition leaders track their progress.
+        if self.shares.contains_key(group_id) {
             return Err(ErrorCode::GROUP_ID_NOT_FOUND);
-        } else if let Some(served) = self.streams.get(group_id) {
-            if !is_transactional || !request.is_anonymous() {
-                let knows_epochs = is_transactional || request.has_member_epochs();
+        }
+
+        if let Some(entry) = self.streams.get(group_id) {
+            if must_be_member {
                 let by = Committer { member_id: request.member_id, epoch: request.generation, knows_epochs };
                 let partitions = request.offsets.iter().map(|commit| (commit.topic, commit.partition));
-                served.group.check_commit(by, partitions)?;
+                entry.group.check_commit(by, partitions)?;
             }
-        } else if request.generation >= 0 {
-            return Err(request.unknown_group);
+            return Ok(());
         }
-        Ok(())
+
+        // The group does not exist. A client that does not claim to be a member creates it by committing.
+        if request.generation >= 0 { Err(request.unknown_group) } else { Ok(()) }
     }
 
     /// Stores or removes a committed offset. While the write can
     /// still be lost, the shard also remembers the previous value.
-    fn change(
+    fn set_offset(
         &mut self,
         group: &Arc<str>,
         (topic, partition): (&str, i32),
@@ -254,44 +277,53 @@ impl Shard {
         }
     }
 
-    /// The offsets of a group that the log has committed.
+    /// OffsetFetch: returns the offsets of a group that are below the high watermark.
     ///
-    /// A fetch of stable offsets waits for the group's own writes, as long as their writers also wait: the client
-    /// may be about to take over partitions from the writer. No fetch waits for the writes of other groups.
+    /// A fetch of stable offsets waits for the group's pending writes until their commit timeout, because the
+    /// client may be about to take over partitions from the writer. No fetch waits for the writes of other
+    /// groups.
     pub(in crate::group) fn fetch(
         &mut self,
         asked: FetchRequest<'_>,
         token: Token,
         now: Now,
     ) -> (Fetched, Wait) {
+        // Memory includes the uncommitted writes. If the group has any, undo them in a copy.
         let last = self.uncommitted.last_of(asked.group_id);
         let latest = self.offsets.group(asked.group_id);
-        let committed = last.map(|_| self.uncommitted.taken_back(asked.group_id, latest));
-        let shown = |offsets: Option<&GroupOffsets>| self.shown(asked, offsets);
+        let committed = last.map(|_| self.uncommitted.rolled_back(asked.group_id, latest));
+        let visible = |offsets: Option<&GroupOffsets>| self.visible_offsets(asked, offsets);
+
+        // A fetch that waits gets the latest offsets if they commit in time, or else the older ones.
         let awaited = last.filter(|written| asked.is_stable && written.deadline_ms > now.ticks_ms);
         let fetched = match (&committed, awaited) {
-            (None, _) => Fetched { in_time: shown(latest), late: None },
-            (Some(committed), None) => Fetched { in_time: shown(Some(committed)), late: None },
+            (None, _) => Fetched { in_time: visible(latest), late: None },
+            (Some(committed), None) => Fetched { in_time: visible(Some(committed)), late: None },
             (Some(committed), Some(_)) => {
-                Fetched { in_time: shown(latest), late: Some(shown(Some(committed))) }
+                Fetched { in_time: visible(latest), late: Some(visible(Some(committed))) }
             }
         };
+
+        // Right after a load, any offset may still be uncommitted. There is nothing safe to fall back on, so
+        // always wait.
         if self.loaded_end > self.high_watermark {
             let end_offset = awaited.map_or(self.loaded_end, |written| written.end_offset);
             let deadline_ms = now.ticks_ms + self.config.commit_timeout_ms;
             self.defer(Deferred::Answer(token), Written { end_offset, deadline_ms });
             return (Fetched { late: None, ..fetched }, Wait::Yes);
         }
+
         let Some(written) = awaited else { return (fetched, Wait::No) };
         self.defer(Deferred::Answer(token), written);
         (fetched, Wait::Yes)
     }
 
-    /// An offset of a deleted topic is not shown, even if its tombstone is not written or not committed yet.
-    fn shown(&self, asked: FetchRequest<'_>, offsets: Option<&GroupOffsets>) -> FetchedTopics {
+    /// Selects the requested offsets. Those of deleted topics are hidden, even before their tombstones are
+    /// committed.
+    fn visible_offsets(&self, asked: FetchRequest<'_>, offsets: Option<&GroupOffsets>) -> FetchedTopics {
         let FetchRequest { group_id, topics, is_stable } = asked;
         let topics_now = self.cluster.known.read();
-        let one = |topic: &str, partition: i32, committed: Option<&CommittedOffset>| {
+        let fetch_one = |topic: &str, partition: i32, committed: Option<&CommittedOffset>| {
             if is_stable && self.offsets.has_pending(group_id, topic, partition) {
                 return FetchedOffset::nothing(partition, ErrorCode::UNSTABLE_OFFSET_COMMIT);
             }
@@ -300,20 +332,24 @@ impl Shard {
                 |committed| FetchedOffset::of(partition, committed),
             )
         };
+
+        // Without a list of topics, return every offset of the group.
         let Some(topics) = topics else {
             let all = offsets.into_iter().flatten().map(|(topic, partitions)| {
-                let named = topics_now.named(topic);
-                let kept = partitions.iter().filter(|(_, committed)| !named.has_lost(committed));
-                let fetched = kept.map(|(partition, committed)| one(topic, *partition, Some(committed)));
+                let status = topics_now.status(topic);
+                let kept = partitions.iter().filter(|(_, committed)| !status.is_stale(committed));
+                let fetched =
+                    kept.map(|(partition, committed)| fetch_one(topic, *partition, Some(committed)));
                 (topic.clone(), fetched.collect::<Vec<_>>())
             });
             return all.filter(|(_, fetched)| !fetched.is_empty()).collect();
         };
+
         let asked = topics.iter().map(|(topic, partitions)| {
             let known = offsets.and_then(|offsets| offsets.get(*topic));
-            let named = topics_now.named(topic);
-            let kept = |partition| known?.get(partition).filter(|committed| !named.has_lost(committed));
-            let fetched = partitions.iter().map(|partition| one(topic, *partition, kept(partition)));
+            let status = topics_now.status(topic);
+            let kept = |partition| known?.get(partition).filter(|committed| !status.is_stale(committed));
+            let fetched = partitions.iter().map(|partition| fetch_one(topic, *partition, kept(partition)));
             (Arc::from(*topic), fetched.collect())
         });
         asked.collect()
@@ -330,27 +366,34 @@ impl Shard {
     ) -> Result<(Vec<ErrorCode>, Wait), ErrorCode> {
         let group = self.groups.get(group_id);
         match group {
+            // The subscriptions of other protocol types are opaque, so any offset may be in use.
             Some(group) if group.state() != State::Empty && !group.is_consumer_type() => {
                 return Err(ErrorCode::NON_EMPTY_GROUP);
             }
             None if !self.is_modern(group_id) => return Err(ErrorCode::GROUP_ID_NOT_FOUND),
             _ => {}
         }
+
         let code = |(topic, _): &(&str, i32)| {
             if self.uses(group_id, topic) { ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC } else { ErrorCode::NONE }
         };
         let codes: Vec<ErrorCode> = partitions.iter().map(code).collect();
+
+        // Only offsets that exist need a tombstone.
         let known = self.offsets.partitions(group_id);
-        let mut gone: Vec<(Arc<str>, i32)> = Vec::new();
-        for (&(topic, partition), _) in
-            partitions.iter().zip(&codes).filter(|(_, code)| **code == ErrorCode::NONE)
-        {
+        let mut to_delete: Vec<(Arc<str>, i32)> = Vec::new();
+        for (&(topic, partition), code) in partitions.iter().zip(&codes) {
+            if *code != ErrorCode::NONE {
+                continue;
+            }
             let key = (Arc::from(topic), partition);
             if known.contains(&key) {
-                gone.push(key);
+                to_delete.push(key);
             }
         }
-        self.tombstone_offsets(group_id, &gone, cx)?;
+
+        self.tombstone_offsets(group_id, &to_delete, cx)?;
+
         // The wait also covers an earlier deletion of the same offsets.
         let Some(last) = self.uncommitted.last_of(group_id) else { return Ok((codes, Wait::No)) };
         let deadline_ms = cx.now.ticks_ms + self.config.commit_timeout_ms;
@@ -375,19 +418,23 @@ impl Shard {
         keys: &[(Arc<str>, Arc<str>, i32)],
         cx: &mut Cx<'_>,
     ) -> Result<(), ErrorCode> {
-        let (mut left, mut most) = (keys, TOMBSTONES_PER_BATCH);
+        // If a batch is too large for the log, the later ones start from the size that did fit.
+        let mut left = keys;
+        let mut batch_size = TOMBSTONES_PER_BATCH;
         while !left.is_empty() {
             let entries: Result<Vec<_>, _> = left
                 .iter()
-                .take(most)
+                .take(batch_size)
                 .map(|(group, topic, partition)| records::offset_tombstone(group, topic, *partition))
                 .collect();
-            let (appended, count) = cx.append_first(&entries?)?;
+            let (appended, count) = cx.append_prefix(&entries?)?;
             self.note_append(appended);
+
             let (chunk, rest) = left.split_at(count);
-            (left, most) = (rest, count);
+            left = rest;
+            batch_size = count;
             for (group, topic, partition) in chunk {
-                self.change(group, (topic, *partition), None, cx.now);
+                self.set_offset(group, (topic, *partition), None, cx.now);
             }
         }
         Ok(())
@@ -401,14 +448,16 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) -> Result<Wait, ErrorCode> {
         let has_members = self.groups.get(group_id).is_some_and(|group| group.state() != State::Empty);
-        let has_share_members = self.shares.get(group_id).is_some_and(|served| !served.group.is_empty());
-        let is_running = self.streams.get(group_id).is_some_and(|served| !served.group.is_empty());
+        let has_share_members = self.shares.get(group_id).is_some_and(|entry| !entry.group.is_empty());
+        let is_running = self.streams.get(group_id).is_some_and(|entry| !entry.group.is_empty());
         if has_members || has_share_members || is_running || self.is_consumer_group(group_id) {
             return Err(ErrorCode::NON_EMPTY_GROUP);
         }
         if !self.is_known(group_id) {
             return Err(ErrorCode::GROUP_ID_NOT_FOUND);
         }
+
+        // The offsets go first, because a group must exist for as long as it has any.
         let offsets: Vec<_> = self.offsets.partitions(group_id).into_iter().collect();
         self.tombstone_offsets(group_id, &offsets, cx)?;
         self.tombstone_group(group_id, cx)?;
@@ -421,9 +470,11 @@ impl Shard {
         entries.append(&mut self.shares.tombstones(group_id)?);
         entries.append(&mut self.streams.tombstones(group_id)?);
         if entries.is_empty() {
+            // It is a classic group.
             entries.push(records::group_tombstone(group_id)?);
         }
         self.append(&entries, cx)?;
+
         self.streams.remove(group_id);
         self.consumers.remove(group_id);
         self.shares.remove(group_id);
@@ -435,7 +486,7 @@ impl Shard {
     /// Whether members of the group need the offsets of a topic.
     pub(super) fn uses(&self, group_id: &str, topic: &str) -> bool {
         self.groups.get(group_id).is_some_and(|group| group.is_subscribed_to(topic))
-            || self.consumers.get(group_id).is_some_and(|served| served.group.is_subscribed_to(topic))
-            || self.streams.get(group_id).is_some_and(|served| served.group.is_subscribed_to(topic))
+            || self.consumers.get(group_id).is_some_and(|entry| entry.group.is_subscribed_to(topic))
+            || self.streams.get(group_id).is_some_and(|entry| entry.group.is_subscribed_to(topic))
     }
 }

@@ -1,7 +1,9 @@
-//! Consumer groups of KIP-848: the shard writes the records that their state machine returns, and then applies them.
+//! Consumer groups (KIP-848): the shard writes the records that their state machine returns, and then applies
+//! them.
 //!
-//! A classic group becomes a consumer group when the first member of the newer protocol joins, and changes back when
-//! the last one leaves. The records of such a change are one batch, so the group is never of both kinds, or of none.
+//! A classic group is upgraded when the first member with the consumer protocol joins, and downgraded when
+//! the last one leaves. Each conversion is a single batch, so the log never has the group as both types or as
+//! neither.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +24,7 @@ use super::modern::CONSUMER;
 use super::{Cx, Deferred, Shard, ShardResponse, ShardTimer, Wait};
 use crate::group::modern::Refused;
 
-/// The response to a heartbeat, and the patterns whose topics must be looked up.
+/// The response to a heartbeat, and the subscription patterns that must be resolved.
 pub(in crate::group) struct HeartbeatResult {
     pub(in crate::group) response: ConsumerGroupHeartbeatResponse,
     pub(in crate::group) look_up: BTreeSet<Arc<str>>,
@@ -39,52 +41,64 @@ impl Shard {
     ) -> Result<(HeartbeatResult, Wait), Refused> {
         let context = self.consumer_context(&request.group_id, cx.now);
         let view = context.view();
-        let (id, first, mut change) = match self.consumers.get_key_value(request.group_id.as_str()) {
-            Some((id, served)) => (id.clone(), Vec::new(), served.group.heartbeat(request, client, &view)?),
+        let (id, creation_records, mut change) = match self.consumers.get_key_value(request.group_id.as_str())
+        {
+            Some((id, entry)) => (id.clone(), Vec::new(), entry.group.heartbeat(request, client, &view)?),
             None => {
                 let id: Arc<str> = request.group_id.as_str().into();
-                let Upgrade { group, records, alarms } = self.begin(&id, request.member_epoch == 0, &view)?;
+                let Upgrade { group, records, alarms } =
+                    self.create_or_upgrade(&id, request.member_epoch == 0, &view)?;
                 let mut change = group.heartbeat(request, client, &view)?;
                 change.alarms.splice(0..0, alarms);
                 (id, records, change)
             }
         };
+
+        // Measure the request's own records before adding those of an upgrade, which the sender is not
+        // charged for.
         let look_up = change.look_up.clone();
-        let (sender, sizes) = ((&*id, request.member_id.as_str(), client), RecordSizes::of(&change.records));
-        change.records.splice(0..0, first);
+        let sender = (&*id, request.member_id.as_str(), client);
+        let sizes = RecordSizes::of(&change.records);
+        change.records.splice(0..0, creation_records);
+
         let response =
             self.charged(sender, sizes, cx.now, |shard| shard.write_consumer_change(&id, change, cx))?;
         let wait = self.wait_for_write(self.consumers.end_offset(&id), token, cx.now);
         Ok((HeartbeatResult { response, look_up }, wait))
     }
 
-    /// The group for a member that joins: a new one, or one that was a classic group before.
-    fn begin(&self, id: &Arc<str>, joins: bool, view: &View<'_>) -> Result<Upgrade, Refused> {
+    /// Creates a consumer group for a joining member, or upgrades the classic group with this id.
+    fn create_or_upgrade(&self, id: &Arc<str>, joins: bool, view: &View<'_>) -> Result<Upgrade, Refused> {
         if !joins || self.is_modern(id) {
             return Err(self.no_group(id, CONSUMER));
         }
+
         let classic = self.groups.get(id);
-        let mut begun = match classic.filter(|classic| !classic.members.is_empty()) {
+        let mut upgrade = match classic.filter(|classic| !classic.members.is_empty()) {
             Some(classic) => ConsumerGroup::from_classic(id.clone(), classic, view)?,
             None => ConsumerGroup::empty(id.clone()),
         };
+
+        // The same batch deletes the classic group.
         if classic.is_some() {
             let tombstone = OffsetsRecord::Group(GroupMetadataKey { group: id.to_string() }, None);
-            begun.records.insert(0, tombstone);
+            upgrade.records.insert(0, tombstone);
         }
-        Ok(begun)
+        Ok(upgrade)
     }
 
-    /// The topics for the patterns of a group are known.
-    pub(in crate::group) fn looked_up(
+    /// Records the topics that match a group's subscription patterns.
+    pub(in crate::group) fn patterns_resolved(
         &mut self,
         group_id: &str,
         found: BTreeMap<Arc<str>, Matches>,
         cx: &mut Cx<'_>,
     ) {
         let context = self.consumer_context(group_id, cx.now);
-        let Some((id, served)) = self.consumers.get_key_value(group_id) else { return };
-        let (id, change) = (id.clone(), served.group.looked_up(found, &context.view()));
+        let Some((id, entry)) = self.consumers.get_key_value(group_id) else { return };
+        let id = id.clone();
+        let change = entry.group.patterns_resolved(found, &context.view());
+
         let soft = change.soft;
         if let Err(error) = self.write_consumer_change(&id, change, cx) {
             tracing::warn!(
@@ -93,12 +107,13 @@ impl Shard {
                 error = error.name(),
                 "cannot write the topics that match a subscription pattern"
             );
-            // The next heartbeat looks them up again.
+            // Clear the in-progress flag anyway, so that the next heartbeat resolves the patterns again.
             self.consumers.note(&id, soft);
         }
     }
 
-    /// Writes the records of a change, applies them, and does what else follows. If the write fails, nothing changes.
+    /// Writes and applies the records of a change, then updates the timers. If the write fails, nothing
+    /// changes.
     pub(super) fn write_consumer_change<T>(
         &mut self,
         id: &Arc<str>,
@@ -113,14 +128,20 @@ impl Shard {
                 entries.push(records::group(id, classic.stored_converted())?);
             }
             self.append(&entries, cx).map_err(write_error)?;
+
             self.end_classic(id, cx);
             records.into_iter().for_each(|record| self.apply(record));
             self.arm_retention(cx.now);
             self.consumers.written(id, self.end_offset);
         }
+
         self.consumers.note(id, soft);
-        // The members of a group that changes its kind keep their memory: they are in the classic group before their timers stop.
-        let is_classic = classic.map(|classic| self.groups.insert(id.clone(), *classic)).is_some();
+        // In a downgrade, insert the classic group before stopping the members' timers. Otherwise the members
+        // would count as gone, and their memory charges would be released.
+        let is_classic = classic.is_some();
+        if let Some(classic) = classic {
+            self.groups.insert(id.clone(), *classic);
+        }
         self.set_alarms(id, alarms, cx.now);
         if is_classic {
             self.with_group(id, cx, |group, now, settings, out| group.loaded(now, settings, out));
@@ -128,12 +149,14 @@ impl Shard {
         Ok(answer)
     }
 
-    /// A classic group becomes a consumer group. Its members join again.
+    /// Removes a classic group that is being upgraded. Its parked requests get REBALANCE_IN_PROGRESS, so its
+    /// members rejoin.
     fn end_classic(&mut self, id: &Arc<str>, cx: &mut Cx<'_>) {
         let Some(mut group) = self.groups.remove(id) else { return };
         let mut effects = Vec::new();
         group.unload(ErrorCode::REBALANCE_IN_PROGRESS, &mut effects);
-        self.run(id, effects, cx);
+        self.run_effects(id, effects, cx);
+
         let sessions = group.members.keys().cloned().map(Timer::Session);
         for timer in sessions.chain([Timer::Join, Timer::Sync]) {
             self.timers.cancel(&ShardTimer::Group(id.clone(), timer));
@@ -141,7 +164,7 @@ impl Shard {
     }
 
     pub(super) fn consumer_context(&mut self, group_id: &str, now: Now) -> EventContext<Settings> {
-        let seen = self.consumers.look(group_id, &self.cluster);
+        let seen = self.consumers.snapshot(group_id, &self.cluster);
         EventContext { settings: seen.settings(group_id, self.config.consumer), seen, now }
     }
 }
@@ -150,7 +173,7 @@ impl Shard {
 impl Shard {
     /// Whether a consumer group with members has this id.
     pub(super) fn is_consumer_group(&self, group_id: &str) -> bool {
-        self.consumers.get(group_id).is_some_and(|served| !served.group.is_empty())
+        self.consumers.get(group_id).is_some_and(|entry| !entry.group.is_empty())
     }
 
     /// JoinGroup.
@@ -162,13 +185,17 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) {
         let context = self.consumer_context(group_id, cx.now);
-        let Some((id, served)) = self.consumers.get_key_value(group_id) else { return };
-        let (id, group) = (id.clone(), &served.group);
+        let Some((id, entry)) = self.consumers.get_key_value(group_id) else { return };
+        let id = id.clone();
+        let group = &entry.group;
+
+        // The group is downgraded if its last member with the consumer protocol restarts as a classic member.
         if context.settings.may_downgrade && group.is_last_replaced_by(&request) {
             match self.downgrade(&id, &request, &context.view(), cx) {
+                // The group is too large for a classic group, so it was not downgraded.
                 Ok(()) if self.is_consumer_group(group_id) => self.join(group_id, request, token, cx),
                 Ok(()) => {
-                    // The member is already counted, so it also fits into a group that is full.
+                    // The member is already counted, so the size limit does not apply.
                     self.with_group(&id, cx, |group, now, settings, out| {
                         group.join(
                             request,
@@ -185,18 +212,23 @@ impl Shard {
             }
             return;
         }
+
         match group.classic_join(&request, &context.view()) {
             Ok(change) => self.respond_after_commit(&id, Ok(change.map(ShardResponse::Join)), token, cx),
-            // As in Apache Kafka, a refusal has no member id.
+            // As in Apache Kafka, an error response has no member id.
             Err(refused) => {
                 cx.responses.push((token, ShardResponse::Join(JoinReply::error("".into(), refused.error))))
             }
         }
     }
 
-    /// The last member of the newer protocol comes back as a classic one. It takes its own place under a passing id, and the
-    /// group becomes a classic one. There it joins like any static member that has restarted, and so learns that it leads: only
-    /// a leader looks for new partitions. In Apache Kafka, no member of such a group knows that it leads.
+    /// Downgrades a group whose last member with the consumer protocol has restarted as a classic static
+    /// member.
+    ///
+    /// The member first replaces its old incarnation under an interim member id, and then the group is
+    /// converted. It then joins the classic group like any restarted static member, which tells it that it is
+    /// the leader. This matters because only the leader watches for new partitions. In Apache Kafka, no
+    /// member of such a group knows that it leads.
     fn downgrade(
         &mut self,
         id: &Arc<str>,
@@ -204,13 +236,14 @@ impl Shard {
         view: &View<'_>,
         cx: &mut Cx<'_>,
     ) -> Result<(), ErrorCode> {
-        let passing =
+        let interim =
             JoinRequest { new_member_id: format!("{}-0", request.new_member_id).into(), ..request.clone() };
-        let Some(served) = self.consumers.get(id) else { return Ok(()) };
-        let joined = served.group.classic_join(&passing, view).map_err(|refused| refused.error)?;
+        let Some(entry) = self.consumers.get(id) else { return Ok(()) };
+        let joined = entry.group.classic_join(&interim, view).map_err(|refused| refused.error)?;
         self.write_consumer_change(id, joined, cx)?;
+
         let change =
-            self.consumers.get(id).and_then(|served| served.group.led_by(&passing.new_member_id, view));
+            self.consumers.get(id).and_then(|entry| entry.group.led_by(&interim.new_member_id, view));
         change.map_or(Ok(()), |change| self.write_consumer_change(id, change, cx))
     }
 
@@ -223,12 +256,13 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) {
         let context = self.consumer_context(group_id, cx.now);
-        let Some((id, served)) = self.consumers.get_key_value(group_id) else { return };
-        let (id, synced) = (id.clone(), served.group.classic_sync(request, &context.view()));
+        let Some((id, entry)) = self.consumers.get_key_value(group_id) else { return };
+        let id = id.clone();
+        let synced = entry.group.classic_sync(request, &context.view());
         self.respond_after_commit(&id, synced.map(|change| change.map(ShardResponse::Sync)), token, cx);
     }
 
-    /// Carries out a change. The response leaves when the records of the group are committed.
+    /// Writes a change, and sends its response once the group's records are committed.
     fn respond_after_commit(
         &mut self,
         id: &Arc<str>,
@@ -239,6 +273,7 @@ impl Shard {
         let done = change
             .map_err(|refused| refused.error)
             .and_then(|change| self.write_consumer_change(id, change, cx));
+
         let end_offset = self.consumers.end_offset(id).unwrap_or(0);
         match done {
             Ok(answer) if end_offset > self.high_watermark => {
@@ -259,11 +294,14 @@ impl Shard {
         generation: i32,
         cx: &mut Cx<'_>,
     ) -> ErrorCode {
-        let Some((id, served)) = self.consumers.get_key_value(group_id) else {
+        let Some((id, entry)) = self.consumers.get_key_value(group_id) else {
             return ErrorCode::UNKNOWN_MEMBER_ID;
         };
-        let (id, beat) = (id.clone(), served.group.classic_heartbeat(member_id, instance_id, generation));
-        let beat = beat.map_err(|refused| refused.error);
+        let id = id.clone();
+        let beat = entry
+            .group
+            .classic_heartbeat(member_id, instance_id, generation)
+            .map_err(|refused| refused.error);
         beat.and_then(|change| self.write_consumer_change(&id, change, cx)).unwrap_or_else(|error| error)
     }
 
@@ -275,8 +313,11 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) -> Vec<LeaveResult> {
         let context = self.consumer_context(group_id, cx.now);
-        let Some((id, served)) = self.consumers.get_key_value(group_id) else { return Vec::new() };
-        let (id, change) = (id.clone(), served.group.classic_leave(requests, &context.view()));
+        let Some((id, entry)) = self.consumers.get_key_value(group_id) else { return Vec::new() };
+        let id = id.clone();
+        let change = entry.group.classic_leave(requests, &context.view());
+
+        // If the write fails, every member gets that error.
         let results = change.answer.clone();
         self.write_consumer_change(&id, change, cx).unwrap_or_else(|error| {
             results.into_iter().map(|result| LeaveResult { error, ..result }).collect()
@@ -284,12 +325,12 @@ impl Shard {
     }
 }
 
-/// What administrators and consumers ask.
+/// Read-only queries.
 impl Shard {
     /// The group for ConsumerGroupDescribe. `None` if no consumer group has this id.
     pub(in crate::group) fn describe_consumer(&self, group_id: &str) -> Option<DescribedGroup> {
-        let served = self.consumers.get(group_id)?;
-        Some(served.group.describe(self.config.consumer.assignor, &self.cluster.look().metadata.topics))
+        let entry = self.consumers.get(group_id)?;
+        Some(entry.group.describe(self.config.consumer.assignor, &self.cluster.snapshot().metadata.topics))
     }
 
     /// Whether this sender may read the offsets of a group.
@@ -299,9 +340,9 @@ impl Shard {
         member_id: Option<&str>,
         epoch: i32,
     ) -> Result<(), ErrorCode> {
-        if let Some(served) = self.streams.get(group_id) {
-            return served.group.check_fetch(member_id, epoch);
+        if let Some(entry) = self.streams.get(group_id) {
+            return entry.group.check_fetch(member_id, epoch);
         }
-        self.consumers.get(group_id).map_or(Ok(()), |served| served.group.check_fetch(member_id, epoch))
+        self.consumers.get(group_id).map_or(Ok(()), |entry| entry.group.check_fetch(member_id, epoch))
     }
 }

@@ -9,68 +9,88 @@ use storage::Advances;
 use super::super::classic::{ClassicGroup, State};
 use super::super::offsets::CommittedOffset;
 use super::super::records::VERSION_WITH_TOPIC_ID;
-use super::super::topic_identity::Named;
+use super::super::topic_identity::TopicStatus;
 use super::{Cx, Shard};
 
+/// The result of one check for expired offsets.
+pub(super) struct Expiry {
+    /// The number of deleted groups.
+    pub(super) groups: usize,
+    /// The number of deleted offsets.
+    pub(super) offsets: usize,
+    /// False if a write failed before all groups were checked.
+    pub(super) is_complete: bool,
+}
+
 impl Shard {
-    /// Deletes expired offsets, and empty groups without offsets. If a write fails, the rest waits for the next round.
-    /// Returns the numbers of deleted groups and offsets, and whether that was all.
-    pub(crate) fn expire(&mut self, cx: &mut Cx<'_>) -> (usize, usize, bool) {
+    /// Deletes expired offsets, and empty groups without offsets. If a write fails, the rest waits for the
+    /// next check.
+    pub(super) fn expire(&mut self, cx: &mut Cx<'_>) -> Expiry {
         let newer = self.consumers.keys().chain(self.streams.keys());
         let mut ids: Vec<Arc<str>> = self.groups.keys().chain(newer).cloned().collect();
         ids.sort_unstable();
-        let (mut groups, mut offsets) = (0, 0);
+
+        let mut groups = 0;
+        let mut offsets = 0;
         for id in ids {
             match self.expire_group(&id, cx) {
-                Ok((removed, group_gone)) => {
+                Ok((removed, group_deleted)) => {
                     offsets += removed;
-                    groups += usize::from(group_gone);
+                    groups += usize::from(group_deleted);
                 }
                 Err(error) => {
                     tracing::warn!(
                         target: "minikafka_broker::group::shard::expiry",
                         group = &*id, error = error.name(), "cannot delete expired offsets"
                     );
-                    return (groups, offsets, false);
+                    return Expiry { groups, offsets, is_complete: false };
                 }
             }
         }
+
         if groups + offsets > 0 {
             tracing::info!(
                 target: "minikafka_broker::group::shard::expiry",
                 groups, offsets, "deleted expired offsets and empty groups"
             );
         }
-        (groups, offsets, true)
+        Expiry { groups, offsets, is_complete: true }
     }
 
+    /// Deletes the expired offsets of one group. Returns their number, and whether the group was deleted too.
     fn expire_group(&mut self, id: &Arc<str>, cx: &mut Cx<'_>) -> Result<(usize, bool), ErrorCode> {
         let group = self.groups.get(id);
-        let consumers = self.consumers.get(id).map(|served| &served.group);
-        let (mut expired, advances) = (Vec::new(), self.advances());
-        let mut all = true;
+        let consumers = self.consumers.get(id).map(|entry| &entry.group);
+
+        // An offset stays while the group subscribes to its topic, or a transaction is about to replace it.
+        let mut expired = Vec::new();
+        let advances = self.advances();
+        let mut all_expired = true;
         for (topic, partitions) in self.offsets.group(id).into_iter().flatten() {
             let in_use = self.uses(id, topic);
             for (partition, offset) in partitions {
-                let past = !in_use
+                let has_expired = !in_use
                     && self.is_expired(group, offset, cx.now.wall_ms, &advances)
                     && !self.offsets.has_pending(id, topic, *partition);
-                if past {
+                if has_expired {
                     expired.push((topic.clone(), *partition));
                 } else {
-                    all = false;
+                    all_expired = false;
                 }
             }
         }
+
+        // An empty group is deleted together with its last offset.
         let empty = group.is_some_and(|group| group.state() == State::Empty && !group.has_pending_members())
             || consumers.is_some_and(|group| group.is_empty())
-            || self.streams.get(id).is_some_and(|served| served.group.is_empty());
-        let group_goes = all && empty && !self.offsets.has_open_transactions(id);
+            || self.streams.get(id).is_some_and(|entry| entry.group.is_empty());
+        let delete_group = all_expired && empty && !self.offsets.has_open_transactions(id);
+
         self.tombstone_offsets(id, &expired, cx)?;
-        if group_goes {
+        if delete_group {
             self.tombstone_group(id, cx)?;
         }
-        Ok((expired.len(), group_goes))
+        Ok((expired.len(), delete_group))
     }
 
     fn is_expired(
@@ -80,6 +100,8 @@ impl Shard {
         wall_ms: i64,
         advances: &Advances,
     ) -> bool {
+        // Retention runs from the time a classic group became empty, or else from the commit (KIP-211).
+        // Nothing expires while a classic group rebalances or has unknown subscriptions.
         let since_ms = match group {
             Some(group) if group.protocol_type.is_some() => match group.state() {
                 State::Empty => group.state_since_ms.unwrap_or(offset.commit_ms),
@@ -88,6 +110,9 @@ impl Shard {
             },
             _ => offset.commit_ms,
         };
+
+        // A retention time from the commit request overrides the broker's. Clock advances count as elapsed
+        // time.
         let now_for = |since_ms| wall_ms.saturating_add(advances.older_by(since_ms));
         match offset.expire_ms {
             Some(expire_ms) => now_for(offset.commit_ms) >= expire_ms,
@@ -95,43 +120,59 @@ impl Shard {
         }
     }
 
-    /// Deletes the offsets of topics that no longer exist. The other offsets learn the ids of their topics.
+    /// Deletes the offsets of deleted topics, and fills in the topic id of the other offsets.
     ///
-    /// It visits only the topics in `in_doubt`. A topic stays there until all its offsets have its id, and all others are deleted.
-    pub(super) fn drop_lost_offsets(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
+    /// Only the topics in `topics_to_check` are checked. A topic stays there until each of its offsets has the
+    /// current topic id or has been deleted.
+    pub(super) fn drop_stale_offsets(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
         let known = self.cluster.known.read();
         let stores_ids = self.cluster.rules.offset_version() >= VERSION_WITH_TOPIC_ID;
-        let in_doubt = self.in_doubt.get_or_insert_with(|| self.offsets.topics().cloned().collect());
-        let (mut lost, mut missing, mut undecided) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        for topic in &*in_doubt {
-            let named = known.named(topic);
+        let topics_to_check =
+            self.topics_to_check.get_or_insert_with(|| self.offsets.topics().cloned().collect());
+
+        // Find the stale offsets, and the topics that the metadata cannot decide yet.
+        let mut stale = BTreeSet::new();
+        let mut missing = BTreeSet::new();
+        let mut undecided = BTreeSet::new();
+        for topic in &*topics_to_check {
+            let status = known.status(topic);
             self.offsets.visit_topic(topic, |group, partition, offset| {
-                if named.has_lost(offset) {
-                    lost.insert((group.clone(), topic.clone(), partition));
-                } else if let Named::Exists(id) | Named::Reidentified(id) = named {
+                if status.is_stale(offset) {
+                    stale.insert((group.clone(), topic.clone(), partition));
+                } else if let TopicStatus::Exists(id) | TopicStatus::Reidentified(id) = status {
                     if std::mem::replace(&mut offset.topic_id, id).is_nil() && stores_ids {
                         self.without_id.entry(group.clone()).or_default().push((topic.clone(), partition));
                     }
                 } else if offset.topic_id.is_nil() {
                     undecided.insert(topic.clone());
-                    missing.extend((named == Named::Missing).then(|| topic.clone()));
+                    if status == TopicStatus::Missing {
+                        missing.insert(topic.clone());
+                    }
                 }
             });
         }
-        lost.retain(|(group, topic, partition)| {
-            // A tombstone would also delete an offset that a transaction has for the next topic of this name.
-            let named = known.named(topic);
-            let goes = self.offsets.all_of(group, topic, *partition).all(|offset| named.has_lost(offset));
-            undecided.extend((!goes).then(|| topic.clone()));
-            goes
+
+        // A tombstone would also delete a pending transactional offset for a recreated topic with the same
+        // name. Such a partition stays undecided.
+        stale.retain(|(group, topic, partition)| {
+            let status = known.status(topic);
+            let all_stale =
+                self.offsets.all_of(group, topic, *partition).all(|offset| status.is_stale(offset));
+            if !all_stale {
+                undecided.insert(topic.clone());
+            }
+            all_stale
         });
         drop(known);
+
+        // Ask the metadata source whether the missing topics were really deleted.
         if let Some(lookups) = self.cluster.missing.get().filter(|_| !missing.is_empty()) {
             // The receiver is gone only while the node stops.
             let _ = lookups.send(missing.into_iter().collect());
         }
-        self.tombstone(&Vec::from_iter(lost), cx)?;
-        self.in_doubt = Some(undecided);
+
+        self.tombstone(&Vec::from_iter(stale), cx)?;
+        self.topics_to_check = Some(undecided);
         Ok(())
     }
 }

@@ -26,6 +26,7 @@ impl Shard {
         if self.is_consumer_group(group_id) {
             return self.join_consumers(group_id, request, token, cx);
         }
+
         if !self.groups.contains_key(group_id)
             && let Err(error) = self.create(group_id, &request, cx)
         {
@@ -33,15 +34,16 @@ impl Shard {
                 .responses
                 .push((token, ShardResponse::Join(JoinReply::error(request.member_id, error))));
         }
+
         self.with_group(group_id, cx, |group, now, settings, out| {
             group.join(request, token, now, settings, out)
         });
     }
 
-    /// Writes and creates an empty group. After a fail-over, the new coordinator
-    /// then knows the group of the member id that this join hands out.
+    /// Creates an empty classic group. The group is written at once, so that it still exists after a failover
+    /// when the member returns with the id from this join.
     fn create(&mut self, group_id: &str, request: &JoinRequest, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
-        let is_running = self.streams.get(group_id).is_some_and(|served| !served.group.is_empty());
+        let is_running = self.streams.get(group_id).is_some_and(|entry| !entry.group.is_empty());
         if is_running || self.shares.contains_key(group_id) {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
@@ -51,12 +53,15 @@ impl Shard {
         if !ClassicGroup::accepts_first(&request.protocol_type, &request.protocols) {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
+
         let group = ClassicGroup::new(cx.now);
-        // An empty consumer group or streams group becomes a classic one.
+
+        // The new group replaces an empty consumer group or streams group with the same id.
         let mut entries = self.consumers.tombstones(group_id)?;
         entries.append(&mut self.streams.tombstones(group_id)?);
         entries.push(records::group(group_id, group.stored())?);
         self.append(&entries, cx).map_err(write_error)?;
+
         self.consumers.remove(group_id);
         self.streams.remove(group_id);
         self.groups.insert(group_id.into(), group);
@@ -99,7 +104,7 @@ impl Shard {
         error.unwrap_or(ErrorCode::UNKNOWN_MEMBER_ID)
     }
 
-    /// Removes members of any kind of group, as if their sessions had ended.
+    /// Removes members from a group of any type, as if their sessions had expired.
     pub(in crate::group) fn end_sessions(
         &mut self,
         group_id: &str,
@@ -108,14 +113,15 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) -> Wait {
         for member_id in member_ids.iter().map(|id| Arc::from(id.as_str())) {
-            // The removal of a member can turn a consumer group into a classic one.
+            // Check for each member, because a removal can downgrade a consumer group.
             if self.is_modern(group_id) {
                 self.member_expired(&group_id.into(), &member_id, MemberTimer::Session, cx);
             } else {
-                // The timer itself would spare a member that waits for a rebalance.
+                // Firing the session timer would not remove a member whose request is parked.
                 self.leave(group_id, vec![LeaveRequest { member_id, instance_id: None }], cx);
             }
         }
+
         self.wait_committed(token, cx)
     }
 

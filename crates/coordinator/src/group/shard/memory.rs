@@ -1,7 +1,7 @@
 //! Charges the members of a shard's groups, of all types, to [`member_memory`](super::super::member_memory).
 //!
-//! A member is charged before its group changes, and keeps its largest charge as long as it is a member. Every member has a
-//! session timer, so the shard checks whether a member has left when that timer fires or is cancelled.
+//! A member is charged before its group changes, and keeps its highest charge until it leaves. Every member
+//! has a session timer, so the shard releases charges when that timer fires or is cancelled.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ impl Charges {
         shrink(&mut self.held);
     }
 
-    /// Whether no member has any memory.
+    /// Whether nothing is charged.
     #[cfg(test)]
     pub(super) fn is_empty(&self) -> bool {
         self.held.is_empty()
@@ -67,17 +67,21 @@ impl Shard {
         let protocols =
             request.protocols.iter().map(|(name, metadata)| name.len() + metadata.len() + 2 * TEXT_BYTES);
         let bytes = MEMBER_BYTES
-            + texts(ids.into_iter().chain(request.instance_id.as_deref()))
+            + string_bytes(ids.into_iter().chain(request.instance_id.as_deref()))
             + protocols.sum::<usize>();
+
         // A consumer group also stores the name of each subscribed topic.
         let offer = request.protocols.first().filter(|_| self.is_consumer_group(group_id));
-        let topics = offer.and_then(|(_, metadata)| subscription::topics(metadata)).map_or(0, texts);
+        let topics = offer.and_then(|(_, metadata)| subscription::topics(metadata)).map_or(0, string_bytes);
+
         match self.charge((group_id, &member), bytes + topics, client, cx.now) {
             Ok(()) => self.join(group_id, request, token, cx),
             Err(error) => {
                 cx.responses.push((token, ShardResponse::Join(JoinReply::error(request.member_id, error))))
             }
         }
+
+        // Release the charge again if the join was rejected.
         self.release(group_id, &member);
         self.note_connection(group_id, &member, Some(client.peer));
     }
@@ -91,7 +95,9 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) {
         self.note_connection(group_id, &request.member_id, Some(client.peer));
-        let is_kept = self.groups.get(group_id).is_some_and(|group| group.takes_assignments_of(&request));
+
+        // Only the leader's assignment is stored, so nothing else is charged.
+        let is_kept = self.groups.get(group_id).is_some_and(|group| group.expects_assignments_from(&request));
         let bytes = request.assignments.values().map(|assignment| assignment.len()).sum();
         if is_kept && let Err(error) = self.charge((group_id, WHOLE_GROUP), bytes, client, cx.now) {
             return cx.responses.push((token, ShardResponse::Sync(SyncReply::error(error))));
@@ -99,7 +105,8 @@ impl Shard {
         self.sync(group_id, request, token, cx);
     }
 
-    /// Charges what a member of a consumer, share or streams group has sent, and then calls `write` to write the records.
+    /// Charges a member of a consumer, share or streams group for its records, then calls `write` to write
+    /// them.
     pub(super) fn charged<T>(
         &mut self,
         (group_id, member_id, client): (&str, &str, ClientContext<'_>),
@@ -107,19 +114,25 @@ impl Shard {
         now: Now,
         write: impl FnOnce(&mut Self) -> Result<T, ErrorCode>,
     ) -> Result<T, ErrorCode> {
+        // Most heartbeats store nothing new.
         if sizes == RecordSizes::default() {
             self.note_connection(group_id, member_id, Some(client.peer));
             return write(self);
         }
+
         let written = self
             .charge((group_id, member_id), sizes.member, client, now)
             .and_then(|()| self.charge((group_id, WHOLE_GROUP), sizes.topology, client, now))
             .and_then(|()| write(self));
+
+        // Release the charge again if the sender did not become a member.
         self.release(group_id, member_id);
         self.note_connection(group_id, member_id, Some(client.peer));
         written
     }
 
+    /// Raises a charge to `bytes`. Fails with COORDINATOR_NOT_AVAILABLE, which clients retry, if that exceeds
+    /// a limit.
     fn charge(
         &mut self,
         (group, member): (&str, &str),
@@ -137,6 +150,7 @@ impl Shard {
         if raise(charge, bytes, group, client) {
             return Ok(());
         }
+
         if warned_ms.is_none_or(|at| now.ticks_ms - at >= WARNING_INTERVAL_MS) {
             *warned_ms = Some(now.ticks_ms);
             let ClientContext { client_id, peer, principal } = client;
@@ -153,37 +167,41 @@ impl Shard {
     /// Whether a group of any type has this member, or has handed out this member id.
     pub(super) fn knows_member(&self, group_id: &str, member_id: &str) -> bool {
         self.groups.get(group_id).is_some_and(|group| group.knows(member_id))
-            || self.consumers.get(group_id).is_some_and(|served| served.group.has_member(member_id))
-            || self.shares.get(group_id).is_some_and(|served| served.group.has_member(member_id))
-            || self.streams.get(group_id).is_some_and(|served| served.group.has_member(member_id))
+            || self.consumers.get(group_id).is_some_and(|entry| entry.group.has_member(member_id))
+            || self.shares.get(group_id).is_some_and(|entry| entry.group.has_member(member_id))
+            || self.streams.get(group_id).is_some_and(|entry| entry.group.has_member(member_id))
     }
 
-    /// Releases the memory of a member if it has gone, and that of its group if the group keeps nothing any more.
+    /// Releases the charge of a member that has left, and the group's own charge if it holds no assignment or
+    /// topology.
     pub(super) fn release(&mut self, group_id: &str, member_id: &str) {
         let is_member = self.knows_member(group_id, member_id);
         if !is_member {
             self.note_connection(group_id, member_id, None);
         }
+
         let Some(held) = self.charges.held.get_mut(group_id) else { return };
-        let (classic, streams) = (self.groups.get(group_id), self.streams.get(group_id));
+        let classic = self.groups.get(group_id);
+        let streams = self.streams.get(group_id);
         if !is_member && member_id != WHOLE_GROUP {
             held.remove(member_id);
         }
         if streams.is_none() && classic.is_none_or(|group| group.members.is_empty()) {
             held.remove(WHOLE_GROUP);
         }
+
         if held.is_empty() {
             self.charges.held.remove(group_id);
         }
     }
 
-    /// Releases the memory of a group that had no members, and is deleted or of another kind now.
+    /// Releases the charge of an empty group that was deleted or has changed its type.
     pub(super) fn release_group(&mut self, group_id: &str) {
         self.release(group_id, WHOLE_GROUP);
     }
 }
 
-/// The memory for what the records of a heartbeat store. 0 for what they do not change.
+/// The memory needed for the records of a heartbeat. A field is 0 if the records do not change that part.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct RecordSizes {
     member: usize,
@@ -205,21 +223,21 @@ impl RecordSizes {
                     ];
                     let classic =
                         value.classic_member_metadata.iter().flat_map(|classic| &classic.supported_protocols);
-                    texts([&key.group_id, &key.member_id, &value.client_id])
-                        + texts(optional.into_iter().flatten().chain(&value.subscribed_topic_names))
+                    string_bytes([&key.group_id, &key.member_id, &value.client_id])
+                        + string_bytes(optional.into_iter().flatten().chain(&value.subscribed_topic_names))
                         + classic
                             .map(|own| own.name.len() + own.metadata.len() + 2 * TEXT_BYTES)
                             .sum::<usize>()
                 }
                 OffsetsRecord::ShareGroupMember(key, Some(value)) => {
-                    texts([&key.group_id, &key.member_id, &value.client_id])
-                        + texts(value.rack_id.iter().chain(&value.subscribed_topic_names))
+                    string_bytes([&key.group_id, &key.member_id, &value.client_id])
+                        + string_bytes(value.rack_id.iter().chain(&value.subscribed_topic_names))
                 }
                 OffsetsRecord::StreamsGroupMember(key, Some(value)) => {
-                    texts([&key.group_id, &key.member_id, &value.client_id, &value.process_id])
-                        + texts([&value.instance_id, &value.rack_id].into_iter().flatten())
-                        + texts(value.user_endpoint.iter().map(|endpoint| &endpoint.host))
-                        + texts(value.client_tags.iter().flat_map(|tag| [&tag.key, &tag.value]))
+                    string_bytes([&key.group_id, &key.member_id, &value.client_id, &value.process_id])
+                        + string_bytes([&value.instance_id, &value.rack_id].into_iter().flatten())
+                        + string_bytes(value.user_endpoint.iter().map(|endpoint| &endpoint.host))
+                        + string_bytes(value.client_tags.iter().flat_map(|tag| [&tag.key, &tag.value]))
                 }
                 OffsetsRecord::StreamsGroupTopology(_, Some(value)) => {
                     sizes.topology = topology_bytes(value);
@@ -251,12 +269,13 @@ fn topology_bytes(topology: &StreamsGroupTopologyValue) -> usize {
         let copartitioned = part.copartition_groups.iter().flat_map(|group| {
             [&group.source_topics, &group.source_topic_regex, &group.repartition_source_topics]
         });
-        texts(internal.chain(named.into_iter().flatten()).chain([&part.subtopology_id]))
+        string_bytes(internal.chain(named.into_iter().flatten()).chain([&part.subtopology_id]))
             + copartitioned.map(|indexes| size_of_val(&indexes[..]) + TEXT_BYTES).sum::<usize>()
     });
     parts.sum()
 }
 
-fn texts(texts: impl IntoIterator<Item = impl AsRef<str>>) -> usize {
-    texts.into_iter().map(|text| text.as_ref().len() + TEXT_BYTES).sum()
+/// The memory that these strings take, including their overhead.
+fn string_bytes(strings: impl IntoIterator<Item = impl AsRef<str>>) -> usize {
+    strings.into_iter().map(|text| text.as_ref().len() + TEXT_BYTES).sum()
 }

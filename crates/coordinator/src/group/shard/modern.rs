@@ -1,5 +1,5 @@
-//! What a shard does alike for consumer, share and streams groups: it stores them, writes their records and runs their
-//! timers.
+//! The shard's code that consumer, share and streams groups have in common: storing them, writing their
+//! records and running their timers.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Deref;
@@ -16,19 +16,19 @@ use super::super::topic_changes::Followed;
 use super::{Cx, Deferred, Shard, ShardTimer, Wait, Written};
 use crate::group::modern::{Alarm, Applied, Change, MemberTimer, ModernGroup, Refused, When};
 
-/// The kinds of groups, as ListGroups names them.
+/// The group types, as ListGroups names them.
 pub(in crate::group) const CLASSIC: &str = "classic";
 pub(in crate::group) const CONSUMER: &str = "consumer";
 pub(in crate::group) const SHARE: &str = "share";
 pub(in crate::group) const STREAMS: &str = "streams";
 
-/// When a member could not be removed because the write has failed, the shard tries again after this time.
+/// The delay before retrying the removal of a member after a failed write.
 const REMOVAL_RETRY_BACKOFF_MS: i64 = 500;
 
-/// A group, and what the shard keeps for it.
+/// A group, with the shard's bookkeeping for it.
 pub(in crate::group) struct GroupEntry<G> {
     pub(in crate::group) group: G,
-    /// The end of the last write of this group.
+    /// The end offset of the group's latest write.
     end_offset: i64,
     followed: Followed,
     /// The state under which the group is counted.
@@ -40,8 +40,8 @@ pub(in crate::group) struct ModernGroups<G> {
     groups: HashMap<Arc<str>, GroupEntry<G>>,
     /// The number of groups in each state, without those in `uncounted`.
     counts: BTreeMap<&'static str, u64>,
-    /// The groups that have changed since they were counted. The state of a group depends on all its members, so it is found
-    /// out only when somebody asks.
+    /// The groups that have changed since they were last counted. A group's state depends on all its members,
+    /// so it is computed only on demand.
     uncounted: BTreeSet<Arc<str>>,
 }
 
@@ -68,13 +68,18 @@ impl<G: ModernGroup> ModernGroups<G> {
             None if record.is_tombstone() => return None,
             None => {
                 let id: Arc<str> = group_id.into();
-                let (group, followed) = (G::new(id.clone()), Followed::default());
-                self.groups
-                    .insert(id.clone(), GroupEntry { group, end_offset: 0, followed, counted_as: None });
+                let entry = GroupEntry {
+                    group: G::new(id.clone()),
+                    end_offset: 0,
+                    followed: Followed::default(),
+                    counted_as: None,
+                };
+                self.groups.insert(id.clone(), entry);
                 self.uncounted.insert(id.clone());
                 (id.clone(), Some(id))
             }
         };
+
         self.uncount(&id);
         if self.groups.get_mut(&id)?.group.apply(record) == Applied::IsGone {
             self.remove(&id);
@@ -82,77 +87,79 @@ impl<G: ModernGroup> ModernGroups<G> {
         created
     }
 
-    /// Lets a group keep what a change has found out without a record.
+    /// Stores a group's soft state, which has no record.
     pub(super) fn note(&mut self, id: &Arc<str>, soft: G::SoftState) {
-        if self.groups.get_mut(id).is_some_and(|served| served.group.note(soft)) {
+        if self.groups.get_mut(id).is_some_and(|entry| entry.group.note(soft)) {
             self.uncount(id);
         }
     }
 
     pub(super) fn remove(&mut self, id: &str) {
-        if let Some(state) = self.groups.remove(id).and_then(|served| served.counted_as) {
+        if let Some(state) = self.groups.remove(id).and_then(|entry| entry.counted_as) {
             self.counts.entry(state).and_modify(|count| *count -= 1);
         }
         self.uncounted.remove(id);
     }
 
+    /// Takes a group out of `counts` until the next call to [`Self::counts`].
     fn uncount(&mut self, id: &Arc<str>) {
-        if let Some(state) = self.groups.get_mut(id).and_then(|served| served.counted_as.take()) {
+        if let Some(state) = self.groups.get_mut(id).and_then(|entry| entry.counted_as.take()) {
             self.counts.entry(state).and_modify(|count| *count -= 1);
             self.uncounted.insert(id.clone());
         }
     }
 
-    /// The number of groups in each state. It looks only at those that have changed since the last call.
+    /// The number of groups in each state. Only the groups that have changed since the last call are
+    /// recounted.
     pub(super) fn counts(
         &mut self,
         mut state_of: impl FnMut(&G) -> &'static str,
     ) -> Vec<(&'static str, u64)> {
         for id in std::mem::take(&mut self.uncounted) {
-            let Some(served) = self.groups.get_mut(&id) else { continue };
-            let state = served.counted_as.insert(state_of(&served.group));
+            let Some(entry) = self.groups.get_mut(&id) else { continue };
+            let state = entry.counted_as.insert(state_of(&entry.group));
             *self.counts.entry(state).or_default() += 1;
         }
         self.counts.iter().map(|(state, count)| (*state, *count)).collect()
     }
 
-    /// The cluster as one group sees it: changes of other groups' topics are no news.
-    pub(super) fn look(&mut self, id: &str, cluster: &ClusterView) -> ClusterSnapshot {
+    /// A snapshot of the cluster for one group, which ignores changes to topics that the group does not use.
+    pub(super) fn snapshot(&mut self, id: &str, cluster: &ClusterView) -> ClusterSnapshot {
         match self.groups.get_mut(id) {
             Some(GroupEntry { group, followed, .. }) => {
-                cluster.look_for(followed, |topics| group.depends_on(topics))
+                cluster.snapshot_for(followed, |topics| group.depends_on(topics))
             }
-            None => cluster.look(),
+            None => cluster.snapshot(),
         }
     }
 
-    /// Frees the room of groups that have gone. Returns whether most have.
+    /// Shrinks the map if most groups have been removed, and returns whether it did.
     pub(super) fn shrink(&mut self) -> bool {
         shrink(&mut self.groups)
     }
 
-    /// The group has written up to this offset.
+    /// Records the end offset of a group's latest write.
     pub(super) fn written(&mut self, id: &str, end_offset: i64) {
-        if let Some(served) = self.groups.get_mut(id) {
-            served.end_offset = end_offset;
+        if let Some(entry) = self.groups.get_mut(id) {
+            entry.end_offset = end_offset;
         }
     }
 
-    /// The end of the last write of a group. `None` if the group does not exist.
+    /// The end offset of a group's latest write. `None` if the group does not exist.
     pub(super) fn end_offset(&self, id: &str) -> Option<i64> {
-        self.groups.get(id).map(|served| served.end_offset)
+        self.groups.get(id).map(|entry| entry.end_offset)
     }
 
-    /// The records that delete a group. None if no group of this kind has the id.
+    /// The records that delete a group. Empty if no group of this type has the id.
     pub(super) fn tombstones(&self, id: &str) -> Result<Vec<Entry>, ErrorCode> {
-        let tombstones = self.groups.get(id).into_iter().flat_map(|served| served.group.tombstones());
+        let tombstones = self.groups.get(id).into_iter().flat_map(|entry| entry.group.tombstones());
         tombstones.map(|record| records::entry(&record)).collect()
     }
 }
 
 impl Shard {
-    /// Writes the records of a change as one batch, and applies them. If the write fails, nothing changes. Returns the end of the
-    /// write. `None` if there is nothing to write.
+    /// Writes records as one batch and applies them. If the write fails, nothing changes. Returns the end
+    /// offset, or `None` if there are no records.
     pub(super) fn write(
         &mut self,
         records: Vec<OffsetsRecord>,
@@ -163,6 +170,7 @@ impl Shard {
         }
         let entries: Result<Vec<_>, _> = records.iter().map(records::entry).collect();
         self.append(&entries?, cx).map_err(write_error)?;
+
         records.into_iter().for_each(|record| self.apply(record));
         self.arm_retention(cx.now);
         Ok(Some(self.end_offset))
@@ -179,14 +187,15 @@ impl Shard {
         if let Some(end_offset) = self.write(change.records, cx)? {
             groups(self).written(id, end_offset);
         }
+
         groups(self).note(id, change.soft);
         self.set_alarms(id, change.alarms, cx.now);
         Ok(change.answer)
     }
 
-    /// The log has been read. Each member has one session timeout to send a heartbeat.
+    /// Starts the members' timers after a load. Each member has one session timeout to send a heartbeat.
     pub(super) fn start_sessions(&mut self, now: Now) {
-        let seen = self.cluster.look();
+        let seen = self.cluster.snapshot();
         let mut all = Vec::new();
         for (id, GroupEntry { group, .. }) in self.consumers.iter() {
             all.push((id.clone(), group.loaded(&seen.settings(id, self.config.consumer))));
@@ -197,17 +206,20 @@ impl Shard {
         for (id, GroupEntry { group, .. }) in self.streams.iter() {
             all.push((id.clone(), group.loaded(&seen.streams_settings(id, self.config.streams))));
         }
+
         for (id, alarms) in all {
             self.set_alarms(&id, alarms, now);
         }
     }
 
-    /// Parks a request until its group's writes up to `end_offset` are committed.
+    /// Parks a request until the log is committed up to `end_offset`. `None` means up to the shard's latest
+    /// write.
     pub(super) fn wait_for_write(&mut self, end_offset: Option<i64>, token: Token, now: Now) -> Wait {
         let end_offset = end_offset.unwrap_or(self.end_offset);
         if end_offset <= self.high_watermark {
             return Wait::No;
         }
+
         let written = Written { end_offset, ..self.written(now) };
         self.defer(Deferred::Answer(token), written);
         Wait::Yes
@@ -216,9 +228,11 @@ impl Shard {
     /// Sets and stops timers of members.
     pub(super) fn set_alarms(&mut self, id: &Arc<str>, alarms: Vec<Alarm>, now: Now) {
         for Alarm { member, timer, when } in alarms {
+            // A session timer is cancelled when its member leaves.
             if (timer, when) == (MemberTimer::Session, When::Never) {
                 self.release(id, &member);
             }
+
             let timer = ShardTimer::Member(id.clone(), member, timer);
             match when {
                 When::InUnlessSet(_) if self.timers.is_set(&timer) => {}
@@ -228,7 +242,7 @@ impl Shard {
         }
     }
 
-    /// A timer of a member has fired: the member was late.
+    /// Removes a member whose timer has fired. If the write fails, the timer is set again.
     pub(super) fn member_expired(
         &mut self,
         id: &Arc<str>,
@@ -239,17 +253,18 @@ impl Shard {
         let removed = if self.shares.contains_key(id) {
             let context = self.share_context(id, cx.now);
             let change =
-                self.shares.get(id).and_then(|served| served.group.expired(member_id, &context.view()));
+                self.shares.get(id).and_then(|entry| entry.group.expired(member_id, &context.view()));
             change.map(|change| self.write_change(|shard| &mut shard.shares, id, change, cx))
-        } else if let Some(served) = self.streams.get(id) {
-            let change = served.group.expired(member_id);
+        } else if let Some(entry) = self.streams.get(id) {
+            let change = entry.group.expired(member_id);
             change.map(|change| self.write_change(|shard| &mut shard.streams, id, change, cx))
         } else {
             let context = self.consumer_context(id, cx.now);
-            let served = self.consumers.get(id);
-            let change = served.and_then(|served| served.group.expired(member_id, timer, &context.view()));
+            let entry = self.consumers.get(id);
+            let change = entry.and_then(|entry| entry.group.expired(member_id, timer, &context.view()));
             change.map(|change| self.write_consumer_change(id, change, cx))
         };
+
         self.release(id, member_id);
         match removed {
             None => {}
@@ -273,12 +288,12 @@ impl Shard {
         }
     }
 
-    /// The error for a member of a group that does not exist, or is not of this kind.
+    /// The error for a request to a group that does not exist or has another type.
     pub(super) fn no_group(&self, group_id: &str, kind: &str) -> Refused {
         Refused::new(ErrorCode::GROUP_ID_NOT_FOUND, self.why_missing(group_id, kind))
     }
 
-    /// Why no group of this kind has the id.
+    /// The message for GROUP_ID_NOT_FOUND.
     pub(in crate::group) fn why_missing(&self, group_id: &str, kind: &str) -> String {
         if self.is_known(group_id) {
             return format!("Group {group_id} is not a {kind} group.");

@@ -1,7 +1,8 @@
-//! What the control API needs of a shard: reports of membership changes, and rebalances on request.
+//! The shard's support for the control API: reporting membership changes, and rebalancing on request.
 //!
-//! Changes are found by comparing a group before and after a request or timer, so the state machines know nothing of the
-//! observer. Without an observer, a call costs one load. With one, an ordinary heartbeat does not visit the members.
+//! Changes are found by comparing a group before and after a request or timer, so the state machines know
+//! nothing about the observer. Without an observer this costs one atomic load. With one, an ordinary
+//! heartbeat still does not iterate over the members.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use crate::runtime::{Coordinator, Token};
 pub(super) struct AssignedAt {
     /// Has only groups with members.
     groups: HashMap<String, u64>,
-    /// Applies to the groups that have not changed since the shard was loaded.
+    /// The position for the groups that have not changed since the shard was loaded.
     loaded: u64,
 }
 
@@ -79,7 +80,7 @@ impl Coordinator<Shard> {
 }
 
 impl Shard {
-    /// Runs `event`, and reports what it has done to a group.
+    /// Runs `event`, and reports its effect on a group to the observer.
     pub(in crate::group) fn observed<R>(
         &mut self,
         id: &str,
@@ -89,6 +90,7 @@ impl Shard {
         let before = self.cluster.observer.get().map(|_| (self.membership(id, cause), self.end_offset));
         let result = event(self);
         let Some((before, end_offset)) = before else { return result };
+
         let after = self.membership(id, cause);
         let has_changed = after != before || end_offset != self.end_offset;
         if let Some(observer) = self.cluster.observer.get().filter(|_| has_changed) {
@@ -103,20 +105,22 @@ impl Shard {
     }
 
     fn membership(&self, id: &str, cause: ChangeCause<'_>) -> Membership {
-        // A subscription adds and removes nobody, so it only matters whether there is a member.
+        // A subscription change adds and removes no members, so it is enough to know whether there are any.
         let limit = if cause == ChangeCause::Subscription { 1 } else { usize::MAX };
+
         if let Some(group) = self.groups.get(id) {
             let members = group.members.iter().map(|(id, member)| (id.clone(), member.client_id.clone()));
             let members = members.take(limit).collect();
             return Membership { members, epoch: group.generation, classic_state: Some(group.state()) };
         }
-        (self.consumers.get(id).map(|served| Membership::of_modern(&served.group, limit)))
-            .or_else(|| self.shares.get(id).map(|served| Membership::of_modern(&served.group, limit)))
-            .or_else(|| self.streams.get(id).map(|served| Membership::of_modern(&served.group, limit)))
+        (self.consumers.get(id).map(|entry| Membership::of_modern(&entry.group, limit)))
+            .or_else(|| self.shares.get(id).map(|entry| Membership::of_modern(&entry.group, limit)))
+            .or_else(|| self.streams.get(id).map(|entry| Membership::of_modern(&entry.group, limit)))
             .unwrap_or_default()
     }
 
-    /// The previous coordinator may have changed any assignment until now.
+    /// Treats all assignments as changed at the time of the load, since the previous coordinator may have
+    /// changed any of them.
     pub(super) fn assignments_loaded(&mut self) {
         self.assigned_at.loaded = self.cluster.observer.get().map_or(0, |observer| observer.next_request());
     }
@@ -133,9 +137,10 @@ impl Shard {
                 group.prepare_rebalance(now, settings, out);
             }
         });
-        let record = (self.consumers.get(id).map(|served| served.group.next_epoch_record()))
-            .or_else(|| self.shares.get(id).map(|served| served.group.next_epoch_record()))
-            .or_else(|| self.streams.get(id).map(|served| served.group.next_epoch_record()));
+
+        let record = (self.consumers.get(id).map(|entry| entry.group.next_epoch_record()))
+            .or_else(|| self.shares.get(id).map(|entry| entry.group.next_epoch_record()))
+            .or_else(|| self.streams.get(id).map(|entry| entry.group.next_epoch_record()));
         self.write(record.into_iter().collect(), cx)?;
         Ok(self.wait_committed(token, cx))
     }

@@ -27,8 +27,9 @@ impl Shard {
     ) -> Result<(Heartbeat, Wait), Refused> {
         let context = self.share_context(&request.group_id, cx.now);
         let (id, change) = match self.shares.get_key_value(request.group_id.as_str()) {
-            Some((id, served)) => (id.clone(), served.group.heartbeat(request, client, &context.view())?),
+            Some((id, entry)) => (id.clone(), entry.group.heartbeat(request, client, &context.view())?),
             None => {
+                // Only a joining member creates a group, and only under an unused id.
                 let id: Arc<str> = request.group_id.as_str().into();
                 if self.is_known(&id) || request.member_epoch != 0 {
                     return Err(self.no_group(&id, SHARE));
@@ -37,7 +38,9 @@ impl Shard {
                 (id, change)
             }
         };
-        let (member, sizes) = (request.member_id.as_str(), RecordSizes::of(&change.records));
+
+        let member = request.member_id.as_str();
+        let sizes = RecordSizes::of(&change.records);
         let beat = self.charged((&id, member, client), sizes, cx.now, |shard| {
             shard.write_change(|shard| &mut shard.shares, &id, change, cx)
         })?;
@@ -58,7 +61,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Makes another change of a share group. The response waits until it is committed.
+    /// Writes a change to a share group other than a heartbeat. The response waits until it is committed.
     pub(in crate::group) fn change_share_group<T>(
         &mut self,
         group_id: &str,
@@ -67,28 +70,30 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) -> Result<(T, Wait), ErrorCode> {
         let context = self.share_context(group_id, cx.now);
-        let served = self.shares.get_key_value(group_id).ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;
-        let (id, change) = (served.0.clone(), change(&served.1.group, &context.view())?);
+        let (id, entry) = self.shares.get_key_value(group_id).ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;
+        let id = id.clone();
+        let change = change(&entry.group, &context.view())?;
+
         let answer = self.write_change(|shard| &mut shard.shares, &id, change, cx)?;
         Ok((answer, self.wait_for_write(self.shares.end_offset(&id), token, cx.now)))
     }
 
     pub(super) fn share_context(&mut self, group_id: &str, now: Now) -> EventContext<Settings> {
-        let seen = self.shares.look(group_id, &self.cluster);
+        let seen = self.shares.snapshot(group_id, &self.cluster);
         EventContext { settings: seen.share_settings(group_id, self.config.share), seen, now }
     }
 }
 
-/// What administrators ask.
+/// Read-only queries.
 impl Shard {
     /// The group for ShareGroupDescribe. `None` if no share group has this id.
     pub(in crate::group) fn describe_share(&self, group_id: &str) -> Option<DescribedGroup> {
-        Some(self.shares.get(group_id)?.group.describe(&self.cluster.look().metadata.topics))
+        Some(self.shares.get(group_id)?.group.describe(&self.cluster.snapshot().metadata.topics))
     }
 
-    /// The partitions that a share group reads. None if no share group has this id.
+    /// The partitions that a share group reads. Empty if no share group has this id.
     pub(in crate::group) fn share_partitions(&self, group_id: &str) -> Partitions {
-        let group = self.shares.get(group_id).map(|served| &served.group);
+        let group = self.shares.get(group_id).map(|entry| &entry.group);
         group.map(|group| group.states().initialized().clone()).unwrap_or_default()
     }
 }

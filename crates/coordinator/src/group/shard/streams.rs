@@ -1,6 +1,6 @@
 //! Streams groups: the shard writes the records that their state machine returns, and then applies them.
 //!
-//! A classic group without members becomes a streams group when the first member of the newer protocol joins. It keeps its offsets.
+//! An empty classic group becomes a streams group when the first streams member joins. It keeps its offsets.
 
 use std::sync::Arc;
 
@@ -28,11 +28,12 @@ impl Shard {
         token: Token,
         cx: &mut Cx<'_>,
     ) -> Result<(Heartbeat, Wait), Refused> {
-        let seen = self.streams.look(&request.group_id, &self.cluster);
+        let seen = self.streams.snapshot(&request.group_id, &self.cluster);
         let settings = seen.streams_settings(&request.group_id, self.config.streams);
         let context = EventContext { seen, settings, now: cx.now };
+
         let (id, change) = match self.streams.get_key_value(request.group_id.as_str()) {
-            Some((id, served)) => (id.clone(), served.group.heartbeat(request, client, &context.view())?),
+            Some((id, entry)) => (id.clone(), entry.group.heartbeat(request, client, &context.view())?),
             None => {
                 let id: Arc<str> = request.group_id.as_str().into();
                 let classic = self.groups.get(&id);
@@ -40,19 +41,24 @@ impl Shard {
                 if self.is_modern(&id) || is_in_use || request.member_epoch != 0 {
                     return Err(self.no_group(&id, STREAMS));
                 }
+
                 let mut change = StreamsGroup::new(id.clone()).heartbeat(request, client, &context.view())?;
                 if classic.is_some() {
+                    // The same batch deletes the empty classic group.
                     let key = GroupMetadataKey { group: id.to_string() };
                     change.records.insert(0, OffsetsRecord::Group(key, None));
                 }
                 (id, change)
             }
         };
+
+        // Write nothing yet if the caller wants to create the missing internal topics first.
         if if_missing == IfMissing::Wait && !change.answer.missing.is_empty() {
             return Ok((change.answer, Wait::No));
         }
-        let (sender, sizes) = ((&*id, request.member_id.as_str(), client), RecordSizes::of(&change.records));
-        let sizes = sizes.with_task_offsets(request);
+
+        let sender = (&*id, request.member_id.as_str(), client);
+        let sizes = RecordSizes::of(&change.records).with_task_offsets(request);
         let beat = self.charged(sender, sizes, cx.now, |shard| {
             shard.write_change(|shard| &mut shard.streams, &id, change, cx)
         })?;

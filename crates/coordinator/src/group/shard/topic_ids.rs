@@ -1,7 +1,8 @@
-//! Writes offsets again whose records lack the id of their topic. With the id, every later coordinator can tell them from
-//! the offsets of another topic with that name, even if it has seen neither the deletion nor the creation.
+//! Rewrites the offsets whose records have no topic id. With the id, any later coordinator can tell them
+//! apart from offsets of a recreated topic with the same name, even if it saw neither the deletion nor the
+//! creation.
 //!
-//! Invariant: such a write changes nothing that a client can see, neither now nor after a load.
+//! Invariant: a rewrite changes nothing that a client can see, either now or after a load.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,14 +15,14 @@ use super::{Cx, Shard};
 /// The largest number of offsets in one batch.
 const OFFSETS_PER_BATCH: usize = 500;
 
-/// By group: the partitions whose offsets have the id of their topic only in memory.
+/// The partitions of each group whose offsets have a topic id in memory, but not in their records.
 pub(super) type WithoutId = BTreeMap<Arc<str>, Vec<(Arc<str>, i32)>>;
 
 impl Shard {
-    /// Writes the offsets in `without_id`. After an error, the rest stays there.
+    /// Rewrites the offsets in `without_id`. After an error, the remaining ones stay there for a retry.
     pub(super) fn write_topic_ids(&mut self, cx: &Cx<'_>) -> Result<(), ErrorCode> {
         while let Some((group, mut partitions)) = self.without_id.pop_first() {
-            if let Err(error) = self.write_again(&group, &mut partitions, cx) {
+            if let Err(error) = self.rewrite_offsets(&group, &mut partitions, cx) {
                 self.without_id.insert(group, partitions);
                 return Err(error);
             }
@@ -29,28 +30,32 @@ impl Shard {
         Ok(())
     }
 
-    fn write_again(
+    fn rewrite_offsets(
         &mut self,
         group: &str,
         partitions: &mut Vec<(Arc<str>, i32)>,
         cx: &Cx<'_>,
     ) -> Result<(), ErrorCode> {
-        let (version, mut most) = (self.cluster.rules.offset_version(), OFFSETS_PER_BATCH);
-        // The later record wins. So a new record would undo what an open transaction has committed.
+        // The later record wins, so a rewrite would override the offset of an open transaction.
         partitions.retain(|(topic, partition)| !self.offsets.has_pending(group, topic, *partition));
+
+        let version = self.cluster.rules.offset_version();
+        let mut batch_size = OFFSETS_PER_BATCH;
         while !partitions.is_empty() {
-            let first = partitions.len().saturating_sub(most);
+            let first = partitions.len().saturating_sub(batch_size);
             let mut entries = Vec::new();
             for (topic, partition) in &partitions[first..] {
                 if let Some(offset) = self.offsets.get(group, topic, *partition) {
                     records::offset((group, topic, *partition), offset, version, &mut entries)?;
                 }
             }
-            match (!entries.is_empty()).then(|| self.append(&entries, cx)) {
-                Some(Err(ErrorCode::MESSAGE_TOO_LARGE)) if most > 1 => most /= 2,
-                // An offset that fits in no batch keeps its old record.
-                None | Some(Ok(_) | Err(ErrorCode::MESSAGE_TOO_LARGE)) => partitions.truncate(first),
-                Some(Err(error)) => return Err(error),
+
+            let appended = if entries.is_empty() { Ok(()) } else { self.append(&entries, cx).map(drop) };
+            match appended {
+                Err(ErrorCode::MESSAGE_TOO_LARGE) if batch_size > 1 => batch_size /= 2,
+                // An offset that is too large for any batch keeps its old record.
+                Ok(()) | Err(ErrorCode::MESSAGE_TOO_LARGE) => partitions.truncate(first),
+                Err(error) => return Err(error),
             }
         }
         Ok(())

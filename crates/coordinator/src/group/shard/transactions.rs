@@ -1,5 +1,5 @@
-//! Offsets that belong to transactions (KIP-98). They are written like others ([`Shard::commit`]), and
-//! become visible when the transaction coordinator's marker is committed.
+//! Transactional offsets (KIP-98). They are written like other offsets ([`Shard::commit`]), and become
+//! visible when the transaction's marker is committed.
 
 use protocol::ErrorCode;
 
@@ -7,9 +7,9 @@ use super::{Cx, Shard, Wait};
 use crate::runtime::marker::TransactionMarker;
 use crate::runtime::{Token, TransactionalBatch};
 
-/// A transaction whose marker is written, but not committed.
+/// A transaction marker that is written but not committed yet.
 #[derive(Debug)]
-pub(super) struct Ending {
+pub(super) struct PendingMarker {
     /// The high watermark that commits the marker.
     end_offset: i64,
     producer_id: i64,
@@ -17,7 +17,8 @@ pub(super) struct Ending {
 }
 
 impl Shard {
-    /// Writes the marker of a transaction. Until it is committed, stable fetches still wait for the transaction.
+    /// Writes the marker of a transaction. Until it is committed, stable fetches still treat the transaction
+    /// as open.
     pub(in crate::group) fn end_transaction(
         &mut self,
         marker: TransactionMarker,
@@ -26,17 +27,26 @@ impl Shard {
     ) -> Result<Wait, ErrorCode> {
         let appended = self.append_transactional(TransactionalBatch::Marker(marker), cx)?;
         let TransactionMarker { producer_id, is_commit, .. } = marker;
-        self.ending.push_back(Ending { end_offset: appended.end_offset, producer_id, is_commit });
+        self.pending_markers.push_back(PendingMarker {
+            end_offset: appended.end_offset,
+            producer_id,
+            is_commit,
+        });
         Ok(self.wait_committed(token, cx))
     }
 
     /// Applies the markers that are committed.
-    pub(super) fn end_transactions(&mut self) {
+    pub(super) fn apply_committed_markers(&mut self) {
         let high_watermark = self.high_watermark;
-        while let Some(ending) = self.ending.pop_front_if(|ending| ending.end_offset <= high_watermark) {
-            let Ending { end_offset, producer_id, is_commit } = ending;
+        while let Some(marker) =
+            self.pending_markers.pop_front_if(|marker| marker.end_offset <= high_watermark)
+        {
+            let PendingMarker { end_offset, producer_id, is_commit } = marker;
+
+            // An offset that a later commit has replaced is still what readers see until that commit is below
+            // the high watermark.
             for replaced in self.offsets.end_transaction(producer_id, is_commit, end_offset) {
-                self.uncommitted.put_before(replaced);
+                self.uncommitted.insert_earlier_write(replaced);
             }
         }
     }

@@ -9,7 +9,7 @@ use super::super::classic::{CONSUMER_PROTOCOL_TYPE, State};
 use super::super::subscription;
 use super::{CLASSIC, CONSUMER, SHARE, STREAMS, Shard, ShareGroup, StreamsGroup};
 
-/// The number of groups, by their kind and the name of their state. No number is 0.
+/// The number of groups by type and state name. Zero counts are omitted.
 pub type GroupCounts = BTreeMap<(&'static str, &'static str), u64>;
 
 /// One group in the response to ListGroups.
@@ -51,7 +51,7 @@ pub struct DescribedMember {
     pub client_host: Arc<str>,
     /// The member's metadata for the selected protocol. Empty unless the group is Stable.
     pub metadata: Bytes,
-    /// The leader's assignment for this member. Empty unless the group is Stable.
+    /// The leader's latest assignment for this member.
     pub assignment: Bytes,
 }
 
@@ -64,6 +64,7 @@ impl Shard {
             state: group.state().name(),
             group_type: CLASSIC,
         });
+
         let newer = |id: &Arc<str>, kind: &'static str, state| ListedGroup {
             group_id: id.clone(),
             protocol_type: kind.into(),
@@ -71,9 +72,10 @@ impl Shard {
             group_type: kind,
         };
         let consumers = self.consumers.iter();
-        let consumers = consumers.map(|(id, served)| newer(id, CONSUMER, served.group.state().name()));
-        let shares = self.shares.iter().map(|(id, served)| newer(id, SHARE, served.group.state()));
-        let streams = self.streams.iter().map(|(id, served)| newer(id, STREAMS, served.group.state()));
+        let consumers = consumers.map(|(id, entry)| newer(id, CONSUMER, entry.group.state().name()));
+        let shares = self.shares.iter().map(|(id, entry)| newer(id, SHARE, entry.group.state()));
+        let streams = self.streams.iter().map(|(id, entry)| newer(id, STREAMS, entry.group.state()));
+
         classic.chain(consumers).chain(shares).chain(streams).collect()
     }
 
@@ -85,6 +87,7 @@ impl Shard {
             (SHARE, self.shares.counts(ShareGroup::state)),
             (STREAMS, self.streams.counts(StreamsGroup::state)),
         ];
+
         for (kind, states) in kinds {
             for (state, count) in states.into_iter().filter(|(_, count)| *count > 0) {
                 *counts.entry((kind, state)).or_default() += count;
@@ -104,6 +107,7 @@ impl Shard {
             metadata: if stable { member.metadata(group.protocol.as_ref()) } else { Bytes::new() },
             assignment: member.assignment.clone(),
         };
+
         Some(DescribedGroup {
             state: group.state().name(),
             protocol_type: group.protocol_type.clone().unwrap_or_default(),
@@ -112,7 +116,7 @@ impl Shard {
         })
     }
 
-    /// The kind of a group. `None` if no group has this id.
+    /// The type of a group. `None` if no group has this id.
     pub(crate) fn kind_of(&self, group_id: &str) -> Option<&'static str> {
         let kinds = [
             (CLASSIC, self.groups.contains_key(group_id)),
@@ -125,11 +129,12 @@ impl Shard {
 
     /// The topics that the members of a classic group or a consumer group subscribe to, also during a rebalance.
     pub(crate) fn subscribed_topics(&self, group_id: &str) -> Vec<String> {
-        if let Some(served) = self.consumers.get(group_id) {
+        if let Some(entry) = self.consumers.get(group_id) {
             let metadata = self.cluster.topics.metadata();
             let names = metadata.topics.iter().map(|topic| topic.name.as_str());
-            return names.filter(|name| served.group.is_subscribed_to(name)).map(str::to_owned).collect();
+            return names.filter(|name| entry.group.is_subscribed_to(name)).map(str::to_owned).collect();
         }
+
         let group = self.groups.get(group_id);
         let group = group.filter(|group| group.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL_TYPE));
         let members = group.into_iter().flat_map(|group| group.members.values());
@@ -142,7 +147,7 @@ impl Shard {
         self.groups.contains_key(group_id) || self.is_modern(group_id)
     }
 
-    /// Whether a group of a newer protocol has this id.
+    /// Whether a consumer, share or streams group has this id.
     pub(in crate::group) fn is_modern(&self, group_id: &str) -> bool {
         self.consumers.contains_key(group_id)
             || self.shares.contains_key(group_id)

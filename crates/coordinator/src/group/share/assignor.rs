@@ -1,11 +1,12 @@
 //! The `simple` assignor of share groups: it decides which members read which partitions.
 //!
-//! It follows the rules of KIP-932. Nobody has to give up a partition before another member gets it, so it does not matter that
-//! Apache Kafka may choose other members.
+//! It follows the rules of KIP-932. Apache Kafka may choose other members for a partition, which is harmless
+//! because share groups have no revocation.
 //!
 //! Invariants, for members that subscribe to at least one assignable partition:
-//! - Within a pool of partitions, each has the same number of members, and the members' counts differ by at most one. If
-//!   all members have the same subscription there is one pool, and otherwise one for each topic.
+//! - Partitions are balanced in pools: a single pool if all members have the same subscription, or else one
+//!   per topic. Within a pool, every partition has the same number of members, and the members' partition
+//!   counts differ by at most one.
 //! - A member keeps its partitions as far as this balance allows.
 //! - Every member has a partition. No member has a partition of a topic that it does not subscribe to.
 
@@ -21,7 +22,7 @@ pub(super) struct Candidate<'a> {
     pub(super) id: &'a str,
     /// The subscribed topics that exist.
     pub(super) topics: BTreeSet<Uuid>,
-    /// The partitions of the last assignment.
+    /// The member's previous target assignment.
     pub(super) before: Option<&'a Partitions>,
 }
 
@@ -30,6 +31,8 @@ pub(super) fn assign(members: &[Candidate<'_>], assignable: &Partitions) -> Vec<
     let is_homogeneous = members.windows(2).all(|pair| pair[0].topics == pair[1].topics);
     let is_subscribed = |topic: &Uuid| members.iter().any(|member| member.topics.contains(topic));
     let topics: Vec<Uuid> = assignable.topics().map(|(topic, _)| topic).filter(is_subscribed).collect();
+
+    // Balance each pool on its own. Within a pool, partitions are identified by their index.
     let mut assigned = vec![Partitions::default(); members.len()];
     for topics in topics.chunk_by(|_, _| is_homogeneous) {
         let in_pool = |partitions: &Partitions| -> Vec<(Uuid, i32)> {
@@ -41,6 +44,7 @@ pub(super) fn assign(members: &[Candidate<'_>], assignable: &Partitions) -> Vec<
             let before = members[at].before.map(in_pool).unwrap_or_default();
             before.iter().filter_map(|partition| pool.binary_search(partition).ok()).collect()
         });
+
         for (at, own) in subscribers.zip(balance(pool.len(), before.collect())) {
             assigned[at].extend(own.into_iter().map(|partition| pool[partition]));
         }
@@ -48,12 +52,19 @@ pub(super) fn assign(members: &[Candidate<'_>], assignable: &Partitions) -> Vec<
     assigned
 }
 
-/// Distributes the partitions `0..count`. `before` has the previous partitions of each member, and is not empty.
+/// Distributes the partitions `0..count`. `before` has each member's previous partitions, and must have at
+/// least one member.
 fn balance(count: usize, mut before: Vec<Vec<usize>>) -> Vec<Vec<usize>> {
     let members = before.len();
+
+    // Each partition gets enough members that every member has at least one partition.
     let sharing = members.div_ceil(count.max(1));
     // Each member gets `quota` partitions, and `extras` members get one more.
-    let (quota, extras) = (sharing * count / members, sharing * count % members);
+    let quota = sharing * count / members;
+    let extras = sharing * count % members;
+
+    // Members first keep their previous partitions up to the quota, and then up to one more while extras
+    // remain.
     let mut vacancies = vec![sharing; count];
     let mut assigned = vec![Vec::new(); members];
     for (limit, mut budget) in [(quota, usize::MAX), (quota + 1, extras)] {
@@ -70,11 +81,15 @@ fn balance(count: usize, mut before: Vec<Vec<usize>>) -> Vec<Vec<usize>> {
             }
         }
     }
+
+    // Fill up the members that are below the quota.
     let mut vacant = (0..count).flat_map(|partition| std::iter::repeat_n(partition, vacancies[partition]));
-    // If partitions are shared, the quota is 1. So no member gets a partition twice here.
+    // If partitions are shared, the quota is 1, so no member gets the same partition twice here.
     for own in &mut assigned {
         own.extend(vacant.by_ref().take(quota.saturating_sub(own.len())));
     }
+
+    // Hand out what is left as extras.
     for partition in vacant {
         if let Some(own) = assigned.iter_mut().find(|own| own.len() == quota && !own.contains(&partition)) {
             own.push(partition);
@@ -95,7 +110,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_assignment_becomes_balanced_and_then_stays(
+        fn balancing_is_even_and_idempotent(
             count in 1_usize..12,
             before in prop::collection::vec(prop::collection::btree_set(0_usize..12, 0..5), 1..30),
         ) {
@@ -111,7 +126,7 @@ mod tests {
         }
 
         #[test]
-        fn everybody_reads_and_everything_is_read(
+        fn every_subscriber_gets_a_partition_and_every_subscribed_partition_is_assigned(
             sizes in prop::collection::vec(0_i32..6, 1..4),
             subscriptions in prop::collection::vec(prop::collection::btree_set(0_u8..4, 0..4), 0..8),
         ) {
@@ -151,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn members_with_the_same_topics_get_equal_parts() {
+    fn members_with_the_same_topics_get_equal_partition_counts() {
         let assignable: Partitions = (0..12).map(|partition| (topic(0), partition)).collect();
         let ids = ["a", "b", "c", "d"];
         let members = ids.map(|id| Candidate { id, topics: BTreeSet::from([topic(0)]), before: None });

@@ -1,6 +1,6 @@
 //! ShareGroupHeartbeat: a member joins, stays or leaves.
 //!
-//! Invariant: most heartbeats change nothing, and only extend the session.
+//! Most heartbeats change nothing, and only extend the session.
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
@@ -17,7 +17,7 @@ use crate::group::ClientContext;
 use crate::group::consumer::hash_of_topics;
 use crate::group::modern::{Alarm, LEAVE_EPOCH, MemberTimer, Refused, When};
 
-/// If the share coordinator has not answered in this time, it is asked again.
+/// How long to wait for the share coordinator before asking it again.
 const INITIALIZE_RETRY_MS: i64 = 10_000;
 
 /// The response to a heartbeat, and what the share coordinator must do because of it.
@@ -25,15 +25,16 @@ const INITIALIZE_RETRY_MS: i64 = 10_000;
 pub struct Heartbeat {
     /// The response.
     pub response: ShareGroupHeartbeatResponse,
-    /// The partitions for which the share coordinator must begin to keep a state.
+    /// The partitions whose state the share coordinator must initialize.
     pub initialize: Partitions,
-    /// Those of them that start at offset 0, because `share.auto.offset.reset` would skip their first records.
+    /// Those of them that were added to a known topic. They start at offset 0, because
+    /// `share.auto.offset.reset` could skip their first records.
     pub added: Partitions,
-    /// The epoch of the group, which is the epoch of the new states.
+    /// The group epoch, which becomes the state epoch of the initialized partitions.
     pub epoch: i32,
 }
 
-/// What a look at the topics of the group has found.
+/// The result of checking the group's topics.
 struct TopicCheck {
     epoch: i32,
     soft: SoftState,
@@ -44,8 +45,8 @@ struct TopicCheck {
 }
 
 impl ShareGroup {
-    /// A heartbeat. The request has the form that its epoch asks for. If the group
-    /// does not exist yet, `self` is a new one, and the request has the epoch 0.
+    /// Handles a heartbeat that the caller has validated. If the group does not exist yet, `self` is a new
+    /// group and the member epoch is 0.
     pub(crate) fn heartbeat(
         &self,
         request: &ShareGroupHeartbeatRequest,
@@ -54,44 +55,64 @@ impl ShareGroup {
     ) -> Result<Change<Heartbeat>, Refused> {
         let id: &str = &request.member_id;
         let response = ShareGroupHeartbeatResponse::default().with_member_id(Some(request.member_id.clone()));
+
         if request.member_epoch == LEAVE_EPOCH {
             let member = self.known(id)?;
             let response = response.with_member_epoch(LEAVE_EPOCH);
-            let (initialize, added) = Default::default();
-            let beat = Heartbeat { response, initialize, added, epoch: self.epoch };
+            let beat = Heartbeat {
+                response,
+                initialize: Partitions::default(),
+                added: Partitions::default(),
+                epoch: self.epoch,
+            };
             return Ok(self.without((id, member), view, beat));
         }
+
+        // Find or create the member. An epoch of 0 means that it is joining.
         self.check_capacity(id, view)?;
         let new = Member::default();
         let member = match request.member_epoch {
             0 => self.members.get(id).unwrap_or(&new),
             epoch => self.known(id).and_then(|member| member.check_epoch(epoch).map(|()| member))?,
         };
-        let metadata = told(&member.metadata, request, client);
+
+        let metadata = updated_metadata(&member.metadata, request, client);
         let mut records = Vec::new();
         if let Cow::Owned(metadata) = &metadata {
             records.push(self.member_record(id, Some(metadata)));
         }
-        let TopicCheck { epoch, mut soft, record, missing } = self.look(member, &metadata, view);
+
+        // Bump the group epoch if the subscriptions or the topics have changed.
+        let TopicCheck { epoch, mut soft, record, missing } = self.check_topics(member, &metadata, view);
         records.extend(record);
+
+        // Compute a new target assignment if the current one is out of date and the assignment interval has
+        // passed.
         let assigns = epoch > self.assignment_epoch
             && view.may_assign(soft.assigned_ms, view.settings.assignment_interval_ms);
-        soft.assigned_ms = assigns.then_some(view.now.ticks_ms).or(soft.assigned_ms);
         let target = if assigns {
+            soft.assigned_ms = Some(view.now.ticks_ms);
             Cow::Owned(self.assign(epoch, (id, &metadata), view, &mut records))
         } else {
             Cow::Borrowed(self.targets.get(id).unwrap_or(&member.assigned))
         };
+
+        // The member takes its target at once, since there is nothing to revoke.
         let reached = if assigns { epoch } else { self.assignment_epoch };
-        // The target may be older than the subscription, because assignments have a minimum interval.
+        // Filter the target by the subscription, which may be newer because of the assignment interval.
         let is_current = reached == member.epoch && metadata.topics == member.metadata.topics;
         let assigned = if is_current { &member.assigned } else { &metadata.subscribed(&target, view) };
         if reached != member.epoch || *assigned != member.assigned {
             records.push(self.current_record(id, (reached, member.epoch), assigned));
         }
+
+        // Record the intent to initialize new partitions before the share coordinator is asked.
         if !missing.is_empty() {
             records.push(self.states_record(&self.states.begin(&missing, view), view));
         }
+
+        // Send the assignment only if it has changed, the member is joining, or the request has a
+        // subscription.
         let sends_assignment = request.member_epoch == 0
             || request.subscribed_topic_names.is_some()
             || *assigned != member.assigned;
@@ -99,6 +120,7 @@ impl ShareGroup {
             .with_member_epoch(reached)
             .with_heartbeat_interval_ms(view.settings.heartbeat_interval_ms)
             .with_assignment(sends_assignment.then(|| assignment(assigned)));
+
         let added = self.states.added(&missing);
         let when = When::In(view.settings.session_timeout_ms);
         let alarms = vec![Alarm { member: id.into(), timer: MemberTimer::Session, when }];
@@ -110,36 +132,39 @@ impl ShareGroup {
         })
     }
 
-    /// Looks at the topics, if there may be news. The epoch rises when members subscribe to other topics, when the
-    /// topics themselves change, and when there are partitions that the members do not have yet.
-    fn look(&self, member: &Member, metadata: &MemberMetadata, view: &View<'_>) -> TopicCheck {
-        let mut looked =
+    /// Checks the group's topics if they may have changed. The group epoch is bumped when the subscriptions
+    /// or the topic metadata change, or when initialized partitions are still unassigned.
+    fn check_topics(&self, member: &Member, metadata: &MemberMetadata, view: &View<'_>) -> TopicCheck {
+        let mut check =
             TopicCheck { epoch: self.epoch, soft: self.soft, record: None, missing: Partitions::default() };
         let has_changed = member.metadata.topics != metadata.topics;
-        let asks_again =
+        let is_retry_due =
             self.soft.asked_ms.is_some_and(|at| view.now.ticks_ms.saturating_sub(at) >= INITIALIZE_RETRY_MS);
-        if !has_changed && self.has_current_hash(view) && !asks_again {
-            return looked;
+        if !has_changed && self.has_current_hash(view) && !is_retry_due {
+            return check;
         }
-        looked.soft.checked_at = Some(view.metadata.provenance.last_offset);
+
+        check.soft.checked_at = Some(view.metadata.provenance.last_offset);
         let topics: BTreeSet<&str> =
             self.topics_without(member).chain(metadata.topics.iter().map(|topic| &**topic)).collect();
-        let is_waiting = self.soft.asked_ms.is_some() && !asks_again;
-        looked.missing = self.states.missing(&topics, is_waiting, view);
-        if !looked.missing.is_empty() {
-            looked.soft.asked_ms = Some(view.now.ticks_ms);
+        let is_waiting = self.soft.asked_ms.is_some() && !is_retry_due;
+        check.missing = self.states.missing(&topics, is_waiting, view);
+        if !check.missing.is_empty() {
+            check.soft.asked_ms = Some(view.now.ticks_ms);
         }
+
         let hash = hash_of_topics(topics.iter().copied(), view.metadata);
         // An assignment that is already due will include the new partitions.
-        let needs_assignment = || self.assignment_epoch >= self.epoch && self.lacks_partitions(&topics, view);
+        let needs_assignment =
+            || self.assignment_epoch >= self.epoch && self.is_assignment_stale(&topics, view);
         if has_changed || hash != self.metadata_hash || needs_assignment() {
-            looked.epoch += 1;
-            looked.record = Some(self.epoch_record(looked.epoch, hash));
+            check.epoch += 1;
+            check.record = Some(self.epoch_record(check.epoch, hash));
         }
-        looked
+        check
     }
 
-    /// Whether no topic of the group has changed since the last look.
+    /// Whether none of the group's topics has changed since the last check.
     fn has_current_hash(&self, view: &View<'_>) -> bool {
         self.soft.checked_at.is_some_and(|at| at >= view.topics_changed)
     }
@@ -152,16 +177,17 @@ impl ShareGroup {
         kept.map(|(topic, _)| &**topic)
     }
 
-    /// Whether nobody reads a partition that somebody could read, or somebody reads one that is gone.
-    fn lacks_partitions(&self, topics: &BTreeSet<&str>, view: &View<'_>) -> bool {
+    /// Whether the assigned partitions differ from the initialized partitions of the subscribed topics.
+    fn is_assignment_stale(&self, topics: &BTreeSet<&str>, view: &View<'_>) -> bool {
         let ids = topics.iter().filter_map(|name| Some(view.metadata.topics.by_name(name)?.id));
         let ids: BTreeSet<_> = ids.collect();
         let readable = self.states.initialized().iter().filter(|(topic, _)| ids.contains(topic));
-        let given: Partitions = self.targets.values().flat_map(Partitions::iter).collect();
-        readable.collect::<Partitions>() != given
+        let assigned: Partitions = self.targets.values().flat_map(Partitions::iter).collect();
+        readable.collect::<Partitions>() != assigned
     }
 
-    /// Assigns the partitions anew. Adds the records of what changes, and returns the partitions of the sender.
+    /// Computes the target assignment, adds records for the targets that change, and returns the sender's
+    /// target.
     fn assign(
         &self,
         epoch: i32,
@@ -178,6 +204,7 @@ impl ShareGroup {
         });
         let candidates: Vec<_> = candidates.collect();
         let assigned = assignor::assign(&candidates, self.states.initialized());
+
         let mut all: HashMap<&str, Partitions> = HashMap::with_capacity(assigned.len());
         for (candidate, partitions) in candidates.iter().zip(assigned) {
             if candidate.before != Some(&partitions) {
@@ -202,9 +229,11 @@ impl ShareGroup {
         self.members.get(member_id).ok_or_else(|| Refused::unknown_member(member_id, &self.id))
     }
 
-    /// The group without a member. The others get its partitions with their next heartbeats.
+    /// Removes a member. The others get its partitions with their next heartbeats.
     fn without<T>(&self, (member_id, member): (&str, &Member), view: &View<'_>, answer: T) -> Change<T> {
         let mut records = self.removal(member_id).to_vec();
+
+        // Recompute the hash of the subscribed topics, unless the removal cannot have changed it.
         let stays =
             |topic: &Arc<str>| view.metadata.topics.by_name(topic).is_none() || self.topics.is_shared(topic);
         let hash = if self.has_current_hash(view) && member.metadata.topics.iter().all(stays) {
@@ -213,24 +242,26 @@ impl ShareGroup {
             hash_of_topics(self.topics_without(member), view.metadata)
         };
         records.push(self.epoch_record(self.epoch + 1, hash));
+
         let mut soft = self.soft;
         if self.members.len() == 1 {
             // An empty group has nothing left to assign, and its next member need not wait for the assignment interval.
             records.push(self.assignment_record(self.epoch + 1));
             soft.assigned_ms = None;
         }
+
         let alarms = vec![Alarm { member: member_id.into(), timer: MemberTimer::Session, when: When::Never }];
         Change { records, alarms, soft, answer }
     }
 
-    /// A member has been silent for too long. `None` if it has gone already.
+    /// Removes a member whose session has expired. `None` if it has already left.
     pub(crate) fn expired(&self, member_id: &str, view: &View<'_>) -> Option<Change<()>> {
         self.members.get(member_id).map(|member| self.without((member_id, member), view, ()))
     }
 }
 
 impl MemberMetadata {
-    /// Those of the partitions whose topics the member subscribes to.
+    /// Filters `partitions` down to the topics that the member subscribes to.
     fn subscribed(&self, partitions: &Partitions, view: &View<'_>) -> Partitions {
         let topics = &view.metadata.topics;
         partitions.split(|id, _| topics.by_id(id).is_some_and(|topic| self.topics.contains(&*topic.name))).0
@@ -238,8 +269,8 @@ impl MemberMetadata {
 }
 
 impl Member {
-    /// Refuses a member that does not have the epoch that the coordinator gave it. A member
-    /// that has not got the last response still has the epoch before.
+    /// Fences a member whose epoch is wrong. The previous epoch is accepted, because the member may have
+    /// missed the last response.
     fn check_epoch(&self, epoch: i32) -> Result<(), Refused> {
         if epoch == self.epoch || epoch == self.previous_epoch {
             return Ok(());
@@ -248,8 +279,9 @@ impl Member {
     }
 }
 
-/// What the group knows of a member after the request. A field that is null keeps its value.
-fn told<'a>(
+/// The member's metadata after the request. A null field keeps its value. The result is borrowed if nothing
+/// has changed.
+fn updated_metadata<'a>(
     known: &'a MemberMetadata,
     request: &ShareGroupHeartbeatRequest,
     client: ClientContext<'_>,

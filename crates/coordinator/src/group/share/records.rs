@@ -1,5 +1,5 @@
-//! The records that a share group writes. Kafka loads tombstones only in this order:
-//! first the partitions of a member, then the member, and the group last.
+//! The records that a share group writes. Kafka can load tombstones only in this order: a member's
+//! assignments, then the member, and the group last.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use protocol::internal_topics::offsets::{
 
 use super::{MemberMetadata, Partitions, ShareGroup, StatePartitions, View};
 
-/// The only state that a member of a share group has: it has all partitions of its epoch.
+/// The only member state in a share group, since there is no reconciliation.
 const STABLE: i8 = 0;
 
 impl MemberMetadata {
@@ -37,7 +37,7 @@ impl MemberMetadata {
 }
 
 impl ShareGroup {
-    /// A new epoch of the group, with the hash of its topics.
+    /// The record for a group epoch, with the hash of the subscribed topics.
     pub(super) fn epoch_record(&self, epoch: i32, metadata_hash: i64) -> OffsetsRecord {
         let value = ShareGroupMetadataValue { epoch, metadata_hash };
         OffsetsRecord::ShareGroup(ShareGroupMetadataKey { group_id: self.id.to_string() }, Some(value))
@@ -48,7 +48,7 @@ impl ShareGroup {
         self.epoch_record(self.epoch, self.metadata_hash)
     }
 
-    /// The partitions are assigned for this epoch.
+    /// The record for the epoch of the target assignment.
     pub(super) fn assignment_record(&self, assignment_epoch: i32) -> OffsetsRecord {
         let key = ShareGroupTargetAssignmentMetadataKey { group_id: self.id.to_string() };
         OffsetsRecord::ShareGroupTarget(
@@ -58,30 +58,32 @@ impl ShareGroup {
     }
 
     pub(super) fn member_record(&self, member_id: &str, metadata: Option<&MemberMetadata>) -> OffsetsRecord {
-        let (group_id, member_id) = (self.id.to_string(), member_id.to_owned());
-        let key = ShareGroupMemberMetadataKey { group_id, member_id };
+        let key =
+            ShareGroupMemberMetadataKey { group_id: self.id.to_string(), member_id: member_id.to_owned() };
         OffsetsRecord::ShareGroupMember(key, metadata.map(MemberMetadata::to_record))
     }
 
     pub(super) fn target_record(&self, member_id: &str, partitions: Option<&Partitions>) -> OffsetsRecord {
-        let (group_id, member_id) = (self.id.to_string(), member_id.to_owned());
-        let key = ShareGroupTargetAssignmentMemberKey { group_id, member_id };
+        let key = ShareGroupTargetAssignmentMemberKey {
+            group_id: self.id.to_string(),
+            member_id: member_id.to_owned(),
+        };
         let value = partitions.map(|partitions| ShareGroupTargetAssignmentMemberValue {
             topic_partitions: partitions.to_record(),
         });
         OffsetsRecord::ShareGroupTargetMember(key, value)
     }
 
-    /// A member has reached an epoch. `epochs` has the new and the old one.
+    /// The record for a member's current assignment.
     pub(super) fn current_record(
         &self,
         member_id: &str,
-        epochs: (i32, i32),
+        (member_epoch, previous_member_epoch): (i32, i32),
         assigned: &Partitions,
     ) -> OffsetsRecord {
         let value = ShareGroupCurrentMemberAssignmentValue {
-            member_epoch: epochs.0,
-            previous_member_epoch: epochs.1,
+            member_epoch,
+            previous_member_epoch,
             state: STABLE,
             assigned_partitions: assigned.to_record(),
         };
@@ -89,8 +91,10 @@ impl ShareGroup {
     }
 
     fn current_key(&self, member_id: &str) -> ShareGroupCurrentMemberAssignmentKey {
-        let (group_id, member_id) = (self.id.to_string(), member_id.to_owned());
-        ShareGroupCurrentMemberAssignmentKey { group_id, member_id }
+        ShareGroupCurrentMemberAssignmentKey {
+            group_id: self.id.to_string(),
+            member_id: member_id.to_owned(),
+        }
     }
 
     pub(super) fn states_record(&self, states: &StatePartitions, view: &View<'_>) -> OffsetsRecord {

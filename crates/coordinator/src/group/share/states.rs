@@ -12,12 +12,12 @@ use uuid::Uuid;
 
 use super::{Change, Partitions, ShareGroup, SoftState, View};
 
-/// The partitions of a group, by the condition of their state.
+/// A group's partitions, by the status of their share state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StatePartitions {
-    /// The share coordinator was asked to begin.
+    /// The share coordinator was asked to initialize these.
     initializing: Partitions,
-    /// There is a state, so members may read.
+    /// These have a state, so they can be assigned.
     initialized: Partitions,
     /// The share coordinator was asked to delete the states of these topics.
     deleting: BTreeSet<Uuid>,
@@ -28,7 +28,8 @@ impl StatePartitions {
         &self.initialized
     }
 
-    /// The partitions of these topics that have no state. Those in progress belong to them unless `is_waiting`.
+    /// The partitions of these topics that are not initialized. With `is_waiting`, those that are being
+    /// initialized are left out.
     pub(super) fn missing(&self, topics: &BTreeSet<&str>, is_waiting: bool, view: &View<'_>) -> Partitions {
         let topics = topics.iter().filter_map(|name| view.metadata.topics.by_name(name));
         let all = topics.flat_map(|topic| topic.partitions.keys().map(|partition| (topic.id, *partition)));
@@ -50,7 +51,7 @@ impl StatePartitions {
         missing.split(is_added).0
     }
 
-    /// The share coordinator is asked to begin a state for these partitions.
+    /// Marks these partitions as initializing.
     pub(super) fn begin(&self, partitions: &Partitions, view: &View<'_>) -> Self {
         let mut next = self.of_existing_topics(view);
         next.initializing.extend(partitions.iter());
@@ -58,7 +59,7 @@ impl StatePartitions {
         next
     }
 
-    /// Without the topics that were deleted. The share coordinator deletes their states by itself.
+    /// A copy without the deleted topics. The share coordinator deletes their states on its own.
     fn of_existing_topics(&self, view: &View<'_>) -> Self {
         let exists = |topic: Uuid| view.metadata.topics.by_id(topic).is_some();
         Self {
@@ -82,7 +83,7 @@ impl StatePartitions {
     }
 
     pub(super) fn to_record(&self, view: &View<'_>) -> ShareGroupStatePartitionMetadataValue {
-        // This is what Apache Kafka writes if it does not know the topic any more.
+        // Apache Kafka writes this placeholder for a topic that it cannot find.
         let name = |id| view.metadata.topics.by_id(id).map_or("<UNKNOWN>".to_owned(), |t| t.name.to_string());
         let topics = |partitions: &Partitions| {
             let one = |(topic_id, partitions): (Uuid, &BTreeSet<i32>)| TopicPartitionsInfo {
@@ -101,9 +102,9 @@ impl StatePartitions {
     }
 }
 
-/// What the group writes before and after it asks the share coordinator.
+/// The records that the group writes before and after a request to the share coordinator.
 impl ShareGroup {
-    /// The share coordinator keeps a state for these partitions now, or it could not begin.
+    /// Records whether the share coordinator succeeded in initializing these partitions.
     pub(crate) fn initialized(&self, partitions: &Partitions, is_done: bool, view: &View<'_>) -> Change<()> {
         let mut next = self.states.of_existing_topics(view);
         next.initializing =
@@ -112,16 +113,19 @@ impl ShareGroup {
             next.initialized
                 .extend(partitions.iter().filter(|(id, _)| view.metadata.topics.by_id(*id).is_some()));
         }
-        // The next heartbeat assigns the new partitions, or asks again.
+
+        // The next heartbeat assigns the new partitions, or retries the initialization.
         self.with_states(&next, view, ())
     }
 
-    /// The start offsets of partitions will change. The group must have no members. Returns the group epoch.
+    /// Records the intent to alter the start offsets of partitions, and returns the group epoch. The group
+    /// must be empty.
     pub(crate) fn alter_offsets(&self, partitions: &Partitions, view: &View<'_>) -> Change<i32> {
         self.with_states(&self.states.begin(partitions, view), view, self.epoch)
     }
 
-    /// The states of these topics, or of all topics, will be deleted. Returns the partitions that have one.
+    /// Records the intent to delete the state of these topics, or of all topics. Returns the partitions that
+    /// have state.
     pub(crate) fn delete_states(
         &self,
         topics: Option<&BTreeSet<Uuid>>,
@@ -129,21 +133,24 @@ impl ShareGroup {
     ) -> Change<Partitions> {
         let mut next = self.states.of_existing_topics(view);
         let stays = |topic: Uuid, _| topics.is_some_and(|topics| !topics.contains(&topic));
-        let (initialized, mut gone) = next.initialized.split(stays);
+        let (initialized, mut to_delete) = next.initialized.split(stays);
         let (initializing, begun) = next.initializing.split(stays);
-        (next.initialized, next.initializing) = (initialized, initializing);
-        gone.extend(begun.iter());
-        // An earlier deletion was perhaps interrupted.
+        next.initialized = initialized;
+        next.initializing = initializing;
+        to_delete.extend(begun.iter());
+
+        // Include the topics of an earlier deletion that may have been interrupted.
         let interrupted = next.deleting.iter().filter(|topic| !stays(**topic, 0));
         let interrupted = interrupted.filter_map(|topic| view.metadata.topics.by_id(*topic));
-        gone.extend(
+        to_delete.extend(
             interrupted.flat_map(|topic| topic.partitions.keys().map(|partition| (topic.id, *partition))),
         );
-        next.deleting.extend(gone.topics().map(|(topic, _)| topic));
-        self.with_states(&next, view, gone)
+
+        next.deleting.extend(to_delete.topics().map(|(topic, _)| topic));
+        self.with_states(&next, view, to_delete)
     }
 
-    /// The states of these topics are deleted.
+    /// Records that the state of these topics has been deleted.
     pub(crate) fn states_deleted(&self, topics: &BTreeSet<Uuid>, view: &View<'_>) -> Change<()> {
         let mut next = self.states.of_existing_topics(view);
         next.deleting.retain(|topic| !topics.contains(topic));
@@ -152,6 +159,8 @@ impl ShareGroup {
 
     fn with_states<T>(&self, next: &StatePartitions, view: &View<'_>, answer: T) -> Change<T> {
         let records = Vec::from_iter((*next != self.states).then(|| self.states_record(next, view)));
+
+        // Make the next heartbeat check the topics again.
         let soft = SoftState { checked_at: None, asked_ms: None, ..self.soft };
         Change { records, alarms: Vec::new(), soft, answer }
     }

@@ -1,4 +1,4 @@
-//! A share group as others see it: ShareGroupDescribe, ListGroups, and who may change its offsets.
+//! Read-only queries of a share group, for ShareGroupDescribe, ListGroups and offset changes.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ impl ShareGroup {
         &self.states
     }
 
-    /// The members of a group that was read from the log. Each has the time of one session to send a heartbeat.
+    /// The timers to start after a load. Each member has one session timeout to send a heartbeat.
     pub(crate) fn loaded(&self, settings: &Settings) -> Vec<Alarm> {
         let when = When::In(settings.session_timeout_ms);
         let session = |member: &Arc<str>| Alarm { member: member.clone(), timer: MemberTimer::Session, when };

@@ -1,8 +1,9 @@
 //! The `sticky` assignor: it decides which member gets which tasks.
 //!
-//! A member keeps its tasks, as long as all members have about the same number. A task with a state goes to a member that has a
-//! copy of the state, if there is one. For the same input, the result is that of Apache Kafka 4.4. So nothing moves when a broker
-//! of Apache Kafka takes over the group. Kafka goes through hash maps and heaps, and so does this code.
+//! A member keeps its tasks as long as the load stays balanced. A stateful task goes to a member with a copy
+//! of its state, if there is one. For the same input, the result equals that of Apache Kafka 4.4, so no task
+//! moves when an Apache Kafka broker takes over the group. This requires reproducing the order of Kafka's
+//! hash maps and heaps.
 //!
 //! Invariants: every task gets one active member. A process has each task at most once.
 
@@ -26,7 +27,8 @@ use super::{Role, TaskId, Tasks};
 pub(super) struct Candidate<'a> {
     pub(super) id: &'a str,
     pub(super) process: &'a str,
-    /// The tasks that the member has now. It has no state yet for those that it is still waiting for.
+    /// The member's current tasks. Target tasks that it is still waiting for do not count, because it has no
+    /// state for them.
     pub(super) before: &'a Tasks,
     /// The state that it reports on its disk.
     pub(super) restored: &'a OffsetSums,
@@ -37,7 +39,7 @@ pub(super) struct Candidate<'a> {
 pub(super) struct Work<'a> {
     pub(super) subtopology: &'a Arc<str>,
     pub(super) tasks: i32,
-    /// Whether the tasks have a state, which can have copies.
+    /// Whether the tasks are stateful, and so can have standby replicas.
     pub(super) has_state: bool,
 }
 
@@ -52,7 +54,7 @@ struct Assignment<'a> {
     active_before: HashMap<TaskId, usize>,
     /// The members with a copy of its state: standbys first, and then the most recent state first.
     standby_before: HashMap<TaskId, Vec<usize>>,
-    /// What each member may get of all active tasks, and of all tasks.
+    /// The per-member quotas for active tasks and for all tasks.
     active: Quota,
     total: Quota,
 }
@@ -63,11 +65,14 @@ pub(super) fn assign(members: &mut [Candidate<'_>], work: &[Work<'_>], standby_r
         return Vec::new();
     }
     java::sort(members, java::grown_to(members.len()), |member| java::string_hash(member.id));
+
     let all = |has_state: bool| -> Vec<TaskId> {
         let work = work.iter().filter(|work| work.has_state || !has_state);
         work.flat_map(|work| (0..work.tasks).map(|partition| (work.subtopology.clone(), partition))).collect()
     };
-    let (tasks, stateful) = (all(false), all(true));
+    let tasks = all(false);
+    let stateful = all(true);
+
     let mut assignment = Assignment::new(members, (tasks.len(), stateful.len()), standby_replicas);
     assignment.assign_active(tasks);
     if standby_replicas > 0 {
@@ -80,6 +85,9 @@ impl<'a> Assignment<'a> {
     fn new(members: &'a [Candidate<'a>], (tasks, stateful): (usize, usize), standby_replicas: i32) -> Self {
         let standby = i64::from(standby_replicas) * stateful as i64;
         let (processes, process_of) = load::processes(members);
+
+        // Index the previous owners of each task. A member that reports local state for a task counts as a
+        // standby.
         let mut active_before = HashMap::new();
         let mut standby_before: HashMap<TaskId, Vec<usize>> = HashMap::new();
         for (at, Candidate { before, restored, .. }) in members.iter().enumerate() {
@@ -95,6 +103,7 @@ impl<'a> Assignment<'a> {
                 Reverse((before.of(Role::Standby).contains(task), restored.get(task).copied().unwrap_or(0)))
             });
         }
+
         Self {
             members,
             tasks: vec![Tasks::default(); members.len()],
@@ -109,16 +118,16 @@ impl<'a> Assignment<'a> {
 
     fn give(&mut self, member: usize, task: TaskId, role: Role) {
         let count = self.processes[self.process_of[member]].give(member, &task);
-        self.took(member, task, role, count);
+        self.record_assignment(member, task, role, count);
     }
 
-    /// A member has got a task, and has `count` tasks now.
-    fn took(&mut self, member: usize, task: TaskId, role: Role, count: i64) {
+    /// Records that a member got a task, and now has `count` tasks.
+    fn record_assignment(&mut self, member: usize, task: TaskId, role: Role, count: i64) {
         self.tasks[member].of_mut(role).insert(task);
         if role == Role::Active {
-            self.active.took(count);
+            self.active.update(count);
         }
-        self.total.took(count);
+        self.total.update(count);
     }
 
     fn count(&self, member: usize) -> i64 {
@@ -127,39 +136,55 @@ impl<'a> Assignment<'a> {
 
     fn assign_active(&mut self, mut tasks: Vec<TaskId>) {
         tasks.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
-        // Those who had the task before.
+
+        // First, keep each task on its previous owner, if that is below its quota.
         tasks.retain(|task| {
-            let before = self.active_before.get(task).copied();
-            let before = before.filter(|member| self.count(*member) < self.active.each);
-            before.inspect(|member| self.give(*member, task.clone(), Role::Active)).is_none()
+            let owner = self.active_before.get(task).copied();
+            !self.try_give_active(owner, task)
         });
-        // Those who have its state.
+
+        // Next, prefer a member that has a copy of the task's state.
         tasks.retain(|task| {
-            let before = self.least_loaded_standby(task, false);
-            let before = before.filter(|member| self.count(*member) < self.active.each);
-            before.inspect(|member| self.give(*member, task.clone(), Role::Active)).is_none()
+            let standby = self.least_loaded_standby(task, false);
+            !self.try_give_active(standby, task)
         });
-        // Those who have least.
+
+        // Give the rest to the least loaded processes.
         tasks.sort();
         let mut heap = self.by_load();
         for task in tasks {
             let Some((_, process)) = heap.pop() else { return };
             let (member, count) = self.processes[process].give_to_least(&task);
-            self.took(member, task, Role::Active, count);
+            self.record_assignment(member, task, Role::Active, count);
             heap.push(self.processes[process].load(), process);
         }
     }
 
+    /// Gives an active task to `member`, if there is one and it is below its quota. Returns whether it did.
+    fn try_give_active(&mut self, member: Option<usize>, task: &TaskId) -> bool {
+        let Some(member) = member else { return false };
+        if self.count(member) >= self.active.each {
+            return false;
+        }
+
+        self.give(member, task.clone(), Role::Active);
+        true
+    }
+
     fn assign_standby(&mut self, mut tasks: Vec<TaskId>, replicas: i32) {
         tasks.sort_by(|a, b| (b.1, &b.0).cmp(&(a.1, &a.0)));
-        let mut open = Vec::new();
+
+        // First, place the replicas on members that had the task before.
+        let mut remaining = Vec::new();
         for task in tasks {
-            let left = (0..replicas).find(|_| !self.give_standby_back(&task));
-            open.extend(left.map(|done| (task, replicas - done)));
+            let left = (0..replicas).find(|_| !self.give_standby_to_previous_owner(&task));
+            remaining.extend(left.map(|done| (task, replicas - done)));
         }
-        open.sort_by(|a, b| b.0.cmp(&a.0));
+
+        // Give the remaining replicas to the least loaded processes.
+        remaining.sort_by(|a, b| b.0.cmp(&a.0));
         let mut heap = self.by_load();
-        for (task, replicas) in open {
+        for (task, replicas) in remaining {
             if (0..replicas).any(|_| !self.give_standby_to_least(&task, &mut heap)) {
                 tracing::debug!(
                     target: "minikafka_broker::group::streams::assignor",
@@ -171,15 +196,19 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    /// Gives a standby task to somebody who had the task before. Returns whether there was somebody.
-    fn give_standby_back(&mut self, task: &TaskId) -> bool {
+    /// Gives a standby task to a member that had the task before. Returns false if no such member can take
+    /// it.
+    fn give_standby_to_previous_owner(&mut self, task: &TaskId) -> bool {
         let has_room = |this: &Self, member: &usize| this.count(*member) < this.total.each;
         let active = self.active_before.get(task).copied();
         let active = active.filter(|member| !self.processes[self.process_of[*member]].has(task));
         let active = active.filter(|member| has_room(self, member));
         let before =
             active.or_else(|| self.least_loaded_standby(task, true).filter(|member| has_room(self, member)));
-        before.inspect(|member| self.give(*member, task.clone(), Role::Standby)).is_some()
+        let Some(member) = before else { return false };
+
+        self.give(member, task.clone(), Role::Standby);
+        true
     }
 
     /// Gives a standby task to the process with the least load that does not have the task.
@@ -190,18 +219,20 @@ impl<'a> Assignment<'a> {
             passed.push(process);
             if !self.processes[process].has(task) {
                 let (member, count) = self.processes[process].give_to_least(task);
-                self.took(member, task.clone(), Role::Standby, count);
+                self.record_assignment(member, task.clone(), Role::Standby, count);
                 is_given = true;
                 break;
             }
         }
+
         for process in passed.into_iter().rev() {
             heap.push(self.processes[process].load(), process);
         }
         is_given
     }
 
-    /// The member with the least load that had a copy of the state. With `is_new`, its process must not have the task yet.
+    /// The least loaded member with a copy of the task's state. With `is_new`, its process must not have the
+    /// task yet.
     fn least_loaded_standby(&self, task: &TaskId, is_new: bool) -> Option<usize> {
         let mut best: Option<(usize, f64, i64)> = None;
         for member in self.standby_before.get(task).into_iter().flatten() {
@@ -209,7 +240,8 @@ impl<'a> Assignment<'a> {
             if is_new && process.has(task) {
                 continue;
             }
-            let (load, count) = (process.load(), process.count(*member));
+            let load = process.load();
+            let count = process.count(*member);
             if best.is_none_or(|(_, least, fewest)| load < least && count < fewest) {
                 best = Some((*member, load, count));
             }
@@ -217,6 +249,8 @@ impl<'a> Assignment<'a> {
         best.map(|(member, ..)| member)
     }
 
+    /// A heap of the processes by load, filled in the order of Kafka's hash map so that ties break the same
+    /// way.
     fn by_load(&self) -> Heap<f64, usize> {
         let mut order: Vec<usize> = (0..self.processes.len()).collect();
         let buckets = java::made_for(self.members.len(), order.len());

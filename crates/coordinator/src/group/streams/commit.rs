@@ -19,7 +19,7 @@ pub(crate) struct Committer<'a> {
 impl StreamsGroup {
     /// Checks whether the sender may commit offsets for these partitions.
     ///
-    /// A member commits with the epoch that it knows. It may be an older one, as long as the member has had the task since then.
+    /// An older member epoch is accepted if the member has owned the tasks since then.
     pub(crate) fn check_commit<'a>(
         &self,
         by: Committer<'_>,
@@ -28,34 +28,43 @@ impl StreamsGroup {
         if by.epoch < 0 && self.members.is_empty() {
             return Ok(());
         }
+
         let member = self.members.get(by.member_id).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         if !by.knows_epochs {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
-        let may = by.epoch == member.current.epoch
-            || by.epoch < member.current.epoch
-                && partitions.all(|partition| self.had_since(member, by.epoch, partition));
-        if may { Ok(()) } else { Err(ErrorCode::STALE_MEMBER_EPOCH) }
+
+        if by.epoch == member.current.epoch {
+            return Ok(());
+        }
+        if by.epoch < member.current.epoch
+            && partitions.all(|partition| self.has_owned_since(member, by.epoch, partition))
+        {
+            return Ok(());
+        }
+        Err(ErrorCode::STALE_MEMBER_EPOCH)
     }
 
-    /// Whether a member has had the task of a partition since `epoch` or longer.
-    fn had_since(&self, member: &Member, epoch: i32, (topic, partition): (&str, i32)) -> bool {
+    /// Whether a member has owned the task for a partition since `epoch` or earlier.
+    fn has_owned_since(&self, member: &Member, epoch: i32, (topic, partition): (&str, i32)) -> bool {
         let parts = self.topology.iter().flat_map(|topology| &topology.subtopologies);
         let mut reading = parts.filter(|part| sources(part).any(|source| source == topic));
         reading.any(|part| {
             let task: TaskId = (part.subtopology_id.as_str().into(), partition);
-            member.current.since.get(&task).is_some_and(|since| *since <= epoch)
+            member.current.assigned_since.get(&task).is_some_and(|from| *from <= epoch)
         })
     }
 
     /// Checks whether the sender may read the offsets of the group.
     pub(crate) fn check_fetch(&self, member_id: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
+        // A client outside the group may always fetch.
         let Some(member_id) = member_id.filter(|id| epoch >= 0 || !id.is_empty()) else { return Ok(()) };
         let member = self.members.get(member_id).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         if member.current.epoch == epoch { Ok(()) } else { Err(ErrorCode::STALE_MEMBER_EPOCH) }
     }
 
-    /// Whether the members read this topic. Its offsets must also be kept while the group waits for another topic.
+    /// Whether the members read this topic. This holds even while the group waits for another topic, so that
+    /// the offsets are kept.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         let mut parts = self.topology.iter().flat_map(|topology| &topology.subtopologies);
         !self.is_empty() && parts.any(|part| sources(part).any(|source| source == topic))

@@ -1,6 +1,6 @@
 //! StreamsGroupHeartbeat: a member joins, stays or leaves.
 //!
-//! Invariant: most heartbeats change nothing, and only extend the session.
+//! Most heartbeats change nothing, and only extend the session.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,9 +20,10 @@ use crate::group::ClientContext;
 use crate::group::consumer::hash_of_topics;
 use crate::group::modern::{Alarm, MemberTimer, ModernGroup, Reconciliation, Refused, When};
 
-/// As in Apache Kafka, which needs epoch 1 for members that wait for the first assignment.
+/// The first group epoch. As in Apache Kafka, epoch 1 is reserved for members that wait for the first
+/// assignment.
 const FIRST_EPOCH: i32 = 2;
-/// The numbers of a status that does not come from the topics.
+/// The status codes that do not describe a problem with the topics.
 const STALE_TOPOLOGY: i8 = 0;
 const SHUTDOWN_APPLICATION: i8 = 4;
 const ASSIGNMENT_DELAYED: i8 = 5;
@@ -34,20 +35,20 @@ pub struct Heartbeat {
     pub response: StreamsGroupHeartbeatResponse,
     /// The internal topics that must be created.
     pub missing: Vec<StreamsTopicInfo>,
-    /// What the group knows of the sender. `None` if it has left.
+    /// The sender's metadata. `None` if it has left.
     pub member: Option<Arc<StreamsGroupMemberMetadataValue>>,
 }
 
-/// The topics of the topology, after a look at them.
+/// The result of checking the topology's topics.
 struct TopicCheck {
     configured: Arc<Configured>,
-    basis: AssignmentInputs,
+    inputs: AssignmentInputs,
     checked_at: i64,
 }
 
 impl StreamsGroup {
-    /// A heartbeat. The request has the form that its epoch asks for. If the group
-    /// does not exist yet, `self` is a new one, and the request has the epoch 0.
+    /// Handles a heartbeat that the caller has validated. If the group does not exist yet, `self` is a new
+    /// group and the member epoch is 0.
     pub(crate) fn heartbeat(
         &self,
         request: &StreamsGroupHeartbeatRequest,
@@ -57,83 +58,104 @@ impl StreamsGroup {
         if request.member_epoch < 0 {
             return self.leave(request);
         }
-        let Some(old_id) = self.replaced_member(request)? else { return self.follow(request, client, view) };
+
+        let Some(old_id) = self.replaced_member(request)? else {
+            return self.update_group_and_member(request, client, view);
+        };
+
+        // A static member has restarted. Apply its replacement to a copy of the group, and handle the
+        // heartbeat there.
         let mut group = self.clone();
         let mut records = self.replacement(old_id, &request.member_id);
         for record in &records {
             group.apply(record.clone());
         }
-        let mut change = group.follow(request, client, view)?;
+
+        let mut change = group.update_group_and_member(request, client, view)?;
         records.append(&mut change.records);
         let gone = alarm(old_id, MemberTimer::Session, When::Never);
         change.alarms.insert(0, gone);
         Ok(Change { records, ..change })
     }
 
-    /// Brings the group and the member forward.
-    fn follow(
+    /// Bumps the group epoch, computes a target assignment and reconciles the sender, each only if needed.
+    fn update_group_and_member(
         &self,
         request: &StreamsGroupHeartbeatRequest,
         client: ClientContext<'_>,
         view: &View<'_>,
     ) -> Result<Change<Heartbeat>, Refused> {
         let id = request.member_id.as_str();
-        let (new, owned) = (Member::default(), Tasks::owned(request));
+        let new = Member::default();
+        let owned = Tasks::owned(request);
         let member = self.sender(request, view)?.unwrap_or(&new);
         member.check_epoch(request.member_epoch, owned.as_ref())?;
+
         let mut records = Vec::new();
-        let metadata = member.told(request, client);
+        let metadata = member.updated_metadata(request, client);
         let is_new = !self.members.contains_key(id);
         if is_new || metadata != member.metadata {
             records.push(self.member_record(id, Some(&metadata)));
         }
+
         let topology = self.agree_on_topology(request, &mut records)?;
-        let TopicCheck { configured, basis, checked_at } = self.look(&topology, view)?;
+        let TopicCheck { configured, inputs, checked_at } = self.check_topics(&topology, view)?;
         if let Some(owned) = &owned {
             configured.check_tasks(owned)?;
         }
+
+        // Bump the group epoch if the members, the topics or the configuration have changed.
         let mut epoch = self.epoch;
-        if is_new || member.needs_rebalance_for(&metadata) || basis != self.basis {
+        if is_new || member.needs_rebalance_for(&metadata) || inputs != self.inputs {
             epoch = (epoch + 1).max(FIRST_EPOCH);
-            records.push(self.epoch_record(epoch, basis));
+            records.push(self.epoch_record(epoch, inputs));
         }
-        let told =
+        let updated =
             Member { metadata, current: member.current.clone(), offsets: member.offsets.updated(request)? };
-        let gathers_until_ms = self.gathers_until(view);
-        let gathers = epoch > self.assignment_epoch && view.now.ticks_ms < gathers_until_ms;
+
+        // Compute a new target assignment, unless the initial delay or the assignment interval holds it back.
+        let initial_delay_end_ms = self.initial_delay_end(view);
+        let in_initial_delay = epoch > self.assignment_epoch && view.now.ticks_ms < initial_delay_end_ms;
         let may_assign = view.may_assign(self.soft.assigned_ms, view.settings.assignment_interval_ms);
-        let assigns = epoch > self.assignment_epoch && !gathers && may_assign;
-        let assigned = assigns.then(|| self.assign(epoch, (id, &told), &configured, view, &mut records));
-        let nothing = Tasks::default();
-        let tasks = assigned.as_ref().or_else(|| self.targets.get(id)).unwrap_or(&nothing);
-        let target = if gathers {
-            Target { epoch: self.assignment_epoch.max(1), tasks: &nothing }
+        let assigns = epoch > self.assignment_epoch && !in_initial_delay && may_assign;
+        let assigned = assigns.then(|| self.assign(epoch, (id, &updated), &configured, view, &mut records));
+
+        // Move the member towards its target, which is empty during the initial delay.
+        let empty = Tasks::default();
+        let tasks = assigned.as_ref().or_else(|| self.targets.get(id)).unwrap_or(&empty);
+        let target = if in_initial_delay {
+            Target { epoch: self.assignment_epoch.max(1), tasks: &empty }
         } else {
             Target { epoch: if assigns { epoch } else { self.assignment_epoch }, tasks }
         };
-        let current = self.step((id, &told.metadata.process_id), &member.current, &target, owned.as_ref())?;
+        let current =
+            self.step((id, &updated.metadata.process_id), &member.current, &target, owned.as_ref())?;
         if current != member.current {
             records.push(self.current_record(id, Some(&current)));
         }
-        let has_moved = request.member_epoch == 0 || current.assigned != member.current.assigned;
-        // The response with these tasks may have been lost. Apache Kafka never repeats it, and then nobody runs them.
-        let sends_assignment = has_moved || owned.is_some_and(|owned| owned != current.assigned);
-        let endpoint = &told.metadata.user_endpoint;
-        let changed_endpoint = has_moved && endpoint.is_some() || *endpoint != member.metadata.user_endpoint;
+
+        let has_new_tasks = request.member_epoch == 0 || current.assigned != member.current.assigned;
+        // Also resend the tasks if the member reports different ones, because a response may have been lost.
+        // Apache Kafka does not, which leaves those tasks without a running owner.
+        let sends_assignment = has_new_tasks || owned.is_some_and(|owned| owned != current.assigned);
+
+        let changed_endpoint = updated.has_endpoint_changed(member, has_new_tasks);
         let soft = SoftState {
             checked_at,
             configured: Some(configured.clone()),
             endpoint_epoch: self.soft.endpoint_epoch + i32::from(changed_endpoint),
             shutdown_by: self.shutdown_by(request),
-            gathers_until_ms,
+            initial_delay_end_ms,
             assigned_ms: assigns.then_some(view.now.ticks_ms).or(self.soft.assigned_ms),
             reported: (request.task_offsets.is_some() || request.task_end_offsets.is_some())
-                .then(|| (id.into(), told.offsets.clone())),
+                .then(|| (id.into(), updated.offsets.clone())),
         };
-        let now = Member { current, ..told };
+
+        let now = Member { current, ..updated };
         let alarms = now.alarms(id, &member.current, view);
+
         let mut response = self.response((id, &now), sends_assignment, &soft, view);
-        let delay = (epoch > self.assignment_epoch && !assigns).then(|| delay_status(gathers));
+        let delay = (epoch > self.assignment_epoch && !assigns).then(|| delay_status(in_initial_delay));
         response.status = Some(status(&now, &topology, &configured, &soft, delay));
         if soft.endpoint_epoch != request.endpoint_information_epoch {
             response.partitions_by_user_endpoint = Some(self.endpoints((id, &now), &topology, view));
@@ -163,58 +185,66 @@ impl StreamsGroup {
         }
     }
 
-    /// The first member brings the topology of the group. Others must have the same, or an older one.
+    /// Returns the group's topology, which the first member supplies. Later members must send the same one or
+    /// an older epoch.
     fn agree_on_topology(
         &self,
         request: &StreamsGroupHeartbeatRequest,
         records: &mut Vec<OffsetsRecord>,
     ) -> Result<Arc<StreamsGroupTopologyValue>, Refused> {
-        let told = request.topology.as_ref().map(|topology| {
+        let sent = request.topology.as_ref().map(|topology| {
             sorted(StreamsGroupTopologyValue {
                 epoch: topology.epoch,
                 subtopologies: topology.subtopologies.clone(),
             })
         });
-        match (&self.topology, told) {
+        match (&self.topology, sent) {
             (Some(known), None) => Ok(known.clone()),
-            (Some(known), Some(told)) if known.epoch > told.epoch || **known == told => Ok(known.clone()),
+            (Some(known), Some(sent)) if known.epoch > sent.epoch || **known == sent => Ok(known.clone()),
             (Some(_), Some(_)) => {
                 Err(Refused::new(ErrorCode::INVALID_REQUEST, "Topology updates are not supported yet."))
             }
-            (None, Some(told)) => {
-                records.push(self.topology_record(&told));
-                Ok(Arc::new(told))
+            (None, Some(sent)) => {
+                records.push(self.topology_record(&sent));
+                Ok(Arc::new(sent))
             }
             (None, None) => Err(Refused::new(ErrorCode::INVALID_REQUEST, "The group has no topology.")),
         }
     }
 
-    /// Looks at the topics, if there may be news.
-    fn look(&self, topology: &StreamsGroupTopologyValue, view: &View<'_>) -> Result<TopicCheck, Refused> {
+    /// Checks the topology's topics if they may have changed.
+    fn check_topics(
+        &self,
+        topology: &StreamsGroupTopologyValue,
+        view: &View<'_>,
+    ) -> Result<TopicCheck, Refused> {
         let standby_replicas = Some(view.settings.standby_replicas);
-        // A group that waits for topics looks at each new image.
-        let waits = self.soft.configured.as_ref().is_some_and(|configured| configured.problem.is_some());
-        let newest = if waits { view.metadata.provenance.last_offset } else { view.topics_changed };
+        // While its topics have a problem, the group rechecks them after every metadata change.
+        let has_problem =
+            self.soft.configured.as_ref().is_some_and(|configured| configured.problem.is_some());
+        let newest = if has_problem { view.metadata.provenance.last_offset } else { view.topics_changed };
         if let Some(configured) = &self.soft.configured
             && self.soft.checked_at >= newest
         {
-            let basis = AssignmentInputs { standby_replicas, ..self.basis };
+            let inputs = AssignmentInputs { standby_replicas, ..self.inputs };
             return Ok(TopicCheck {
                 configured: configured.clone(),
-                basis,
+                inputs,
                 checked_at: self.soft.checked_at,
             });
         }
+
         let configured = Arc::new(configure(topology, &view.metadata.topics)?);
-        let basis = AssignmentInputs {
+        let inputs = AssignmentInputs {
             metadata_hash: hash_of_topics(required_topics(topology), view.metadata),
             validated_epoch: if configured.problem.is_none() { topology.epoch } else { -1 },
             standby_replicas,
         };
-        Ok(TopicCheck { configured, basis, checked_at: view.metadata.provenance.last_offset })
+        Ok(TopicCheck { configured, inputs, checked_at: view.metadata.provenance.last_offset })
     }
 
-    /// Assigns the tasks anew. Adds the records of what changes, and returns the tasks of the sender.
+    /// Computes the target assignment, adds records for the targets that change, and returns the sender's
+    /// target.
     fn assign(
         &self,
         epoch: i32,
@@ -232,7 +262,8 @@ impl StreamsGroup {
             restored: &member.offsets.restored,
         });
         let mut candidates: Vec<_> = candidates.collect();
-        // Nobody gets a task before all topics exist.
+
+        // No task is assigned until all topics exist.
         let parts = configured.subtopologies.iter().filter(|_| configured.problem.is_none());
         let work = parts.map(|(subtopology, part)| Work {
             subtopology,
@@ -240,7 +271,9 @@ impl StreamsGroup {
             has_state: !part.changelogs.is_empty(),
         });
         let work: Vec<_> = work.collect();
+
         let assigned = assignor::assign(&mut candidates, &work, view.settings.standby_replicas);
+
         let mut all: HashMap<&str, Tasks> = HashMap::with_capacity(assigned.len());
         for (candidate, tasks) in candidates.iter().zip(assigned) {
             if self.targets.get(candidate.id) != Some(&tasks) {
@@ -252,12 +285,13 @@ impl StreamsGroup {
         all.remove(sender.0).unwrap_or_default()
     }
 
-    /// The first member of an empty group waits for others, so that the tasks do not move with each new member.
-    fn gathers_until(&self, view: &View<'_>) -> i64 {
+    /// The end of the initial rebalance delay. It starts when an empty group gets its first member, so that
+    /// tasks do not move with each member that follows.
+    fn initial_delay_end(&self, view: &View<'_>) -> i64 {
         if self.members.is_empty() {
             view.now.ticks_ms + i64::from(view.settings.initial_delay_ms)
         } else {
-            self.soft.gathers_until_ms
+            self.soft.initial_delay_end_ms
         }
     }
 
@@ -278,7 +312,7 @@ impl StreamsGroup {
         Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
     }
 
-    /// The member that wants all members to stop. The first one counts.
+    /// The first member that has requested a shutdown of the application.
     pub(super) fn shutdown_by(&self, request: &StreamsGroupHeartbeatRequest) -> Option<Arc<str>> {
         let by = self.soft.shutdown_by.clone();
         by.or_else(|| request.shutdown_application.then(|| request.member_id.as_str().into()))
@@ -286,27 +320,37 @@ impl StreamsGroup {
 }
 
 impl Member {
-    /// The time for the next heartbeat, and the time to give up tasks. `before` is what the member had before.
+    /// Whether the member's endpoint for interactive queries, or the tasks behind it, differ from `before`.
+    fn has_endpoint_changed(&self, before: &Member, has_new_tasks: bool) -> bool {
+        let endpoint = &self.metadata.user_endpoint;
+        (has_new_tasks && endpoint.is_some()) || *endpoint != before.metadata.user_endpoint
+    }
+
+    /// The member's session timer, and its rebalance timer if its assignment differs from `before`.
     fn alarms(&self, id: &str, before: &Current, view: &View<'_>) -> Vec<Alarm> {
         let session = alarm(id, MemberTimer::Session, When::In(view.settings.session_timeout_ms));
+        if self.current == *before {
+            return vec![session];
+        }
+
         let limit = match self.current.progress {
             Reconciliation::Unrevoked => When::In(self.metadata.rebalance_timeout_ms),
             _ => When::Never,
         };
-        let rebalance = (self.current != *before).then(|| alarm(id, MemberTimer::Rebalance, limit));
-        [Some(session), rebalance].into_iter().flatten().collect()
+        vec![session, alarm(id, MemberTimer::Rebalance, limit)]
     }
 
-    /// Refuses a member that does not have the epoch that the coordinator gave it. A member that has not got the last response may
-    /// still have the epoch before. A member that was refused joins again, with epoch 0.
+    /// Fences a member whose epoch is wrong. The previous epoch is accepted if the member may have missed the
+    /// last response. Epoch 0 is accepted too, because a fenced member rejoins with it.
     fn check_epoch(&self, epoch: i32, owned: Option<&Tasks>) -> Result<(), Refused> {
         let current = &self.current;
-        let has_missed_one = epoch == current.previous_epoch
+        let has_missed_response = epoch == current.previous_epoch
             && epoch < current.epoch
-            && owned.is_some_and(|owned| owned.is_within(&current.assigned));
-        if epoch == 0 || epoch == current.epoch || has_missed_one {
+            && owned.is_some_and(|owned| owned.is_subset_of(&current.assigned));
+        if epoch == 0 || epoch == current.epoch || has_missed_response {
             return Ok(());
         }
+
         let relation = if epoch > current.epoch { "greater" } else { "smaller" };
         let message = format!(
             "The streams group member has a {relation} member epoch ({epoch}) than the one known by the group coordinator \
@@ -321,9 +365,9 @@ pub(super) fn alarm(member_id: &str, timer: MemberTimer, when: When) -> Alarm {
     Alarm { member: member_id.into(), timer, when }
 }
 
-/// Why the next assignment is not computed yet.
-fn delay_status(gathers: bool) -> Status {
-    let detail = if gathers {
+/// The status that explains why the next assignment is delayed.
+fn delay_status(in_initial_delay: bool) -> Status {
+    let detail = if in_initial_delay {
         "The group waits for more members before it assigns tasks."
     } else {
         "The group waits for the end of its assignment interval before it assigns tasks."
@@ -331,7 +375,7 @@ fn delay_status(gathers: bool) -> Status {
     Status { status_code: ASSIGNMENT_DELAYED, status_detail: detail.to_owned() }
 }
 
-/// What the member must know beside its tasks.
+/// The status list of a heartbeat response.
 fn status(
     member: &Member,
     topology: &StreamsGroupTopologyValue,
@@ -340,7 +384,8 @@ fn status(
     delay: Option<Status>,
 ) -> Vec<Status> {
     let status = |status_code, status_detail| Status { status_code, status_detail };
-    let (own, current) = (member.metadata.topology_epoch, topology.epoch);
+    let own = member.metadata.topology_epoch;
+    let current = topology.epoch;
     let stale = (own < current).then(|| {
         let detail =
             format!("The member's topology epoch {own} is behind the group's topology epoch {current}.");

@@ -1,6 +1,6 @@
-//! Members that leave, and static members that come back under another id.
+//! Members that leave, and static members that rejoin under a new member id.
 //!
-//! A static member has an instance id. If it says that it will come back, it keeps its tasks until its session ends.
+//! A static member that leaves temporarily keeps its tasks until its session expires.
 
 use std::sync::Arc;
 
@@ -22,43 +22,48 @@ impl StreamsGroup {
             ..StreamsGroupHeartbeatResponse::default()
         };
         let answer = Heartbeat { response, missing: Vec::new(), member: None };
+
         let mut change = match request.member_epoch {
             STATIC_LEAVE_EPOCH => {
-                let since = member.current.since.keys().map(|task| (task.clone(), 0)).collect();
+                // The member will rejoin with epoch 0, so reset the assignment epochs to match.
+                let assigned_since =
+                    member.current.assigned_since.keys().map(|task| (task.clone(), 0)).collect();
                 let revoking = Tasks::default();
                 let current =
-                    Current { epoch: STATIC_LEAVE_EPOCH, revoking, since, ..member.current.clone() };
+                    Current { epoch: STATIC_LEAVE_EPOCH, revoking, assigned_since, ..member.current.clone() };
                 let records = vec![self.current_record(id, Some(&current))];
                 let alarms = vec![alarm(id, MemberTimer::Rebalance, When::Never)];
                 Change { records, alarms, soft: self.soft.clone(), answer }
             }
             _ => self.without(id, answer),
         };
+
         change.soft.shutdown_by = self.shutdown_by(request);
         Ok(change)
     }
 
-    /// The group without a member. The others get its tasks with their next heartbeats.
+    /// Removes a member. The others get its tasks with their next heartbeats.
     fn without<T>(&self, member_id: &str, answer: T) -> Change<T> {
         let mut records = self.removal(member_id).to_vec();
-        records.push(self.epoch_record(self.epoch + 1, self.basis));
+        records.push(self.epoch_record(self.epoch + 1, self.inputs));
         let mut soft = self.soft.clone();
         if self.members.len() == 1 {
             // An empty group has nothing to assign, and its next member does not wait for the assignment interval.
             records.push(self.assignment_record(self.epoch + 1));
             soft.assigned_ms = None;
         }
+
         let timers = [MemberTimer::Session, MemberTimer::Rebalance];
         let alarms = timers.map(|timer| alarm(member_id, timer, When::Never)).to_vec();
         Change { records, alarms, soft, answer }
     }
 
-    /// A member has been silent for too long, or has not given up its tasks in time. `None` if it has gone already.
+    /// Removes a member whose session or rebalance timeout has expired. `None` if it has already left.
     pub(crate) fn expired(&self, member_id: &str) -> Option<Change<()>> {
         self.members.contains_key(member_id).then(|| self.without(member_id, ()))
     }
 
-    /// The member with this id. A static member must still be the one with its instance id.
+    /// Looks up a member. If an instance id is given, it must belong to this member.
     pub(super) fn known(&self, member_id: &str, instance_id: Option<&str>) -> Result<&Member, Refused> {
         let member = self.members.get(member_id);
         let Some(instance_id) = instance_id else {
@@ -69,6 +74,7 @@ impl StreamsGroup {
         {
             return Ok(member);
         }
+
         Err(match self.static_member(instance_id) {
             None => {
                 Refused::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Instance id {instance_id} is unknown."))
@@ -84,7 +90,7 @@ impl StreamsGroup {
         self.members.iter().find(|(_, member)| member.metadata.instance_id.as_deref() == Some(instance_id))
     }
 
-    /// The old id of a static member that joins again under another one. Its old self must have left.
+    /// The previous member id of a static member that is rejoining. Its previous incarnation must have left.
     pub(super) fn replaced_member(
         &self,
         request: &StreamsGroupHeartbeatRequest,
@@ -93,13 +99,19 @@ impl StreamsGroup {
         let Some((old_id, old)) = joins.and_then(|instance| self.static_member(instance)) else {
             return Ok(None);
         };
-        if old.current.epoch == STATIC_LEAVE_EPOCH || **old_id == *request.member_id {
-            return Ok(Some(old_id).filter(|_| old.current.epoch == STATIC_LEAVE_EPOCH));
+
+        if old.current.epoch == STATIC_LEAVE_EPOCH {
+            return Ok(Some(old_id));
+        }
+
+        // The same incarnation may rejoin without having left, for example after it was fenced.
+        if **old_id == *request.member_id {
+            return Ok(None);
         }
         Err(Refused::unreleased_instance(old_id, joins))
     }
 
-    /// The records that give the place of a static member to its new self.
+    /// The records that move a static member to a new member id.
     pub(super) fn replacement(&self, old_id: &str, new_id: &str) -> Vec<OffsetsRecord> {
         let Some(old) = self.members.get(old_id) else { return Vec::new() };
         let current = Current { epoch: 0, previous_epoch: 0, ..old.current.clone() };

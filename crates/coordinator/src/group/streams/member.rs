@@ -16,25 +16,25 @@ use crate::group::modern::Reconciliation;
 /// A member of a streams group.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Member {
-    /// What it has told, as the log has it.
+    /// The member's metadata, in the form of its record.
     pub(super) metadata: Arc<StreamsGroupMemberMetadataValue>,
     pub(super) current: Current,
     pub(super) offsets: TaskOffsets,
 }
 
-/// The tasks that a member has.
+/// A member's current assignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Current {
     pub(super) progress: Reconciliation,
-    /// The epoch of the group that the member has reached.
+    /// The member epoch.
     pub(super) epoch: i32,
-    /// The epoch before. A member that did not get the last response still sends it.
+    /// The previous member epoch, which the member still sends if it missed the last response.
     pub(super) previous_epoch: i32,
     pub(super) assigned: Tasks,
-    /// The tasks that the member must give up. Nobody else may have them yet.
+    /// The tasks pending revocation. No other member may get them yet.
     pub(super) revoking: Tasks,
     /// The epoch in which the member got each of its active tasks.
-    pub(super) since: BTreeMap<TaskId, i32>,
+    pub(super) assigned_since: BTreeMap<TaskId, i32>,
 }
 
 impl Default for Member {
@@ -45,7 +45,8 @@ impl Default for Member {
 }
 
 impl Member {
-    /// Whether the group must rebalance for this metadata. A static member may restart on another host without that.
+    /// Whether this new metadata requires a rebalance. A static member can restart on another host without
+    /// one.
     pub(super) fn needs_rebalance_for(&self, new: &StreamsGroupMemberMetadataValue) -> bool {
         let old = &*self.metadata;
         if new.instance_id.is_none() {
@@ -57,15 +58,16 @@ impl Member {
             || new.process_id != old.process_id
     }
 
-    /// What the group knows of the member after the request. A field that is null keeps its value.
-    pub(super) fn told(
+    /// The member's metadata after the request. A null field keeps its value.
+    pub(super) fn updated_metadata(
         &self,
         request: &StreamsGroupHeartbeatRequest,
         client: ClientContext<'_>,
     ) -> Arc<StreamsGroupMemberMetadataValue> {
+        // Most heartbeats carry no metadata, and need no copy.
         let known = &self.metadata;
         let is_same_instance = request.instance_id.is_none() || request.instance_id == known.instance_id;
-        let tells_nothing = is_same_instance
+        let has_no_updates = is_same_instance
             && request.rack_id.is_none()
             && request.rebalance_timeout_ms == -1
             && request.topology.is_none()
@@ -73,9 +75,10 @@ impl Member {
             && request.user_endpoint.is_none()
             && request.client_tags.is_none();
         let client_host = client.host();
-        if tells_nothing && known.client_id == client.client_id && known.client_host == client_host {
+        if has_no_updates && known.client_id == client.client_id && known.client_host == client_host {
             return known.clone();
         }
+
         let mut new = StreamsGroupMemberMetadataValue::clone(known);
         new.client_id = client.client_id.to_owned();
         new.client_host = client_host;
@@ -97,12 +100,13 @@ impl Member {
             new.client_tags.clone_from(tags);
             new.client_tags.sort_by(|a, b| a.key.cmp(&b.key));
         }
+
         if new == **known { known.clone() } else { Arc::new(new) }
     }
 }
 
 impl Current {
-    /// Whether the member has this task, or has not given it up yet.
+    /// Whether the member owns this task, even if it is pending revocation.
     pub(super) fn holds(&self, role: Role, task: &TaskId) -> bool {
         self.assigned.of(role).contains(task) || self.revoking.of(role).contains(task)
     }
@@ -114,6 +118,7 @@ impl Current {
             previous_epoch: value.previous_member_epoch,
             ..Self::default()
         };
+
         let assigned = [&value.active_tasks, &value.standby_tasks, &value.warmup_tasks];
         let revoking = [
             &value.active_tasks_pending_revocation,
@@ -129,7 +134,7 @@ impl Current {
                         if role == Role::Active {
                             let epochs = task.assignment_epochs.as_deref().unwrap_or_default();
                             current
-                                .since
+                                .assigned_since
                                 .insert(id.clone(), epochs.get(at).copied().unwrap_or(value.member_epoch));
                         }
                         tasks.of_mut(role).insert(id);
@@ -157,7 +162,8 @@ impl Current {
     /// Active tasks with the epochs in which the member got them.
     fn active_ids(&self, tasks: &BTreeSet<TaskId>) -> Vec<AssignedTaskIds> {
         let mut ids = plain_ids(tasks);
-        let mut epochs = tasks.iter().map(|task| self.since.get(task).copied().unwrap_or(self.epoch));
+        let mut epochs =
+            tasks.iter().map(|task| self.assigned_since.get(task).copied().unwrap_or(self.epoch));
         for task in &mut ids {
             task.assignment_epochs = Some(epochs.by_ref().take(task.partitions.len()).collect());
         }

@@ -1,24 +1,25 @@
-//! The next step of a member towards the tasks that it should have.
+//! Reconciliation: moves one member a step from its current tasks towards its target assignment.
 //!
-//! The member first gives up what it should not have, and says so with a heartbeat. Then it gets the new tasks that nobody has
-//! any more. The rules are those of Apache Kafka's `CurrentAssignmentBuilder`.
+//! The member first revokes the tasks that it loses, and confirms that in a heartbeat. It then gets those of
+//! its new tasks that no other member owns. The rules are those of Apache Kafka's `CurrentAssignmentBuilder`.
 //!
-//! A task that stays with its member but changes its role is never missing from the assignment in between. Otherwise the member
-//! would close it, and have to restore an in-memory store from the changelog.
+//! A task that changes its role on the same member is never absent from the assignment in between. Otherwise
+//! the member would close it, and have to restore any in-memory store from the changelog.
 
 use protocol::ErrorCode;
 
 use super::{Current, Role, StreamsGroup, TaskId, Tasks};
 use crate::group::modern::{Reconciliation, Refused};
 
-/// The tasks that a member should have, and their epoch.
+/// A member's target assignment, and its epoch.
 pub(super) struct Target<'a> {
     pub(super) epoch: i32,
     pub(super) tasks: &'a Tasks,
 }
 
 impl StreamsGroup {
-    /// What the sender, given by its member id and process id, has after a heartbeat. `owned` are the tasks that it says it has.
+    /// Computes the next state of the sender, which is given by its member id and process id. `owned` has the
+    /// tasks that it reports.
     pub(super) fn step(
         &self,
         sender: (&str, &str),
@@ -26,10 +27,11 @@ impl StreamsGroup {
         target: &Target<'_>,
         owned: Option<&Tasks>,
     ) -> Result<Current, Refused> {
+        // Nothing changes if the member is already reconciled, or has yet to confirm a revocation.
         let epoch = match current.progress {
             Reconciliation::Stable if current.epoch == target.epoch => return Ok(current.clone()),
             Reconciliation::Stable | Reconciliation::Unreleased => current.epoch,
-            Reconciliation::Unrevoked if owned.is_none_or(|owned| owned.meets(&current.revoking)) => {
+            Reconciliation::Unrevoked if owned.is_none_or(|owned| owned.intersects(&current.revoking)) => {
                 return Ok(current.clone());
             }
             Reconciliation::Unrevoked => current.epoch + 1,
@@ -50,34 +52,43 @@ impl StreamsGroup {
         owned: Option<&Tasks>,
         previous_epoch: i32,
     ) -> Current {
-        let (mut kept, mut revoking, mut new) = (Tasks::default(), Tasks::default(), Tasks::default());
-        let mut waits = false;
+        // Sort the tasks into those to keep, those to revoke, and the new ones that are free.
+        let mut kept = Tasks::default();
+        let mut revoking = Tasks::default();
+        let mut new = Tasks::default();
+        let mut has_unreleased = false;
         for role in Role::ALL {
-            let (has, wanted) = (from.assigned.of(role), target.tasks.of(role));
+            let has = from.assigned.of(role);
+            let wanted = target.tasks.of(role);
             for task in has {
+                // A task that is to become active keeps its current role until then.
                 let is_promoted = target.tasks.of(Role::Active).contains(task);
                 let into = if wanted.contains(task) || is_promoted { &mut kept } else { &mut revoking };
                 into.of_mut(role).insert(task.clone());
             }
             for task in wanted.difference(has) {
                 if self.is_taken(role, task, sender) {
-                    waits = true;
+                    has_unreleased = true;
                 } else if role == Role::Standby && from.assigned.of(Role::Active).contains(task) {
+                    // A demoted task becomes a standby in the same response that revokes its active role.
                     kept.of_mut(role).insert(task.clone());
                 } else {
                     new.of_mut(role).insert(task.clone());
                 }
             }
         }
-        let must_give_up = !revoking.is_empty() && owned.is_none_or(|owned| owned.meets(&revoking));
-        let mut next = if must_give_up {
+
+        // Revocation comes first. The member gets new tasks and the target epoch only once it has nothing
+        // left to revoke.
+        let must_revoke = !revoking.is_empty() && owned.is_none_or(|owned| owned.intersects(&revoking));
+        let mut next = if must_revoke {
             Current { progress: Reconciliation::Unrevoked, assigned: kept, revoking, ..from.clone() }
         } else {
             for role in Role::ALL {
                 kept.of_mut(role).retain(|task| !new.of(Role::Active).contains(task));
                 kept.of_mut(role).extend(new.of(role).iter().cloned());
             }
-            let progress = if waits { Reconciliation::Unreleased } else { Reconciliation::Stable };
+            let progress = if has_unreleased { Reconciliation::Unreleased } else { Reconciliation::Stable };
             Current {
                 progress,
                 epoch: target.epoch,
@@ -87,19 +98,25 @@ impl StreamsGroup {
             }
         };
         next.previous_epoch = previous_epoch;
+
+        // Active tasks keep the epoch in which they were assigned, for the validation of offset commits.
         let held = next.assigned.of(Role::Active).union(next.revoking.of(Role::Active));
-        next.since =
-            held.map(|task| (task.clone(), from.since.get(task).copied().unwrap_or(target.epoch))).collect();
+        next.assigned_since = held
+            .map(|task| (task.clone(), from.assigned_since.get(task).copied().unwrap_or(target.epoch)))
+            .collect();
         next
     }
 
-    /// Whether a member has to wait for a task: another member runs it, or has it in the same process.
+    /// Whether a member must wait for a task: it is to be active and another member still runs it, or another
+    /// member of the same process has it in any role.
     fn is_taken(&self, role: Role, task: &TaskId, (id, process): (&str, &str)) -> bool {
         self.members.iter().filter(|(other, _)| ***other != *id).any(|(_, member)| {
-            let is_run = role == Role::Active && member.current.holds(Role::Active, task);
-            is_run
-                || member.metadata.process_id == process
-                    && Role::ALL.into_iter().any(|role| member.current.holds(role, task))
+            let is_active_there = role == Role::Active && member.current.holds(Role::Active, task);
+            if is_active_there {
+                return true;
+            }
+            member.metadata.process_id == process
+                && Role::ALL.into_iter().any(|role| member.current.holds(role, task))
         })
     }
 }

@@ -1,5 +1,5 @@
-//! The records that a streams group writes. Kafka loads tombstones only in this order:
-//! first the tasks of a member, then the member, and the group last.
+//! The records that a streams group writes. Kafka can load tombstones only in this order: a member's
+//! assignments, then the member, and the group last.
 
 use protocol::internal_topics::offsets::{
     KeyValue, OffsetsRecord, StreamsGroupCurrentMemberAssignmentKey, StreamsGroupMemberMetadataKey,
@@ -24,20 +24,20 @@ impl AssignmentInputs {
 }
 
 impl StreamsGroup {
-    /// A new epoch of the group, with what its assignment depends on.
-    pub(super) fn epoch_record(&self, epoch: i32, basis: AssignmentInputs) -> OffsetsRecord {
+    /// The record for a group epoch, with the inputs of its assignment.
+    pub(super) fn epoch_record(&self, epoch: i32, inputs: AssignmentInputs) -> OffsetsRecord {
         let standby =
             |replicas: i32| vec![KeyValue { key: STANDBY_REPLICAS.to_owned(), value: replicas.to_string() }];
         let value = StreamsGroupMetadataValue {
             epoch,
-            metadata_hash: basis.metadata_hash,
-            validated_topology_epoch: basis.validated_epoch,
-            last_assignment_configs: basis.standby_replicas.map(standby),
+            metadata_hash: inputs.metadata_hash,
+            validated_topology_epoch: inputs.validated_epoch,
+            last_assignment_configs: inputs.standby_replicas.map(standby),
         };
         OffsetsRecord::StreamsGroup(StreamsGroupMetadataKey { group_id: self.id.to_string() }, Some(value))
     }
 
-    /// The tasks are assigned for this epoch.
+    /// The record for the epoch of the target assignment.
     pub(super) fn assignment_record(&self, assignment_epoch: i32) -> OffsetsRecord {
         let key = StreamsGroupTargetAssignmentMetadataKey { group_id: self.id.to_string() };
         let value = StreamsGroupTargetAssignmentMetadataValue { assignment_epoch };
@@ -54,14 +54,16 @@ impl StreamsGroup {
         member_id: &str,
         metadata: Option<&StreamsGroupMemberMetadataValue>,
     ) -> OffsetsRecord {
-        let (group_id, member_id) = (self.id.to_string(), member_id.to_owned());
-        let key = StreamsGroupMemberMetadataKey { group_id, member_id };
+        let key =
+            StreamsGroupMemberMetadataKey { group_id: self.id.to_string(), member_id: member_id.to_owned() };
         OffsetsRecord::StreamsGroupMember(key, metadata.cloned())
     }
 
     pub(super) fn target_record(&self, member_id: &str, tasks: Option<&Tasks>) -> OffsetsRecord {
-        let (group_id, member_id) = (self.id.to_string(), member_id.to_owned());
-        let key = StreamsGroupTargetAssignmentMemberKey { group_id, member_id };
+        let key = StreamsGroupTargetAssignmentMemberKey {
+            group_id: self.id.to_string(),
+            member_id: member_id.to_owned(),
+        };
         let value = tasks.map(|tasks| StreamsGroupTargetAssignmentMemberValue {
             active_tasks: tasks.to_ids(Role::Active),
             standby_tasks: tasks.to_ids(Role::Standby),
@@ -71,8 +73,10 @@ impl StreamsGroup {
     }
 
     pub(super) fn current_record(&self, member_id: &str, current: Option<&Current>) -> OffsetsRecord {
-        let (group_id, member_id) = (self.id.to_string(), member_id.to_owned());
-        let key = StreamsGroupCurrentMemberAssignmentKey { group_id, member_id };
+        let key = StreamsGroupCurrentMemberAssignmentKey {
+            group_id: self.id.to_string(),
+            member_id: member_id.to_owned(),
+        };
         OffsetsRecord::StreamsGroupCurrentMember(key, current.map(Current::to_record))
     }
 

@@ -23,7 +23,7 @@ pub(super) struct TaskOffsets {
 }
 
 impl TaskOffsets {
-    /// The report after a heartbeat. A list that is null keeps its value.
+    /// The offsets after a heartbeat. A null list keeps its value.
     pub(super) fn updated(&self, request: &StreamsGroupHeartbeatRequest) -> Result<Self, Refused> {
         Ok(Self {
             restored: request.task_offsets.as_deref().map_or_else(|| Ok(self.restored.clone()), from_list)?,

@@ -41,25 +41,25 @@ impl Tasks {
         self.0.iter().all(BTreeSet::is_empty)
     }
 
-    /// All tasks, with those of every role.
+    /// The tasks of all roles.
     pub(super) fn iter(&self) -> impl Iterator<Item = &TaskId> {
         self.0.iter().flatten()
     }
 
     /// Whether the sets have a task in common, in the same role.
-    pub(super) fn meets(&self, other: &Self) -> bool {
+    pub(super) fn intersects(&self, other: &Self) -> bool {
         Role::ALL.into_iter().any(|role| !self.of(role).is_disjoint(other.of(role)))
     }
 
     /// Whether `other` has all tasks of this set, in the same roles.
-    pub(super) fn is_within(&self, other: &Self) -> bool {
+    pub(super) fn is_subset_of(&self, other: &Self) -> bool {
         Role::ALL.into_iter().all(|role| self.of(role).is_subset(other.of(role)))
     }
 
-    /// The tasks that a member says it has. `None` if it says nothing.
+    /// The tasks that a member reports as owned. `None` if the request omits them.
     pub(super) fn owned(request: &StreamsGroupHeartbeatRequest) -> Option<Self> {
-        let told = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
-        let [Some(active), Some(standby), Some(warmup)] = told.map(Option::as_deref) else { return None };
+        let reported = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
+        let [Some(active), Some(standby), Some(warmup)] = reported.map(Option::as_deref) else { return None };
         Some(Self([active, standby, warmup].map(from_ids)))
     }
 
@@ -67,7 +67,7 @@ impl Tasks {
         Self([&value.active_tasks, &value.standby_tasks, &value.warmup_tasks].map(|ids| from_ids(ids)))
     }
 
-    /// The tasks of one role, as messages have them.
+    /// The tasks of one role, in the format of requests and records.
     pub(super) fn to_ids(&self, role: Role) -> Vec<TaskIds> {
         let ids = by_subtopology(self.of(role)).into_iter();
         ids.map(|(id, partitions)| TaskIds { subtopology_id: id.to_string(), partitions }).collect()

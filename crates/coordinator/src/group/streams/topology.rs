@@ -1,8 +1,8 @@
-//! What a topology needs: how many partitions each internal topic must have, and which topics are missing.
+//! Derives the partition count of each internal topic from a topology, and finds the missing topics.
 //!
-//! An application names its topics, and says which of them must have the same number of partitions. Nobody says how many a
-//! repartition topic or a changelog has: that follows from the topics that the application reads. The rules are those of Apache
-//! Kafka's `InternalTopicManager`.
+//! An application names its topics, and says which of them must be copartitioned. The partition counts of
+//! repartition topics and changelogs follow from the source topics. The rules are those of Apache Kafka's
+//! `InternalTopicManager`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use protocol::internal_topics::offsets::{StreamsGroupTopologyValue, StreamsTopic
 
 use crate::group::modern::Refused;
 
-/// A topology whose topics were looked at.
+/// The result of checking a topology against the existing topics.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Configured {
     /// Empty if there is a problem other than missing internal topics.
@@ -24,16 +24,16 @@ pub(super) struct Configured {
     pub(super) missing: Vec<StreamsTopicInfo>,
 }
 
-/// A part of the topology, with its number of tasks.
+/// A subtopology with its task count and internal topics.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct ConfiguredSubtopology {
-    /// One for each partition of the topic with most partitions.
+    /// The highest partition count among the topics that it reads.
     pub(super) tasks: i32,
     pub(super) repartition_sources: Vec<StreamsTopicInfo>,
     pub(super) changelogs: Vec<StreamsTopicInfo>,
 }
 
-/// What is wrong with the topics. The numbers are those of the status in StreamsGroupHeartbeat.
+/// A problem with the topics, as a status of StreamsGroupHeartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Problem {
     pub(super) status: i8,
@@ -42,17 +42,17 @@ pub(super) struct Problem {
 
 /// Why a topology cannot be used.
 enum TopologyError {
-    /// The topics do not fit. An administrator can mend that.
+    /// The existing topics do not match the topology. An administrator can fix that.
     Topics(Problem),
     /// The topology itself is wrong.
     Invalid(String),
 }
 
-/// The largest topology. All groups of a coordinator wait while it assigns tasks, and a short request could ask for millions.
-/// One batch of `__consumer_offsets` has no room for many more tasks anyway.
+/// Limits on the size of a topology. Other groups wait while tasks are assigned, and a short request could
+/// ask for millions. Many more would not fit in one batch of `__consumer_offsets` anyway.
 const MAX_PARTITIONS: i64 = 100_000;
 const MAX_SUBTOPOLOGIES: usize = 10_000;
-/// Each task has the id of its subtopology. Kafka Streams takes a number.
+/// Every task carries its subtopology id. Kafka Streams uses a short number.
 const MAX_SUBTOPOLOGY_ID_LEN: usize = 255;
 
 const MISSING_SOURCE_TOPICS: i8 = 1;
@@ -80,7 +80,7 @@ pub(super) fn sources(part: &Subtopology) -> impl Iterator<Item = &str> {
     part.source_topics.iter().map(String::as_str).chain(repartition)
 }
 
-/// Looks at the topics of a topology. STREAMS_INVALID_TOPOLOGY if the topology contradicts itself.
+/// Checks a topology against the existing topics. Fails with STREAMS_INVALID_TOPOLOGY if it is inconsistent.
 pub(super) fn configure(
     topology: &StreamsGroupTopologyValue,
     topics: &TopicsImage,
@@ -108,10 +108,12 @@ impl<'a> Planner<'a> {
         self.decide_repartition_topics()?;
         self.enforce_copartitioning()?;
         self.check_size()?;
+
         let mut subtopologies = BTreeMap::new();
         for part in &self.topology.subtopologies {
             subtopologies.insert(part.subtopology_id.as_str().into(), self.configured(part)?);
         }
+
         let missing = self.missing(&subtopologies)?;
         let names: Vec<&str> = missing.iter().map(|topic| topic.name.as_str()).collect();
         let problem = (!missing.is_empty()).then(|| Problem {
@@ -125,6 +127,7 @@ impl<'a> Planner<'a> {
         let parts = &self.topology.subtopologies;
         let read = parts.iter().flat_map(sources).filter_map(|topic| self.partitions(topic));
         let partitions: i64 = read.map(|count| i64::from(count.max(0))).sum();
+
         let why = if parts.len() > MAX_SUBTOPOLOGIES {
             format!("The topology has more than {MAX_SUBTOPOLOGIES} subtopologies.")
         } else if parts.iter().any(|part| part.subtopology_id.len() > MAX_SUBTOPOLOGY_ID_LEN) {
@@ -144,29 +147,34 @@ impl<'a> Planner<'a> {
         if missing.is_empty() {
             return Ok(());
         }
+
         let names: Vec<&str> = missing.into_iter().collect();
         let detail = format!("Source topics {} are missing.", summary(&names));
         Err(TopologyError::Topics(Problem { status: MISSING_SOURCE_TOPICS, detail }))
     }
 
-    /// The number of partitions of a topic that exists, or else of one that will exist.
+    /// The partition count of an existing topic, or else the one planned for it.
     fn partitions(&self, topic: &str) -> Option<i32> {
         let existing =
             self.topics.by_name(topic).and_then(|topic| i32::try_from(topic.partitions.len()).ok());
         existing.or_else(|| self.decided.get(topic).copied())
     }
 
-    /// A repartition topic has as many partitions as the largest topic that is written into it. This may be another repartition
-    /// topic, so it takes several rounds.
+    /// Plans the repartition topics. Each gets the highest partition count among the inputs of the
+    /// subtopology that writes it. An input may itself be a repartition topic, so this takes several rounds.
     fn decide_repartition_topics(&mut self) -> Result<(), TopologyError> {
         let topology = self.topology;
         let parts = &topology.subtopologies;
+
+        // Start from the counts that the topology fixes.
         let mut counts: HashMap<&'a str, i32> = HashMap::new();
         let all = parts.iter().flat_map(|part| &part.repartition_source_topics);
         counts.extend(
             all.clone().filter(|topic| topic.partitions != 0).map(|t| (t.name.as_str(), t.partitions)),
         );
-        self.pass_on(&mut counts);
+        self.propagate_partition_counts(&mut counts);
+
+        // Every repartition topic must have a count by now.
         let mut sinks = parts.iter().flat_map(|part| &part.repartition_sink_topics);
         if sinks.any(|sink| !counts.contains_key(sink.as_str())) {
             let why = "Failed to compute number of partitions for all repartition topics. \
@@ -178,15 +186,16 @@ impl<'a> Planner<'a> {
                        because a repartition source topic is never used as a sink topic.";
             return Err(TopologyError::Invalid(why.to_owned()));
         }
+
         self.decided = counts;
         Ok(())
     }
 
-    /// Adds the number of partitions of each topic that a subtopology writes to `counts`.
+    /// Adds the partition count of each repartition sink topic to `counts`.
     ///
-    /// Apache Kafka goes through all subtopologies again and again, and the result depends on this order. Here a subtopology
-    /// has its turn at the same moment, but only if there is news of a topic that it reads.
-    fn pass_on(&self, counts: &mut HashMap<&'a str, i32>) {
+    /// Apache Kafka loops over all subtopologies repeatedly, and its result depends on that order. This
+    /// visits them in the same order, but revisits a subtopology only when one of its inputs has got a count.
+    fn propagate_partition_counts(&self, counts: &mut HashMap<&'a str, i32>) {
         let topology = self.topology;
         let parts = &topology.subtopologies;
         let mut readers: HashMap<&str, Vec<usize>> = HashMap::new();
@@ -195,19 +204,25 @@ impl<'a> Planner<'a> {
                 readers.entry(topic.name.as_str()).or_default().push(at);
             }
         }
+
+        // The queue holds (round, subtopology index).
         let mut turns: BTreeSet<(usize, usize)> = (0..parts.len()).map(|at| (0, at)).collect();
         let mut is_done = vec![false; parts.len()];
         while let Some((round, at)) = turns.pop_first() {
             if is_done[at] {
                 continue;
             }
+
             let internal = parts[at].repartition_source_topics.iter();
             let internal = internal.filter_map(|topic| counts.get(topic.name.as_str()).copied());
             let external = parts[at].source_topics.iter().filter_map(|topic| self.partitions(topic));
             let Some(partitions) = internal.chain(external).max() else { continue };
+
             is_done[at] = true;
             for sink in parts[at].repartition_sink_topics.iter().map(String::as_str) {
                 counts.entry(sink).or_insert(partitions);
+
+                // A reader later in the list is visited in this round, and an earlier one in the next.
                 let waiting = readers.remove(sink).into_iter().flatten();
                 turns.extend(waiting.map(|reader| (round + usize::from(reader <= at), reader)));
             }
@@ -236,12 +251,14 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    /// Gives the internal topics of a group the number of partitions that the others have.
+    /// Gives the internal topics of a copartition group the same partition count as its other topics.
     fn copartition(
         &mut self,
         external: &[&String],
         internal: &[&'a StreamsTopicInfo],
     ) -> Result<(), TopologyError> {
+        // The source topics set the count. Without any, the repartition topics with a fixed count do, or else
+        // the largest one.
         let count = |topic: &str| (topic.to_owned(), self.partitions(topic).unwrap_or(0));
         let fixed = internal.iter().filter(|topic| topic.partitions != 0);
         let given: BTreeMap<String, i32> = if external.is_empty() {
@@ -249,22 +266,24 @@ impl<'a> Planner<'a> {
         } else {
             external.iter().map(|topic| count(topic)).collect()
         };
+
         let largest = internal.iter().filter_map(|topic| self.partitions(&topic.name)).max();
         let Some(partitions) = given.values().next().copied().or(largest) else { return Ok(()) };
         if given.values().any(|other| *other != partitions) {
             let all: Vec<String> = given.iter().map(|(topic, count)| format!("{topic}={count}")).collect();
             let all = all.join(", ");
-            return Err(wrong(format!(
+            return Err(incorrectly_partitioned(format!(
                 "Following topics do not have the same number of partitions: [{{{all}}}]"
             )));
         }
         if let Some(topic) = fixed.into_iter().find(|topic| topic.partitions != partitions) {
-            return Err(wrong(format!(
+            return Err(incorrectly_partitioned(format!(
                 "Number of partitions [{}] of repartition topic [{}] doesn't match number of partitions [{partitions}] \
                  of the source topic.",
                 topic.partitions, topic.name
             )));
         }
+
         self.decided.extend(internal.iter().map(|topic| (topic.name.as_str(), partitions)));
         Ok(())
     }
@@ -282,6 +301,7 @@ impl<'a> Planner<'a> {
                 topic.name, topic.partitions
             )));
         }
+
         let internal =
             |topic: &StreamsTopicInfo, partitions| StreamsTopicInfo { partitions, ..topic.clone() };
         let repartition_sources = part.repartition_source_topics.iter().map(|topic| {
@@ -303,13 +323,14 @@ impl<'a> Planner<'a> {
             subtopologies.values().flat_map(|part| part.repartition_sources.iter().chain(&part.changelogs));
         let internal: BTreeMap<&str, &StreamsTopicInfo> =
             internal.map(|topic| (topic.name.as_str(), topic)).collect();
+
         let mut missing = Vec::new();
         for (name, topic) in internal {
             match self.topics.by_name(name).map(|existing| existing.partitions.len()) {
                 None => missing.push(topic.clone()),
                 Some(found) if i32::try_from(found).is_ok_and(|found| found == topic.partitions) => {}
                 Some(found) => {
-                    return Err(wrong(format!(
+                    return Err(incorrectly_partitioned(format!(
                         "Existing topic {name} has different number of partitions: expected {}, found {found}",
                         topic.partitions
                     )));
@@ -320,7 +341,8 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// The first few names. Every heartbeat repeats the status, and a string of a response has at most 32 KiB.
+/// Lists only the first few names, because every heartbeat repeats the status and a response string is
+/// limited to 32 KiB.
 fn summary(names: &[&str]) -> String {
     match names.split_at_checked(3) {
         Some((first, rest)) if !rest.is_empty() => {
@@ -330,6 +352,6 @@ fn summary(names: &[&str]) -> String {
     }
 }
 
-fn wrong(detail: String) -> TopologyError {
+fn incorrectly_partitioned(detail: String) -> TopologyError {
     TopologyError::Topics(Problem { status: INCORRECTLY_PARTITIONED_TOPICS, detail })
 }

@@ -1,4 +1,4 @@
-//! A streams group as others see it: StreamsGroupDescribe, ListGroups, and which process has which partitions.
+//! Read-only queries of a streams group, for StreamsGroupDescribe, ListGroups and interactive queries.
 
 use protocol::ErrorCode;
 use protocol::internal_topics::offsets::{StreamsGroupTopologyValue, StreamsTopicInfo, Subtopology};
@@ -19,12 +19,13 @@ impl StreamsGroup {
         self.members.is_empty()
     }
 
-    /// Whether the topics of the topology exist. Until the first heartbeat after a load, the records say it.
+    /// Whether the topology's topics exist. Until the first heartbeat after a load, this relies on the stored
+    /// validation epoch.
     fn is_ready(&self) -> bool {
         match &self.soft.configured {
             Some(configured) => configured.problem.is_none(),
             None => {
-                self.topology.as_ref().is_some_and(|topology| topology.epoch == self.basis.validated_epoch)
+                self.topology.as_ref().is_some_and(|topology| topology.epoch == self.inputs.validated_epoch)
             }
         }
     }
@@ -48,16 +49,17 @@ impl StreamsGroup {
         }
     }
 
-    /// The members of a group that was read from the log. Each has the time of one session to send a heartbeat.
+    /// The timers to start after a load. Each member has one session timeout to send a heartbeat.
     pub(crate) fn loaded(&self, settings: &Settings) -> Vec<Alarm> {
-        let alarms = self.members.iter().flat_map(|(id, member)| {
-            let session = (MemberTimer::Session, settings.session_timeout_ms);
-            let rebalance = (MemberTimer::Rebalance, member.metadata.rebalance_timeout_ms);
-            let rebalance = (member.current.progress == Reconciliation::Unrevoked).then_some(rebalance);
-            let timers = [Some(session), rebalance].into_iter().flatten();
-            timers.map(|(timer, ms)| Alarm { member: id.clone(), timer, when: When::In(ms) })
-        });
-        alarms.collect()
+        let mut alarms = Vec::with_capacity(self.members.len());
+        for (id, member) in &self.members {
+            let alarm = |timer, ms| Alarm { member: id.clone(), timer, when: When::In(ms) };
+            alarms.push(alarm(MemberTimer::Session, settings.session_timeout_ms));
+            if member.current.progress == Reconciliation::Unrevoked {
+                alarms.push(alarm(MemberTimer::Rebalance, member.metadata.rebalance_timeout_ms));
+            }
+        }
+        alarms
     }
 
     /// The group for StreamsGroupDescribe.
@@ -71,10 +73,12 @@ impl StreamsGroup {
             });
             DescribedTopology { epoch: topology.epoch, subtopologies: Some(parts.collect()) }
         });
+
         let nothing = Tasks::default();
         let members = self.members.iter();
         let members =
             members.map(|(id, member)| member.describe(id, self.targets.get(id).unwrap_or(&nothing)));
+
         DescribedGroup {
             group_id: self.id.to_string(),
             group_state: self.state().to_owned(),
@@ -86,7 +90,8 @@ impl StreamsGroup {
         }
     }
 
-    /// The partitions of each member whose process answers queries. `sender` is the newest state of one member.
+    /// The partitions of each member that has an endpoint for interactive queries. `sender` overrides the
+    /// stored state of that member.
     pub(super) fn endpoints(
         &self,
         sender: (&str, &Member),
@@ -156,6 +161,7 @@ impl Configured {
         if self.problem.is_some() {
             return Ok(());
         }
+
         for (subtopology, partition) in tasks.iter() {
             let refuse = |message: String| Err(Refused::new(ErrorCode::INVALID_REQUEST, message));
             match self.subtopologies.get(subtopology) {
@@ -181,7 +187,7 @@ fn assignment(tasks: &Tasks) -> Assignment {
     }
 }
 
-/// A subtopology, with the partitions that its topics have if all is well.
+/// Describes a subtopology. If it is `configured`, its internal topics have their planned partition counts.
 fn describe_part(part: &Subtopology, configured: Option<&ConfiguredSubtopology>) -> DescribedSubtopology {
     let topics = |topics: &[StreamsTopicInfo]| sorted(topics.to_vec(), |topic| topic.name.clone());
     let (changelogs, repartition_sources) = match configured {

@@ -276,7 +276,7 @@ fn states_of_apache_kafka_come_back() {
             offset += 1;
         }
     }
-    let kept: Vec<_> = shard.kept.into_iter().collect();
+    let kept: Vec<_> = shard.entries.into_iter().collect();
     let [(key, kept)] = &kept[..] else { panic!("{kept:?}") };
     assert_eq!(key.coordinator_key(), "g-share:EzeCT5tKRzCwhIGGmBQ7Xg:0");
     assert_eq!((kept.state.start_offset, kept.state.state_epoch), (11, 1));
@@ -289,12 +289,12 @@ fn a_new_coordinator_drops_the_states_of_deleted_topics() {
     world.ask(&key(0), &BEGIN).unwrap().unwrap();
     world.fail_over();
     world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());
-    assert_eq!(world.shard.kept.len(), 1, "no topic is deleted");
+    assert_eq!(world.shard.entries.len(), 1, "no topic is deleted");
     world.fail_over();
     delete_all_topics(&mut world.shard);
     world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());
     world.fail_over();
-    assert!(world.shard.kept.is_empty() && world.shard.by_topic.is_empty());
+    assert!(world.shard.entries.is_empty() && world.shard.by_topic.is_empty());
 }
 
 #[test]
@@ -309,5 +309,5 @@ fn a_deletion_visits_only_the_states_of_its_topic() {
     delete_all_topics(&mut world.shard);
     world.shard.note_deleted(&DeletedTopics { names: Vec::new(), ids: vec![key(0).topic] });
     world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());
-    assert!(world.shard.kept.keys().eq([&other]));
+    assert!(world.shard.entries.keys().eq([&other]));
 }

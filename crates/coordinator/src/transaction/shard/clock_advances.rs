@@ -13,7 +13,7 @@ use crate::runtime::Coordinator;
 impl Coordinator<TransactionShard> {
     /// Makes the transactions follow the clock and the resets of `dev`. Call it before the first load.
     pub fn set_dev_clock(&self, clock: Arc<dyn DevClock>, survivors: Arc<Survivors>) {
-        self.shared.ages.get_or_init(|| clock);
+        self.shared.dev_clock.get_or_init(|| clock);
         self.shared.survivors.get_or_init(|| survivors);
     }
 
@@ -22,16 +22,17 @@ impl Coordinator<TransactionShard> {
         self.in_each_shard(|shard, _| Some(shard.ending()), |shard, ids| shard.has_ended(ids)).await;
     }
 
-    /// Applies an advance, and waits for the markers. Returns for each shard the ids whose transactions were aborted, the ids
-    /// that were deleted, and the time until the next transaction times out.
+    /// Applies a clock advance, and waits for the resulting markers. For each shard, returns the ids of the
+    /// aborted transactions, the deleted ids, and the time until the next transaction times out.
     pub async fn end_aged(&self) -> Vec<([Vec<Arc<str>>; 2], Option<i64>)> {
-        // No shard has the ids that have not been used since the last reset.
-        if let (Some(ages), Some(survivors)) = (self.shared.ages.get(), self.shared.survivors.get())
-            && ages.expires_producers()
-            && ages.advanced_ms() >= self.shared.config.id_expiration_ms
+        // Ids that have not been used since the last reset are in no shard, so they are expired separately.
+        if let (Some(dev_clock), Some(survivors)) = (self.shared.dev_clock.get(), self.shared.survivors.get())
+            && dev_clock.expires_producers()
+            && dev_clock.advanced_ms() >= self.shared.config.id_expiration_ms
         {
             survivors.expire();
         }
+
         self.in_each_shard(
             |shard, cx| Some((shard.end_aged(cx)?, shard.next_timeout_ms(cx.now.wall_ms))),
             |shard, (ids, _)| ids.iter().all(|ids| shard.has_ended(ids)),
@@ -42,20 +43,24 @@ impl Coordinator<TransactionShard> {
 
 impl TransactionShard {
     pub(super) fn advances(&self) -> Advances {
-        self.common.ages.get().map(|ages| ages.advances()).unwrap_or_default()
+        self.common.dev_clock.get().map(|dev_clock| dev_clock.advances()).unwrap_or_default()
     }
 
-    /// Aborts the transactions that an advance has made late, and deletes the ids that it has made expire. Returns both.
-    /// `None` until the shard is loaded, and while it writes another state of a late transaction.
+    /// Aborts the transactions and deletes the ids that a clock advance has expired, and returns both.
+    /// Returns `None` if the caller must retry: the shard is still loading, or a timed-out transaction has an
+    /// uncommitted write.
     pub(super) fn end_aged(&mut self, cx: &mut Cx<'_>) -> Option<[Vec<Arc<str>>; 2]> {
         self.check_loaded().ok()?;
         let advances = self.advances();
-        let is_put_off = |open: &Transaction| {
+        let is_blocked_by_write = |open: &Transaction| {
             let now_ms = cx.now.wall_ms.saturating_add(advances.older_by(open.started_ms));
-            open.is_changing && Transaction { is_changing: false, ..open.clone() }.is_late(now_ms)
+            open.is_changing && Transaction { is_changing: false, ..open.clone() }.has_timed_out(now_ms)
         };
-        let must_wait = self.open.iter().filter_map(|id| self.transactions.get(id)).any(is_put_off);
-        (!must_wait).then(|| [self.abort_late(cx), self.delete_unused(cx)])
+        if self.open.iter().filter_map(|id| self.transactions.get(id)).any(is_blocked_by_write) {
+            return None;
+        }
+
+        Some([self.abort_timed_out(cx), self.delete_expired(cx)])
     }
 
     /// The ids of the transactions that are committed or aborted, but whose markers are still being written.
@@ -78,18 +83,21 @@ impl TransactionShard {
         self.open.iter().filter_map(|id| self.transactions.get(id)).map(left_ms).filter(|ms| *ms >= 0).min()
     }
 
-    /// Whether all that was begun for these ids is done, with the markers.
+    /// Whether these ids have no uncommitted writes and no missing markers.
     fn has_ended(&self, ids: &[Arc<str>]) -> bool {
         let mut known = ids.iter().filter_map(|id| self.transactions.get(id));
         known.all(|current| !current.is_changing && !current.state.is_ending())
     }
 
-    /// Keeps the producer of a deleted id, if only an advance has made it expire.
+    /// Remembers the producer of a deleted id, if the id expired only because of a clock advance.
     pub(super) fn note_expired(&self, id: &str, now_ms: i64) {
-        let (Some(ages), Some(last)) = (self.common.ages.get(), self.transactions.get(id)) else { return };
+        let (Some(dev_clock), Some(last)) = (self.common.dev_clock.get(), self.transactions.get(id)) else {
+            return;
+        };
         let is_early = last.updated_ms.saturating_add(self.common.config.id_expiration_ms) > now_ms;
-        let (Producer { id: producer_id, epoch }, timeout_ms) = (last.producer, last.timeout_ms);
-        ages.id_expired(id, is_early.then_some(ExpiredId { producer_id, epoch, timeout_ms }));
+        let Producer { id: producer_id, epoch } = last.producer;
+        let timeout_ms = last.timeout_ms;
+        dev_clock.id_expired(id, is_early.then_some(ExpiredId { producer_id, epoch, timeout_ms }));
     }
 
     /// Gives an id the state that it had before the last reset, when a producer uses it again.
@@ -103,17 +111,23 @@ impl TransactionShard {
         }
     }
 
-    /// A producer that has lived through an advance was not idle for that long, and could not go on without its id.
-    pub(super) fn take_back(&mut self, id: &str, producer: Producer, now_ms: i64) {
-        let Some(ages) = self.common.ages.get().filter(|_| !self.transactions.contains_key(id)) else {
+    /// Restores an id that a clock advance has expired, when its producer turns out to be still running. That
+    /// producer was not really idle, and could not continue without its id.
+    pub(super) fn restore_expired_id(&mut self, id: &str, producer: Producer, now_ms: i64) {
+        let Some(dev_clock) = self.common.dev_clock.get() else { return };
+        if self.transactions.contains_key(id) {
+            return;
+        }
+        let Some(last) = dev_clock.expired_id(id).filter(|last| last.producer_id == producer.id) else {
             return;
         };
-        if let Some(last) = ages.expired_id(id).filter(|last| last.producer_id == producer.id) {
-            let (producer, timeout_ms) =
-                (Producer { id: last.producer_id, epoch: last.epoch }, last.timeout_ms);
-            let known =
-                Transaction { producer, timeout_ms, updated_ms: now_ms, ..Transaction::new(producer.id) };
-            self.transactions.insert(id.into(), known);
-        }
+
+        let restored = Transaction {
+            producer: Producer { id: last.producer_id, epoch: last.epoch },
+            timeout_ms: last.timeout_ms,
+            updated_ms: now_ms,
+            ..Transaction::new(last.producer_id)
+        };
+        self.transactions.insert(id.into(), restored);
     }
 }

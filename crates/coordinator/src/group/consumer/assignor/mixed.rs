@@ -1,7 +1,8 @@
 //! The uniform assignor for members that subscribe to different topics.
 //!
-//! A member keeps what it has, as long as it subscribes to the topic. Free partitions go to the members with the
-//! fewest. Then, topic by topic, partitions move from members with many to members with few, until nothing gets better.
+//! A member keeps its partitions of the topics that it still subscribes to. Unassigned partitions go to the
+//! least loaded members. Then, topic by topic, partitions move from the most to the least loaded members
+//! until the balance stops improving.
 //!
 //! Invariant: a partition moves only if the member that gives it has at least two more than the one that gets it.
 
@@ -11,7 +12,7 @@ use uuid::Uuid;
 
 use super::{Candidate, PartitionCounts, Partitions};
 
-/// How often all topics are balanced at most. Kafka stops there too.
+/// The maximum number of balancing passes over all topics, as in Kafka.
 const MAX_BALANCE_ROUNDS: usize = 16;
 
 struct Topic {
@@ -25,11 +26,14 @@ struct Topic {
 /// See [`super::assign`].
 pub(super) fn assign(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec<Partitions> {
     let mut topics = topics(members, counts);
+
     // The number of partitions of each member.
     let mut loads: Vec<i64> = vec![0; members.len()];
     for owner in topics.iter().flat_map(|topic| topic.owners.iter().flatten()) {
         loads[*owner] += 1;
     }
+
+    // Give each unassigned partition to the least loaded subscriber.
     for topic in &mut topics {
         let mut receivers = Receivers::new(by_load(&topic.subscribers, &loads), &loads);
         for free in topic.owners.iter_mut().filter(|owner| owner.is_none()) {
@@ -38,7 +42,9 @@ pub(super) fn assign(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec
             *free = Some(member);
         }
     }
+
     balance(&mut topics, &mut loads);
+
     let mut assigned = vec![Partitions::default(); members.len()];
     for topic in &topics {
         for (partition, owner) in (0..).zip(&topic.owners) {
@@ -50,7 +56,7 @@ pub(super) fn assign(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec
     assigned
 }
 
-/// The subscribed topics. Those with the most partitions for each subscriber come first.
+/// The subscribed topics with their previous owners, sorted by partitions per subscriber in descending order.
 fn topics(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec<Topic> {
     let mut subscribers: HashMap<Uuid, Vec<usize>> = HashMap::new();
     for (index, member) in members.iter().enumerate() {
@@ -70,6 +76,7 @@ fn topics(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec<Topic> {
         }
         Topic { id, subscribers, owners }
     };
+
     let mut topics: Vec<Topic> = subscribers.into_iter().map(topic).collect();
     // Java compares the halves of an id as signed numbers.
     let id = |topic: &Topic| {
@@ -84,6 +91,7 @@ fn topics(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec<Topic> {
     topics
 }
 
+/// Balances the topics in turn, until a full pass moves nothing.
 fn balance(topics: &mut [Topic], loads: &mut [i64]) {
     let mut shared: Vec<&mut Topic> = topics.iter_mut().filter(|topic| topic.subscribers.len() > 1).collect();
     let mut last_changed = None;
@@ -106,10 +114,14 @@ fn balance_topic(topic: &mut Topic, loads: &mut [i64]) -> bool {
     if load_at(sorted.last()) - load_at(sorted.first()) <= 1 {
         return false;
     }
+
     let mut owned: HashMap<usize, Vec<usize>> = HashMap::new();
     for (partition, owner) in topic.owners.iter().enumerate() {
         owned.entry(owner.unwrap_or_default()).or_default().push(partition);
     }
+
+    // Move one partition at a time from the most to the least loaded member, until they differ by at most
+    // one.
     let mut receivers = Receivers::new(sorted.clone(), loads);
     let mut givers = Givers::new(sorted, loads);
     let mut has_moved = false;
@@ -132,28 +144,28 @@ fn by_load(members: &[usize], loads: &[i64]) -> Vec<usize> {
     sorted
 }
 
-/// The members with the fewest partitions take turns. Once all of them have as
-/// many as the next member, that member takes part too.
+/// Yields the least loaded members in round-robin order. Another member joins the rotation once the others
+/// have reached its load.
 struct Receivers {
     sorted: Vec<usize>,
-    /// The number of members that take part.
-    taking: usize,
+    /// The number of members in the rotation.
+    active: usize,
     next: usize,
-    /// The number of partitions that those members have before this turn.
+    /// The load of those members at the start of this round.
     level: i64,
 }
 
 impl Receivers {
     fn new(sorted: Vec<usize>, loads: &[i64]) -> Self {
         let level = sorted.first().map_or(0, |member| loads[*member]) - 1;
-        Self { sorted, taking: 0, next: 0, level }
+        Self { sorted, active: 0, next: 0, level }
     }
 
     fn next(&mut self, loads: &[i64]) -> usize {
-        if self.next == self.taking {
+        if self.next == self.active {
             self.level += 1;
-            let others = self.sorted[self.taking..].iter();
-            self.taking += others.take_while(|member| loads[**member] == self.level).count();
+            let others = self.sorted[self.active..].iter();
+            self.active += others.take_while(|member| loads[**member] == self.level).count();
             self.next = 0;
         }
         self.next += 1;
@@ -161,9 +173,9 @@ impl Receivers {
     }
 }
 
-/// The members with the most partitions take turns in the same way. Those that have none of the topic do not take part.
+/// Yields the most loaded members in the same way, skipping those that have no partition of the topic.
 struct Givers {
-    /// The members that do not take part yet.
+    /// The members that are not in the rotation yet.
     others: Vec<usize>,
     giving: VecDeque<usize>,
     next: usize,
@@ -176,7 +188,7 @@ impl Givers {
         Self { others: sorted, giving: VecDeque::new(), next: 0, level }
     }
 
-    /// The next member, and the partition that it gives: the last one of the topic that it has.
+    /// The next member, and the partition that it gives up, which is its highest one of the topic.
     fn next(&mut self, loads: &[i64], owned: &mut HashMap<usize, Vec<usize>>) -> Option<(usize, usize)> {
         loop {
             if self.next == self.giving.len() {
@@ -189,12 +201,13 @@ impl Givers {
                 }
                 self.next = 0;
             }
+
             let member = *self.giving.get(self.next)?;
             if let Some(partition) = owned.get_mut(&member).and_then(Vec::pop) {
                 self.next += 1;
                 return Some((member, partition));
             }
-            // The first member takes the free place, which this turn has already passed.
+            // The member has nothing left to give. The first member takes its slot in the rotation.
             self.giving.swap_remove_front(self.next);
         }
     }

@@ -9,15 +9,16 @@ use uuid::Uuid;
 
 use super::{Candidate, PartitionCounts, Partitions};
 
-/// The rest of a topic that has no member yet.
-struct Rest {
+/// The part of a topic that is still unassigned.
+struct Unassigned {
     next: i32,
     end: i32,
     subscribers: i32,
 }
 
-impl Rest {
-    /// Takes the range of the next subscriber. The first ones get one partition more, if the topic cannot be divided.
+impl Unassigned {
+    /// Takes the next subscriber's range. If the partitions do not divide evenly, the first subscribers get
+    /// one more.
     fn take(&mut self) -> std::ops::Range<i32> {
         let left = self.end - self.next;
         let size = (left + self.subscribers - 1) / self.subscribers.max(1);
@@ -30,21 +31,23 @@ impl Rest {
 
 /// See [`super::assign`].
 pub(super) fn assign(members: &mut [Candidate<'_>], counts: &PartitionCounts) -> Vec<Partitions> {
-    // As Java compares strings: by their UTF-16 units.
+    // Compare by UTF-16 units, as Java does.
     let name = |member: &Candidate<'_>| -> (bool, Vec<u16>) {
         let name = member.instance_id.unwrap_or(member.id);
         (member.instance_id.is_none(), name.encode_utf16().collect())
     };
     members.sort_by_cached_key(name);
-    let mut rests: HashMap<Uuid, Rest> = HashMap::new();
+
+    let mut unassigned: HashMap<Uuid, Unassigned> = HashMap::new();
     for topic in members.iter().flat_map(|member| member.topics.iter()) {
         let end = counts.get(topic).copied().unwrap_or(0);
-        rests.entry(*topic).or_insert(Rest { next: 0, end, subscribers: 0 }).subscribers += 1;
+        unassigned.entry(*topic).or_insert(Unassigned { next: 0, end, subscribers: 0 }).subscribers += 1;
     }
+
     let mut assign_one = |member: &Candidate<'_>| {
         let mut assigned = Partitions::default();
         for topic in member.topics.iter() {
-            if let Some(rest) = rests.get_mut(topic) {
+            if let Some(rest) = unassigned.get_mut(topic) {
                 assigned.extend(rest.take().map(|partition| (*topic, partition)));
             }
         }

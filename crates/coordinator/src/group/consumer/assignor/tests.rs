@@ -8,7 +8,7 @@ const KAFKA: &str = include_str!("../../../../testdata/consumer-assignments.txt"
 
 struct Case<'a> {
     assignor: Assignor,
-    subscribed: Subscribed,
+    subscribed: SubscriptionType,
     counts: PartitionCounts,
     members: Vec<Line<'a>>,
 }
@@ -55,7 +55,11 @@ fn cases() -> Vec<Case<'static>> {
         };
         Case {
             assignor: Assignor::by_name(words[0]).unwrap(),
-            subscribed: if words[1] == "alike" { Subscribed::Alike } else { Subscribed::Differently },
+            subscribed: if words[1] == "alike" {
+                SubscriptionType::Homogeneous
+            } else {
+                SubscriptionType::Heterogeneous
+            },
             counts: ids.iter().copied().zip(counts).collect(),
             members: words[3..].iter().map(member).collect(),
         }

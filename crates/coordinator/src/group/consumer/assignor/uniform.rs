@@ -1,7 +1,7 @@
 //! The uniform assignor for members that all subscribe to the same topics.
 //!
-//! Invariant: the members differ by at most one partition. Among the assignments of which this is true, the result
-//! moves few partitions: a member keeps what it has up to its share.
+//! Invariant: the members' partition counts differ by at most one. To move few partitions, each member keeps
+//! its current ones up to its quota.
 
 use std::collections::HashSet;
 
@@ -11,10 +11,10 @@ use uuid::Uuid;
 use super::{Candidate, PartitionCounts, Partitions};
 
 /// How many partitions the members may have.
-struct Shares {
-    least: usize,
-    /// The number of members that still get one partition more than the least.
-    larger: usize,
+struct Quotas {
+    minimum: usize,
+    /// The number of members that may still get one partition above the minimum.
+    extras: usize,
 }
 
 /// See [`super::assign`].
@@ -22,9 +22,13 @@ pub(super) fn assign(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec
     let Some(first) = members.first().filter(|member| !member.topics.is_empty()) else {
         return vec![Partitions::default(); members.len()];
     };
+
+    // Visit the topics in the order of Kafka's hash set.
     let mut topics = first.topics.to_vec();
     let buckets = java::copied(topics.len());
     java::sort(&mut topics, buckets, |topic| java::uuid_hash(*topic));
+
+    // Start with the partitions that had no owner.
     let taken: HashSet<(Uuid, i32)> = members.iter().flat_map(|member| member.before.iter()).collect();
     let mut free: Vec<(Uuid, i32)> = Vec::new();
     let mut total = 0;
@@ -35,12 +39,16 @@ pub(super) fn assign(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec
         );
         total += usize::try_from(count).unwrap_or(0);
     }
-    let mut shares = Shares { least: total / members.len(), larger: total % members.len() };
+
+    // Each member keeps its partitions up to its quota, and frees the rest.
+    let mut quotas = Quotas { minimum: total / members.len(), extras: total % members.len() };
     let topics: HashSet<Uuid> = topics.into_iter().collect();
     let mut kept: Vec<(Partitions, usize)> = Vec::with_capacity(members.len());
     for (index, member) in members.iter().enumerate() {
-        kept.push(keep(member.before, &topics, members.len() - index, &mut shares, &mut free));
+        kept.push(keep(member.before, &topics, members.len() - index, &mut quotas, &mut free));
     }
+
+    // Fill up the members that are below their quota.
     let mut free = free.into_iter();
     let fill = |(mut partitions, missing): (Partitions, usize)| {
         partitions.extend(free.by_ref().take(missing));
@@ -49,18 +57,21 @@ pub(super) fn assign(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec
     kept.into_iter().map(fill).collect()
 }
 
-/// What a member keeps, and how many partitions it lacks. The partitions above its share become free.
+/// Returns the partitions that a member keeps, and how many more it needs. Those above its quota are added to
+/// `free`.
 fn keep(
     before: &Partitions,
     topics: &HashSet<Uuid>,
     members_left: usize,
-    shares: &mut Shares,
+    quotas: &mut Quotas,
     free: &mut Vec<(Uuid, i32)>,
 ) -> (Partitions, usize) {
     let mut kept = Partitions::default();
-    let mut missing = shares.least + usize::from(shares.larger > 0);
+    let mut missing = quotas.minimum + usize::from(quotas.extras > 0);
+
     let mut old: Vec<_> = before.topics().filter(|(topic, _)| topics.contains(topic)).collect();
-    // The number of buckets depends on all topics that the member had.
+    // Visit the topics in the order of Kafka's hash map, whose size depends on all topics that the member
+    // had.
     let buckets = java::grown_to(before.topics().count());
     java::sort(&mut old, buckets, |(topic, _)| java::uuid_hash(*topic));
     for (topic, partitions) in old {
@@ -72,10 +83,13 @@ fn keep(
         kept.extend(partitions.into_iter().map(|partition| (topic, partition)));
         free.extend(surplus.into_iter().map(|partition| (topic, partition)));
     }
-    let takes_larger = shares.larger > 0 && (missing == 0 || members_left <= shares.larger);
-    if shares.larger > 0 && !takes_larger {
+
+    // A member takes an extra partition if it already owns enough for that, or if all remaining members must
+    // take one.
+    let takes_extra = quotas.extras > 0 && (missing == 0 || members_left <= quotas.extras);
+    if quotas.extras > 0 && !takes_extra {
         missing -= 1;
     }
-    shares.larger -= usize::from(takes_larger);
+    quotas.extras -= usize::from(takes_extra);
     (kept, missing)
 }

@@ -173,11 +173,7 @@ impl Run {
             assert!(member.current.epoch <= group.assignment_epoch);
             if client.epoch > 0 {
                 for partition in client.reads.iter() {
-                    assert_eq!(
-                        group.holders.get(&partition).map(|id| &**id),
-                        Some(&*client.id),
-                        "{client:?}"
-                    );
+                    assert_eq!(group.owners.get(&partition).map(|id| &**id), Some(&*client.id), "{client:?}");
                 }
             }
         }

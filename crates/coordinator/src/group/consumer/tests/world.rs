@@ -173,7 +173,7 @@ impl World {
             return false;
         }
         let found = look_up(&patterns, &self.image, |_| true);
-        let change = self.with_view(|group, view| group.looked_up(found, view));
+        let change = self.with_view(|group, view| group.patterns_resolved(found, view));
         self.carry_out(change);
         true
     }

@@ -90,8 +90,8 @@ impl World {
         let token = self.token();
         let client = ClientContext::local("c");
         let (beat, _) = self.run(|shard, cx| shard.consumer_heartbeat(request, client, token, cx)).unwrap();
-        let found = look_up(&beat.look_up, &self.shard.cluster.look().metadata, |_| true);
-        self.run(|shard, cx| shard.looked_up("g", found, cx));
+        let found = look_up(&beat.look_up, &self.shard.cluster.snapshot().metadata, |_| true);
+        self.run(|shard, cx| shard.patterns_resolved("g", found, cx));
         !beat.look_up.is_empty()
     }
 

@@ -20,7 +20,7 @@ fn last_hash(world: &World) -> i64 {
 
 /// Tells the groups of a change, and leaves the metadata as it is.
 fn note(world: &World, offset: i64, records: &[Record]) {
-    let mut image = MetadataImage::clone(&world.shard.cluster.look().metadata);
+    let mut image = MetadataImage::clone(&world.shard.cluster.snapshot().metadata);
     image.provenance.last_offset = offset;
     let mut delta = MetadataDelta::new(image);
     records.iter().for_each(|record| delta.replay(record).unwrap());
@@ -52,7 +52,7 @@ fn a_count_looks_only_at_the_groups_that_have_changed() {
 fn only_changes_of_its_own_topics_are_news_for_a_group() {
     let mut world = world_with(1);
     world.beat(&heartbeat("m", 0)).unwrap();
-    let news = |world: &mut World| world.shard.consumers.look("g", &world.shard.cluster).topics_changed;
+    let news = |world: &mut World| world.shard.consumers.snapshot("g", &world.shard.cluster).topics_changed;
     assert_eq!(news(&mut world), -1);
     let (topic_id, ids) = (Uuid::from_u128(8), vec![1]);
     let partition =

@@ -374,7 +374,7 @@ fn a_deletion_visits_only_the_offsets_of_its_topic() {
         broker.untold.clear();
         broker.delete("t");
         broker.tell().unwrap();
-        assert_eq!((broker.stored(), &broker.world.shard.in_doubt), ([-1, 6], &Some(BTreeSet::new())));
+        assert_eq!((broker.stored(), &broker.world.shard.topics_to_check), ([-1, 6], &Some(BTreeSet::new())));
     }
 }
 
@@ -384,13 +384,13 @@ fn a_topic_is_visited_again_until_its_offsets_have_its_id() {
     let image = broker.topics.metadata();
     broker.delete("t");
     broker.load();
-    assert_eq!(broker.world.shard.in_doubt, Some(BTreeSet::from(["t".into()])));
+    assert_eq!(broker.world.shard.topics_to_check, Some(BTreeSet::from(["t".into()])));
     // The image has only lacked the topic for a while.
     broker.follow(&MetadataDelta::between((*broker.topics.metadata()).clone(), (*image).clone()));
     broker.tell().unwrap();
     let id = broker.world.shard.offsets.get("g", "t", 0).map(|offset| offset.topic_id);
     assert_eq!(id, image.topics.by_name("t").map(|topic| topic.id));
-    assert_eq!(broker.world.shard.in_doubt, Some(BTreeSet::new()));
+    assert_eq!(broker.world.shard.topics_to_check, Some(BTreeSet::new()));
 }
 
 #[test]

@@ -333,10 +333,10 @@ impl Run {
     fn members(&self) -> BTreeSet<Arc<str>> {
         let shard = &self.world.shard;
         let classic = shard.groups.get("g").into_iter().flat_map(|group| group.members.keys().cloned());
-        let image = shard.cluster.look().metadata;
+        let image = shard.cluster.snapshot().metadata;
         let newer =
-            shard.consumers.get("g").into_iter().flat_map(|served| {
-                served.group.describe(crate::group::Assignor::Uniform, &image.topics).members
+            shard.consumers.get("g").into_iter().flat_map(|entry| {
+                entry.group.describe(crate::group::Assignor::Uniform, &image.topics).members
             });
         classic.chain(newer.map(|member| member.member_id.as_str().into())).collect()
     }

@@ -1,4 +1,4 @@
-//! Java's `PriorityQueue`: it decides which of several equal elements comes first.
+//! A binary heap that breaks ties exactly like Java's `PriorityQueue`.
 
 /// Elements with their keys. The one with the smallest key comes first.
 #[derive(Debug)]
@@ -13,6 +13,8 @@ impl<K, T> Default for Heap<K, T> {
 impl<K: PartialOrd, T> Heap<K, T> {
     pub(super) fn push(&mut self, key: K, element: T) {
         self.0.push((key, element));
+
+        // Sift up.
         let mut at = self.0.len() - 1;
         while at > 0 && self.0[at].0 < self.0[(at - 1) / 2].0 {
             self.0.swap(at, (at - 1) / 2);
@@ -25,6 +27,8 @@ impl<K: PartialOrd, T> Heap<K, T> {
             return None;
         }
         let first = self.0.swap_remove(0);
+
+        // Sift down.
         let mut at = 0;
         while let Some(left) = self.0.get(2 * at + 1) {
             let right_is_less = self.0.get(2 * at + 2).is_some_and(|right| right.0 < left.0);

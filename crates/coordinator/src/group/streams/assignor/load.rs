@@ -1,4 +1,4 @@
-//! How many tasks the processes and their members have, and how many they should have.
+//! The task counts and quotas of processes and their members.
 
 use protocol::java;
 use std::collections::{HashMap, HashSet};
@@ -12,14 +12,16 @@ pub(super) struct Process {
     id: String,
     /// The members with their number of tasks, in the order of Kafka's map.
     members: Vec<(usize, i64)>,
-    /// The members by their number of tasks. Kafka makes a new one after a task that went to a certain member.
+    /// The members by task count. As in Kafka, the heap is rebuilt after a task is given to a specific
+    /// member.
     by_count: Option<Heap<i64, usize>>,
     tasks: HashSet<TaskId>,
     /// The number of tasks. A process that has a task twice counts it twice.
     count: i64,
 }
 
-/// The part of each member, if tasks are divided equally. A member that has its part does not take part any more.
+/// The number of tasks per member in an even distribution. It is recomputed for the others whenever a member
+/// reaches it.
 #[derive(Debug)]
 pub(super) struct Quota {
     tasks: i64,
@@ -27,7 +29,7 @@ pub(super) struct Quota {
     pub(super) each: i64,
 }
 
-/// The processes of the members, and the process of each member.
+/// Groups the members by process. Also returns the index of each member's process.
 pub(super) fn processes(members: &[Candidate<'_>]) -> (Vec<Process>, Vec<usize>) {
     let mut processes: Vec<Process> = Vec::new();
     let mut known: HashMap<&str, usize> = HashMap::new();
@@ -35,12 +37,18 @@ pub(super) fn processes(members: &[Candidate<'_>]) -> (Vec<Process>, Vec<usize>)
     for (at, member) in members.iter().enumerate() {
         let process = *known.entry(member.process).or_insert(processes.len());
         if process == processes.len() {
-            let (id, members, tasks) = (member.process.to_owned(), Vec::new(), HashSet::new());
-            processes.push(Process { id, members, by_count: None, tasks, count: 0 });
+            processes.push(Process {
+                id: member.process.to_owned(),
+                members: Vec::new(),
+                by_count: None,
+                tasks: HashSet::new(),
+                count: 0,
+            });
         }
         processes[process].members.push((at, 0));
         process_of.push(process);
     }
+
     for process in &mut processes {
         let buckets = java::grown_to(process.members.len());
         java::sort(&mut process.members, buckets, |(at, _)| java::string_hash(members[*at].id));
@@ -57,7 +65,7 @@ impl Process {
         self.tasks.contains(task)
     }
 
-    /// The number of tasks for each member.
+    /// The average number of tasks per member.
     #[expect(clippy::cast_precision_loss, reason = "the numbers are small")]
     pub(super) fn load(&self) -> f64 {
         self.count as f64 / self.members.len() as f64
@@ -81,6 +89,7 @@ impl Process {
             self.members.iter().for_each(|(member, count)| heap.push(*count, *member));
             heap
         });
+
         // A process has at least one member.
         let member = heap.pop().map_or(0, |(_, member)| member);
         let count = self.add(member, task);
@@ -112,8 +121,8 @@ impl Quota {
         };
     }
 
-    /// A member has `count` tasks now.
-    pub(super) fn took(&mut self, count: i64) {
+    /// Updates the quota after a member's task count has risen to `count`.
+    pub(super) fn update(&mut self, count: i64) {
         if count == self.each {
             self.members -= 1;
             self.tasks -= count;
