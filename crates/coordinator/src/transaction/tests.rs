@@ -102,7 +102,7 @@ impl World {
         world
     }
 
-    /// Another broker takes over. Of the log, the first `kept` records are left.
+    /// Simulates a failover in which only the first `kept` records of the log survive.
     fn fail_over(&mut self, kept: i64) {
         self.log.records.borrow_mut().truncate(usize::try_from(kept).unwrap());
         let mut responses = Vec::new();

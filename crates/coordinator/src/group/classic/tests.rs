@@ -43,7 +43,7 @@ fn first_rebalance_is_not_extended_beyond_the_rebalance_timeout() {
 }
 
 #[test]
-fn dynamic_members_are_given_an_id_first() {
+fn dynamic_member_must_rejoin_with_its_assigned_member_id() {
     let mut sim = Sim::new();
     let first = sim.send_join(JoinRequest { requires_member_id: true, ..new_member("a") });
     assert_eq!(sim.joined(first), &JoinReply::error("a".into(), ErrorCode::MEMBER_ID_REQUIRED));
@@ -54,7 +54,7 @@ fn dynamic_members_are_given_an_id_first() {
 }
 
 #[test]
-fn an_id_that_is_not_used_is_forgotten() {
+fn pending_member_id_expires_after_the_session_timeout() {
     let mut sim = Sim::new();
     sim.send_join(JoinRequest { requires_member_id: true, ..new_member("a") });
     sim.pass(10_000);
@@ -63,7 +63,7 @@ fn an_id_that_is_not_used_is_forgotten() {
 }
 
 #[test]
-fn a_pending_id_holds_up_a_later_rebalance() {
+fn rebalance_waits_for_a_pending_member() {
     let mut sim = Sim::new();
     sim.stable(&["a"]);
     sim.send_join(JoinRequest { requires_member_id: true, ..new_member("b") });
@@ -74,7 +74,7 @@ fn a_pending_id_holds_up_a_later_rebalance() {
 }
 
 #[test]
-fn sync_gives_each_its_part_and_nothing_to_the_forgotten() {
+fn omitted_member_gets_an_empty_assignment() {
     let mut sim = Sim::new();
     let (a, b) = (sim.send_join(new_member("a")), sim.send_join(new_member("b")));
     sim.pass(6_000);
@@ -94,7 +94,7 @@ fn sync_gives_each_its_part_and_nothing_to_the_forgotten() {
 }
 
 #[test]
-fn sync_is_answered_when_the_record_is_committed() {
+fn sync_response_waits_for_the_assignment_to_commit() {
     let mut sim = Sim::new();
     sim.hold = true;
     sim.send_join(new_member("a"));
@@ -111,7 +111,7 @@ fn sync_is_answered_when_the_record_is_committed() {
 }
 
 #[test]
-fn a_failed_write_starts_over() {
+fn failed_assignment_write_starts_a_new_rebalance() {
     let mut sim = Sim::new();
     sim.hold = true;
     sim.send_join(new_member("a"));
@@ -124,7 +124,7 @@ fn a_failed_write_starts_over() {
 }
 
 #[test]
-fn a_write_of_an_older_generation_changes_nothing() {
+fn assignment_of_an_older_generation_is_ignored_when_it_commits() {
     let mut sim = Sim::new();
     sim.hold = true;
     sim.send_join(new_member("a"));
@@ -139,7 +139,7 @@ fn a_write_of_an_older_generation_changes_nothing() {
 }
 
 #[test]
-fn sync_refusals() {
+fn sync_rejects_a_wrong_member_generation_protocol_or_state() {
     let mut sim = Sim::new();
     sim.send_join(new_member("a"));
     sim.pass(3_000);
@@ -180,7 +180,7 @@ fn a_new_member_makes_the_others_rejoin() {
 }
 
 #[test]
-fn members_that_do_not_rejoin_in_time_are_out_and_leadership_moves() {
+fn leader_that_does_not_rejoin_in_time_is_removed_and_replaced() {
     let mut sim = Sim::new();
     sim.stable(&["a", "b"]);
     let b = sim.join("b");
@@ -200,7 +200,7 @@ fn members_that_do_not_rejoin_in_time_are_out_and_leadership_moves() {
 }
 
 #[test]
-fn a_silent_member_is_out_after_its_session() {
+fn member_is_removed_when_its_session_expires() {
     let mut sim = Sim::new();
     sim.stable(&["a", "b"]);
     sim.pass(9_000);
@@ -213,7 +213,7 @@ fn a_silent_member_is_out_after_its_session() {
 }
 
 #[test]
-fn the_leader_and_changed_members_rebalance_others_do_not() {
+fn unchanged_rejoin_starts_a_rebalance_only_for_the_leader() {
     let mut sim = Sim::new();
     sim.stable(&["a", "b"]);
     let b = sim.join("b");
@@ -225,7 +225,7 @@ fn the_leader_and_changed_members_rebalance_others_do_not() {
 }
 
 #[test]
-fn a_repeated_join_in_completing_is_answered_again() {
+fn retried_join_in_completing_rebalance_gets_the_same_response() {
     let mut sim = Sim::new();
     let a = sim.send_join(new_member("a"));
     sim.pass(3_000);
@@ -235,7 +235,7 @@ fn a_repeated_join_in_completing_is_answered_again() {
 }
 
 #[test]
-fn a_join_on_a_second_connection_releases_the_first() {
+fn second_join_fails_the_parked_one_with_rebalance_in_progress() {
     let mut sim = Sim::new();
     sim.stable(&["a", "b"]);
     let first = sim.join("a");
@@ -247,7 +247,7 @@ fn a_join_on_a_second_connection_releases_the_first() {
 }
 
 #[test]
-fn the_last_to_leave_empties_the_group() {
+fn group_becomes_empty_when_the_last_member_leaves() {
     let mut sim = Sim::new();
     sim.stable(&["a", "b"]);
     assert_eq!(sim.leave("x", None), ErrorCode::UNKNOWN_MEMBER_ID);
@@ -262,7 +262,7 @@ fn the_last_to_leave_empties_the_group() {
 }
 
 #[test]
-fn leaving_while_parked_is_answered() {
+fn parked_requests_of_a_leaving_member_get_unknown_member_id() {
     let mut sim = Sim::new();
     let (a, b) = (sim.send_join(new_member("a")), sim.send_join(new_member("b")));
     assert_eq!(sim.leave("b", None), ErrorCode::NONE);
@@ -278,7 +278,7 @@ fn leaving_while_parked_is_answered() {
 }
 
 #[test]
-fn members_that_do_not_sync_are_out() {
+fn member_that_does_not_sync_in_time_is_removed() {
     let mut sim = Sim::new();
     let (_, b) = (sim.send_join(new_member("a")), sim.send_join(new_member("b")));
     sim.pass(6_000);
@@ -294,7 +294,7 @@ fn members_that_do_not_sync_are_out() {
 }
 
 #[test]
-fn protocols_must_meet() {
+fn join_without_a_common_protocol_is_rejected() {
     let mut sim = Sim::new();
     let none = sim.send_join(JoinRequest { protocols: Vec::new(), ..new_member("a") });
     assert_eq!(sim.joined(none).error, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
@@ -307,7 +307,7 @@ fn protocols_must_meet() {
 }
 
 #[test]
-fn the_protocol_with_most_votes_among_the_common_ones_wins() {
+fn common_protocol_with_the_most_votes_is_selected() {
     let mut sim = Sim::new();
     let offers = |names: &[&str]| -> Vec<Protocol> {
         names.iter().map(|name| ((*name).into(), metadata("t"))).collect()
@@ -320,7 +320,7 @@ fn the_protocol_with_most_votes_among_the_common_ones_wins() {
 }
 
 #[test]
-fn a_full_group_refuses() {
+fn full_group_rejects_new_members() {
     let mut sim = Sim::new();
     sim.settings.max_size = 2;
     sim.stable(&["a", "b"]);
@@ -331,7 +331,7 @@ fn a_full_group_refuses() {
 }
 
 #[test]
-fn a_loaded_group_over_its_size_rebalances_and_drops_the_last() {
+fn oversized_group_rebalances_after_a_load_and_rejects_the_last_to_rejoin() {
     let mut sim = Sim::new();
     sim.stable(&["a", "b", "c"]);
     let mut loaded = Sim::new();
@@ -366,7 +366,7 @@ fn a_member_that_never_completes_its_first_join_is_dropped() {
 }
 
 #[test]
-fn join_with_a_wrong_identity_is_refused() {
+fn join_with_a_mismatched_instance_id_is_rejected() {
     let mut sim = Sim::new();
     sim.send_join(static_member("a1", "A"));
     sim.pass(3_000);
@@ -377,7 +377,7 @@ fn join_with_a_wrong_identity_is_refused() {
 }
 
 #[test]
-fn commits_are_checked() {
+fn offset_commit_validates_the_member_generation_and_state() {
     let mut sim = Sim::new();
     let check = |sim: &Sim, id: &str, generation| sim.group.check_commit(id, None, generation, false);
     assert_eq!(check(&sim, "", -1), Ok(()));
@@ -402,7 +402,7 @@ fn commits_are_checked() {
 }
 
 #[test]
-fn a_stored_group_comes_back_as_it_was() {
+fn group_round_trips_through_its_record() {
     let mut sim = Sim::new();
     sim.send_join(static_member("a1", "A"));
     sim.send_join(new_member("b"));
@@ -423,7 +423,7 @@ fn a_stored_group_comes_back_as_it_was() {
 }
 
 #[test]
-fn unloading_answers_everyone() {
+fn unloading_fails_parked_requests_with_not_coordinator() {
     let mut sim = Sim::new();
     let a = sim.send_join(new_member("a"));
     let mut out = Vec::new();

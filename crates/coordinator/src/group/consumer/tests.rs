@@ -1,4 +1,5 @@
-//! Scripts of single events. What they expect was seen on Apache Kafka, or follows from its source.
+//! Scripted scenarios for a consumer group. The expected results were observed on Apache Kafka, or follow
+//! from its source.
 
 mod simulation;
 mod world;
@@ -37,48 +38,48 @@ fn owned(topic: &str, partitions: &[i32]) -> Option<Vec<TopicPartitions>> {
 }
 
 /// The partitions in a response. `None` if the member keeps what it has.
-fn told(response: &protocol::messages::ConsumerGroupHeartbeatResponse) -> Option<Vec<i32>> {
+fn assigned_partitions(response: &protocol::messages::ConsumerGroupHeartbeatResponse) -> Option<Vec<i32>> {
     let topics = &response.assignment.as_ref()?.topic_partitions;
     Some(topics.iter().flat_map(|topic| topic.partitions.clone()).collect())
 }
 
-/// The kinds of the records that the last event has written, as in the keys.
+/// The key types of the records that the last event wrote.
 fn kinds(world: &World) -> Vec<i16> {
     world.last_records().iter().map(OffsetsRecord::kind).collect()
 }
 
 #[test]
-fn the_first_member_gets_everything() {
+fn first_member_gets_all_partitions() {
     let mut world = World::new(&[("a", 3)]);
     let response = world.heartbeat(&join("m1", &["a"])).unwrap();
     assert_eq!((response.member_epoch, response.heartbeat_interval_ms), (1, 5_000));
-    assert_eq!(told(&response), Some(vec![0, 1, 2]));
+    assert_eq!(assigned_partitions(&response), Some(vec![0, 1, 2]));
     assert_eq!(kinds(&world), [5, 3, 7, 6, 8]);
     assert_eq!(world.group().state(), view::State::Stable);
     let again = world.heartbeat(&heartbeat("m1", 1)).unwrap();
-    assert_eq!((again.member_epoch, told(&again)), (1, None));
+    assert_eq!((again.member_epoch, assigned_partitions(&again)), (1, None));
     assert!(kinds(&world).is_empty());
 }
 
 #[test]
-fn partitions_move_in_two_steps() {
+fn partition_is_reassigned_only_after_its_revocation_is_confirmed() {
     let mut world = World::new(&[("a", 2)]);
     world.heartbeat(&join("m1", &["a"])).unwrap();
     let second = world.heartbeat(&join("m2", &["a"])).unwrap();
-    assert_eq!((second.member_epoch, told(&second)), (2, Some(vec![])));
+    assert_eq!((second.member_epoch, assigned_partitions(&second)), (2, Some(vec![])));
     let first = world.heartbeat(&heartbeat("m1", 1)).unwrap();
-    let kept = told(&first).unwrap();
+    let kept = assigned_partitions(&first).unwrap();
     assert_eq!((first.member_epoch, kept.len()), (1, 1));
-    // The member has not said that it has stopped to read the partition.
-    assert_eq!(told(&world.heartbeat(&heartbeat("m2", 2)).unwrap()), None);
+    // The first member has not confirmed the revocation yet.
+    assert_eq!(assigned_partitions(&world.heartbeat(&heartbeat("m2", 2)).unwrap()), None);
     let done = heartbeat("m1", 1).with_topic_partitions(owned("a", &kept));
     assert_eq!(world.heartbeat(&done).unwrap().member_epoch, 2);
-    assert_eq!(told(&world.heartbeat(&heartbeat("m2", 2)).unwrap()), Some(vec![1 - kept[0]]));
+    assert_eq!(assigned_partitions(&world.heartbeat(&heartbeat("m2", 2)).unwrap()), Some(vec![1 - kept[0]]));
     assert_eq!(world.group().state(), view::State::Stable);
 }
 
 #[test]
-fn an_older_epoch_commits_only_what_the_member_has_had_since_then() {
+fn older_epoch_may_commit_only_partitions_owned_since_then() {
     let mut world = World::new(&[("a", 1)]);
     world.heartbeat(&join("m1", &["a"])).unwrap();
     world.set_topic("a", 2);
@@ -95,17 +96,17 @@ fn an_older_epoch_commits_only_what_the_member_has_had_since_then() {
 fn the_next_assignment_waits_for_the_interval() {
     let mut world = World::new(&[("a", 2)]);
     world.settings.assignment_interval_ms = 1_000;
-    assert_eq!(told(&world.heartbeat(&join("m1", &["a"])).unwrap()), Some(vec![0, 1]));
+    assert_eq!(assigned_partitions(&world.heartbeat(&join("m1", &["a"])).unwrap()), Some(vec![0, 1]));
     world.wait(999);
     world.heartbeat(&join("m2", &["a"])).unwrap();
-    assert_eq!(told(&world.heartbeat(&heartbeat("m1", 1)).unwrap()), None);
+    assert_eq!(assigned_partitions(&world.heartbeat(&heartbeat("m1", 1)).unwrap()), None);
     assert_eq!(world.group().state(), view::State::Assigning);
     world.wait(1);
-    assert_eq!(told(&world.heartbeat(&heartbeat("m1", 1)).unwrap()).unwrap().len(), 1);
+    assert_eq!(assigned_partitions(&world.heartbeat(&heartbeat("m1", 1)).unwrap()).unwrap().len(), 1);
 }
 
 #[test]
-fn a_member_that_keeps_its_partitions_too_long_is_removed() {
+fn member_that_does_not_revoke_in_time_is_removed() {
     let mut world = World::new(&[("a", 2)]);
     world.heartbeat(&join("m1", &["a"]).with_rebalance_timeout_ms(20_000)).unwrap();
     world.heartbeat(&join("m2", &["a"])).unwrap();
@@ -115,11 +116,11 @@ fn a_member_that_keeps_its_partitions_too_long_is_removed() {
     world.heartbeat(&heartbeat("m2", 2)).unwrap();
     world.wait(5_000);
     assert_eq!(world.heartbeat(&heartbeat("m1", 1)).unwrap_err().error, ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(told(&world.heartbeat(&heartbeat("m2", 2)).unwrap()), Some(vec![0, 1]));
+    assert_eq!(assigned_partitions(&world.heartbeat(&heartbeat("m2", 2)).unwrap()), Some(vec![0, 1]));
 }
 
 #[test]
-fn a_silent_member_is_removed() {
+fn member_is_removed_when_its_session_expires() {
     let mut world = World::new(&[("a", 1)]);
     world.heartbeat(&join("m1", &["a"])).unwrap();
     world.wait(44_999);
@@ -132,7 +133,7 @@ fn a_silent_member_is_removed() {
 }
 
 #[test]
-fn a_fenced_member_joins_again() {
+fn fenced_member_can_rejoin_with_epoch_zero() {
     for instance_id in [None, Some("i".into())] {
         let mut world = World::new(&[("a", 1), ("b", 1)]);
         let first = join("m", &["a"]).with_instance_id(instance_id);
@@ -145,12 +146,12 @@ fn a_fenced_member_joins_again() {
         }
         assert_eq!(world.heartbeat(&stale).unwrap_err().error, ErrorCode::FENCED_MEMBER_EPOCH);
         let again = world.heartbeat(&first).unwrap();
-        assert_eq!((again.member_epoch, told(&again)), (3, Some(vec![0])));
+        assert_eq!((again.member_epoch, assigned_partitions(&again)), (3, Some(vec![0])));
     }
 }
 
 #[test]
-fn wrong_epochs() {
+fn requests_with_a_wrong_member_epoch_are_rejected() {
     let mut world = World::new(&[("a", 1)]);
     world.heartbeat(&join("m1", &["a"])).unwrap();
     let error = |world: &mut World, request| world.heartbeat(&request).unwrap_err().error;
@@ -178,52 +179,54 @@ fn wrong_epochs() {
 }
 
 #[test]
-fn a_static_member_comes_back() {
+fn static_member_keeps_its_partitions_under_a_new_member_id() {
     let mut world = World::new(&[("a", 2)]);
     let join_as = |id: &str| join(id, &["a"]).with_instance_id(Some("i".into()));
     world.heartbeat(&join_as("m1")).unwrap();
     world.heartbeat(&join("m2", &["a"])).unwrap();
-    let kept =
-        told(&world.heartbeat(&heartbeat("m1", 1).with_instance_id(Some("i".into()))).unwrap()).unwrap();
+    let kept = assigned_partitions(
+        &world.heartbeat(&heartbeat("m1", 1).with_instance_id(Some("i".into()))).unwrap(),
+    )
+    .unwrap();
     let done = heartbeat("m1", 1).with_instance_id(Some("i".into())).with_topic_partitions(owned("a", &kept));
     world.heartbeat(&done).unwrap();
     assert_eq!(world.heartbeat(&join_as("m3")).unwrap_err().error, ErrorCode::UNRELEASED_INSTANCE_ID);
     let away = world.heartbeat(&heartbeat("m1", -2).with_instance_id(Some("i".into()))).unwrap();
     assert_eq!((away.member_epoch, kinds(&world)), (-2, vec![8]));
     let back = world.heartbeat(&join_as("m3")).unwrap();
-    assert_eq!((back.member_epoch, told(&back)), (2, Some(kept)));
+    assert_eq!((back.member_epoch, assigned_partitions(&back)), (2, Some(kept)));
     assert_eq!(world.group().epoch, 2);
     let old = heartbeat("m1", 2).with_instance_id(Some("i".into()));
     assert_eq!(world.heartbeat(&old).unwrap_err().error, ErrorCode::FENCED_INSTANCE_ID);
 }
 
 #[test]
-fn new_partitions_reach_the_group() {
+fn new_partitions_of_subscribed_topics_are_assigned() {
     let mut world = World::new(&[("a", 1)]);
     world.heartbeat(&join("m1", &["a", "later"])).unwrap();
     world.set_topic("a", 3);
-    assert_eq!(told(&world.heartbeat(&heartbeat("m1", 1)).unwrap()), Some(vec![0, 1, 2]));
+    assert_eq!(assigned_partitions(&world.heartbeat(&heartbeat("m1", 1)).unwrap()), Some(vec![0, 1, 2]));
     world.set_topic("later", 1);
     let response = world.heartbeat(&heartbeat("m1", 2)).unwrap();
-    assert_eq!((response.member_epoch, told(&response).unwrap().len()), (3, 4));
+    assert_eq!((response.member_epoch, assigned_partitions(&response).unwrap().len()), (3, 4));
     world.set_topic("other", 1);
     world.heartbeat(&heartbeat("m1", 3)).unwrap();
     assert!(kinds(&world).is_empty());
 }
 
-/// The records of the group `g-848-regex` in the golden data.
+/// The expected records are those of the group `g-848-regex` in Apache Kafka's test data.
 #[test]
-fn topics_by_pattern() {
+fn pattern_subscription_is_assigned_once_it_is_resolved() {
     let mut world = World::new(&[("plain", 1), ("codecs", 4)]);
     let request =
         join("m1", &[]).with_subscribed_topic_names(None).with_subscribed_topic_regex(Some("^pla.*".into()));
     let response = world.heartbeat(&request).unwrap();
-    assert_eq!((response.member_epoch, told(&response)), (1, Some(vec![])));
+    assert_eq!((response.member_epoch, assigned_partitions(&response)), (1, Some(vec![])));
     assert_eq!(kinds(&world), [5, 3, 7, 6, 8]);
     assert!(world.look_up());
     assert_eq!(kinds(&world), [16, 3]);
     let response = world.heartbeat(&heartbeat("m1", 1)).unwrap();
-    assert_eq!((response.member_epoch, told(&response)), (2, Some(vec![0])));
+    assert_eq!((response.member_epoch, assigned_partitions(&response)), (2, Some(vec![0])));
     assert_eq!(kinds(&world), [7, 6, 8]);
     world.set_topic("plastic", 1);
     world.heartbeat(&heartbeat("m1", 2)).unwrap();
@@ -231,11 +234,11 @@ fn topics_by_pattern() {
     world.wait(10_001);
     world.heartbeat(&heartbeat("m1", 2)).unwrap();
     assert!(world.look_up());
-    assert_eq!(told(&world.heartbeat(&heartbeat("m1", 2)).unwrap()), Some(vec![0, 0]));
+    assert_eq!(assigned_partitions(&world.heartbeat(&heartbeat("m1", 2)).unwrap()), Some(vec![0, 0]));
     let invalid = heartbeat("m1", 3).with_subscribed_topic_regex(Some("[".into()));
     assert_eq!(world.heartbeat(&invalid).unwrap_err().error, ErrorCode::INVALID_REGULAR_EXPRESSION);
     let none = heartbeat("m1", 3).with_subscribed_topic_regex(Some("".into()));
-    assert_eq!(told(&world.heartbeat(&none).unwrap()), Some(vec![]));
+    assert_eq!(assigned_partitions(&world.heartbeat(&none).unwrap()), Some(vec![]));
     assert_eq!(kinds(&world), [5, 16, 3, 7, 6, 8]);
 }
 
@@ -252,21 +255,24 @@ fn patterns_are_resolved_again_after_the_refresh_interval() {
 }
 
 #[test]
-fn a_pattern_without_topics_takes_the_partitions_of_the_one_before() {
+fn switching_to_a_pattern_without_matches_frees_the_partitions() {
     let mut world = World::new(&[("a", 2)]);
     world.heartbeat(&join("m1", &[]).with_subscribed_topic_regex(Some("a".into()))).unwrap();
     assert!(world.look_up());
     world.heartbeat(&join("m2", &[]).with_subscribed_topic_regex(Some("a".into()))).unwrap();
     world.wait(10_001);
     let other = heartbeat("m2", 3).with_subscribed_topic_regex(Some("none".into()));
-    assert_eq!(told(&world.heartbeat(&other.with_topic_partitions(owned("a", &[]))).unwrap()), Some(vec![]));
+    assert_eq!(
+        assigned_partitions(&world.heartbeat(&other.with_topic_partitions(owned("a", &[]))).unwrap()),
+        Some(vec![])
+    );
     assert!(world.look_up());
-    assert_eq!(told(&world.heartbeat(&heartbeat("m1", 1)).unwrap()), Some(vec![0, 1]));
+    assert_eq!(assigned_partitions(&world.heartbeat(&heartbeat("m1", 1)).unwrap()), Some(vec![0, 1]));
 }
 
 /// The hashes of `g-848` and `g-848-regex` in the golden data of Apache Kafka 4.1.2.
 #[test]
-fn hashes_topics_as_kafka() {
+fn metadata_hash_matches_apache_kafka() {
     let world = World::golden();
     let hash = |topics: &[&str]| {
         let topics = topics.iter().map(|name| Arc::from(*name)).collect();
@@ -280,7 +286,7 @@ fn hashes_topics_as_kafka() {
 
 /// Compaction may remove the record in which a member released a partition while the log is being loaded.
 #[test]
-fn a_partition_stays_with_its_latest_holder_if_a_release_is_missing() {
+fn latest_owner_keeps_a_partition_if_a_revocation_record_is_missing() {
     let mut group = ConsumerGroup::new("g".into());
     let partition = (topic_id("a"), 0);
     let holds = Current { assigned: [partition].into_iter().collect(), ..Current::default() };
@@ -291,7 +297,7 @@ fn a_partition_stays_with_its_latest_holder_if_a_release_is_missing() {
 }
 
 #[test]
-fn tombstones_end_a_group() {
+fn last_tombstone_deletes_the_group() {
     let mut world = World::new(&[("a", 1)]);
     world.heartbeat(&join("m1", &["a"])).unwrap();
     let tombstones = world.group().tombstones();
@@ -305,7 +311,7 @@ fn tombstones_end_a_group() {
 }
 
 #[test]
-fn a_record_in_a_state_of_the_future() {
+fn member_with_an_unknown_stored_state_is_fenced() {
     let mut world = World::new(&[("a", 1)]);
     world.heartbeat(&join("m1", &["a"])).unwrap();
     let value = ConsumerGroupCurrentMemberAssignmentValue {

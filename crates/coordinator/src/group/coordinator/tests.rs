@@ -114,14 +114,14 @@ async fn offset(coordinator: &GroupCoordinator, group: &str) -> Result<i64, Erro
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_committed_write_is_answered_at_once() {
+async fn commit_below_the_high_watermark_responds_at_once() {
     let (coordinator, _) = coordinator();
     assert!(matches!(coordinator.commit("g", commit(5)), Reply::Ready(Some(Ok(())))));
     assert_eq!(offset(&coordinator, "g").await, Ok(5));
 }
 
 #[tokio::test(start_paused = true)]
-async fn writes_wait_for_the_watermark_and_reads_show_what_is_below() {
+async fn commits_and_fetches_wait_for_the_high_watermark() {
     let (coordinator, log) = coordinator();
     *log.held.lock() = true;
     let written = coordinator.commit("g", commit(5));
@@ -137,7 +137,7 @@ async fn writes_wait_for_the_watermark_and_reads_show_what_is_below() {
 
 /// Another group of the same partition has an uncommitted write. Other groups do not wait for it.
 #[tokio::test(start_paused = true)]
-async fn a_group_does_not_wait_for_its_neighbours() {
+async fn fetch_does_not_wait_for_writes_of_other_groups() {
     let (coordinator, log) = coordinator();
     let mut names = (0..).map(|n| format!("busy-{n}"));
     let busy = names.find(|id| coordinator.partition_for(id) == coordinator.partition_for("g")).unwrap();
@@ -168,7 +168,7 @@ async fn a_group_does_not_wait_for_its_neighbours() {
 /// A new leader does not know which part of its log is committed. Without this
 /// wait it could show an older offset than the one that a client has already seen.
 #[tokio::test(start_paused = true)]
-async fn what_was_loaded_is_shown_when_it_is_known_to_be_committed() {
+async fn fetch_after_a_load_waits_for_the_high_watermark() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     let partition = coordinator.partition_for("g");
@@ -197,7 +197,7 @@ fn delete_all_topics(coordinator: &Arc<GroupCoordinator>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_busy_shard_drops_deleted_topics_when_it_is_free() {
+async fn locked_shard_drops_deleted_topics_once_it_is_unlocked() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     delete_all_topics(&coordinator);
@@ -206,7 +206,7 @@ async fn a_busy_shard_drops_deleted_topics_when_it_is_free() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_shard_that_cannot_write_drops_deleted_topics_later() {
+async fn dropping_deleted_topics_is_retried_after_a_failed_write() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     *log.fails.lock() = true;
@@ -220,7 +220,7 @@ async fn a_shard_that_cannot_write_drops_deleted_topics_later() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn topics_that_go_during_a_load_leave_no_offsets() {
+async fn offsets_of_topics_deleted_during_a_load_are_removed() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     let partition = coordinator.partition_for("g");
@@ -237,7 +237,8 @@ async fn topics_that_go_during_a_load_leave_no_offsets() {
     assert_eq!(protocol::batch::BatchHeader::parse(&last).unwrap().partition_leader_epoch, 3);
 }
 
-/// 2 MB of repeated text. No uncompressed batch may be so large. The offsets must survive a fail-over.
+/// Commits 2 MB of repeated text, which is too large for an uncompressed batch. The offsets must survive a
+/// failover.
 #[tokio::test(start_paused = true)]
 async fn records_are_compressed_as_configured() {
     let config = GroupConfig { offsets_codec: Codec::Zstd, ..GroupConfig::default() };
@@ -259,7 +260,7 @@ async fn records_are_compressed_as_configured() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watermark_that_does_not_move_is_told_after_the_commit_timeout() {
+async fn commit_times_out_if_the_high_watermark_does_not_advance() {
     let (coordinator, log) = coordinator();
     *log.held.lock() = true;
     let started = Instant::now();
@@ -271,7 +272,7 @@ async fn a_watermark_that_does_not_move_is_told_after_the_commit_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leadership_comes_and_goes() {
+async fn shard_is_loaded_and_unloaded_by_leader_epoch() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     let partition = coordinator.partition_for("g");
@@ -306,7 +307,7 @@ async fn leadership_comes_and_goes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_load_that_was_overtaken_is_dropped() {
+async fn load_is_discarded_if_leadership_was_lost_meanwhile() {
     let (coordinator, _) = coordinator();
     let partition = coordinator.partition_for("g");
     coordinator.resign(partition, Some(1));
@@ -317,7 +318,7 @@ async fn a_load_that_was_overtaken_is_dropped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn timers_fire_by_themselves() {
+async fn timers_fire_without_any_request() {
     let (coordinator, _) = coordinator();
     let started = Instant::now();
     let joined = join(&coordinator, "").await;
@@ -349,7 +350,7 @@ async fn join(coordinator: &GroupCoordinator, member_id: &str) -> JoinReply {
 
 /// Several threads commit while the high watermark moves. Every commit gets its response, and none hangs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_lost_between_threads() {
+async fn concurrent_commits_all_get_a_response() {
     let (coordinator, log) = coordinator();
     *log.held.lock() = true;
     let tasks: Vec<_> = (0..4)
@@ -402,7 +403,7 @@ fn golden(coordinator: &GroupCoordinator) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn groups_of_apache_kafka_come_back() {
+async fn loads_groups_written_by_apache_kafka() {
     let (coordinator, _) = coordinator();
     golden(&coordinator);
     let listed = coordinator.list().unwrap();

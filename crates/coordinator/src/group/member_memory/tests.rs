@@ -1,4 +1,4 @@
-//! A seeded model: one greedy user takes what it can get, in any way, while modest clients come, grow and go.
+//! A seeded model: one greedy user takes as much memory as it can, while modest clients join, grow and leave.
 
 use std::net::SocketAddr;
 
@@ -6,7 +6,7 @@ use super::*;
 
 const LIMIT: usize = 16 << 20;
 
-/// A generator of Marsaglia's kind.
+/// A xorshift generator.
 struct Random(u64);
 
 impl Random {
@@ -49,8 +49,9 @@ impl Member {
     }
 }
 
-/// The greedy user has only one name of this kind, and new names of the kinds within it. The others have all wider names in common
-/// with it. Its members have more than `least` bytes, and those of the others at most `modest`.
+/// Runs one random history. `kind` is an index into [`Names`]: the greedy user keeps that name fixed, and
+/// varies the narrower ones. The other clients share all wider names with it. Its members have more than
+/// `least` bytes, and theirs at most `modest`.
 fn history(seed: u64, kind: usize, least: usize, modest: usize) {
     let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let memory = MemberMemory::new(LIMIT);
@@ -96,14 +97,14 @@ fn history(seed: u64, kind: usize, least: usize, modest: usize) {
 }
 
 #[test]
-fn one_group_connection_client_host_or_principal_leaves_room_for_others() {
+fn no_single_account_can_use_all_member_memory() {
     for (kind, modest) in [256 << 10, 256 << 10, 128 << 10, 64 << 10, 64 << 10].into_iter().enumerate() {
         (0..8).for_each(|seed| history(seed, kind, 0, modest));
     }
 }
 
 #[test]
-fn small_members_have_a_reserve_even_if_every_large_one_has_other_names() {
+fn small_members_have_a_reserve_even_if_large_ones_use_many_accounts() {
     for seed in 0..8 {
         history(seed, 5, 128 << 10, 128 << 10);
         history(seed, 5, 8 << 10, 8 << 10);

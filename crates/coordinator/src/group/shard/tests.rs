@@ -232,7 +232,7 @@ fn with_member() -> World {
 }
 
 #[test]
-fn a_commit_makes_a_simple_group() {
+fn commit_creates_a_simple_group() {
     let mut world = World::new();
     assert_eq!(world.commit("g", "t", 5), Ok(Wait::No));
     assert_eq!(world.offset("g", "t"), 5);
@@ -244,7 +244,7 @@ fn a_commit_makes_a_simple_group() {
 }
 
 #[test]
-fn answers_wait_for_the_high_watermark_and_not_for_ever() {
+fn commit_waits_for_the_high_watermark_until_its_timeout() {
     let mut world = World::new();
     world.log.held_at.replace(Some(0));
     assert_eq!(world.commit("g", "t", 5), Ok(Wait::Yes));
@@ -271,7 +271,7 @@ fn a_failed_append_changes_nothing() {
 }
 
 #[test]
-fn a_failed_assignment_is_told_and_retried() {
+fn failed_assignment_write_fails_the_sync_and_rebalances() {
     let mut world = World::new();
     world.run(|shard, cx| shard.join("g", join_of("", "m"), Token(50), cx));
     world.pass(3_000);
@@ -285,7 +285,7 @@ fn a_failed_assignment_is_told_and_retried() {
 }
 
 #[test]
-fn groups_are_deleted_when_empty() {
+fn only_empty_groups_can_be_deleted() {
     let mut world = with_member();
     let delete = |world: &mut World, id: &str| world.run(|shard, cx| shard.delete_group(id, Token(77), cx));
     assert_eq!(delete(&mut world, "none"), Err(ErrorCode::GROUP_ID_NOT_FOUND));
@@ -299,7 +299,7 @@ fn groups_are_deleted_when_empty() {
 }
 
 #[test]
-fn subscribed_offsets_are_kept() {
+fn offsets_of_subscribed_topics_cannot_be_deleted() {
     let mut world = with_member();
     let commit = CommitRequest { generation: 1, member_id: "m", ..commit_of("u", 5) };
     world.run(|shard, cx| shard.commit("g", commit, Token(50), cx)).unwrap();
@@ -312,7 +312,7 @@ fn subscribed_offsets_are_kept() {
 }
 
 #[test]
-fn offsets_expire() {
+fn offsets_expire_unless_their_topic_is_subscribed() {
     let mut world = with_member();
     for topic in ["t", "u"] {
         let commit = CommitRequest { generation: 1, member_id: "m", ..commit_of(topic, 5) };
@@ -331,7 +331,7 @@ fn offsets_expire() {
     // The topic that the member subscribes to keeps its offset. The other offset and the simple group expire.
     assert_eq!((world.offset("g", "t"), world.offset("g", "u")), (5, -1));
     assert_eq!(world.shard.list().len(), 1);
-    // The member leaves. From then on, the time until the offsets expire counts.
+    // The member's session expires, which starts the retention time of its offset.
     world.pass(3_000_000);
     assert_eq!((world.offset("g", "t"), world.shard.list()[0].state), (5, "Empty"));
     world.pass(1_800_000);
@@ -520,9 +520,9 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
-    /// The log works. A new shard that reads it has the same state.
+    /// Runs without log failures, and replays the log after every step.
     #[test]
-    fn the_log_tells_the_state(steps in steps()) {
+    fn replaying_the_log_restores_the_state(steps in steps()) {
         let mut clients = Clients::new();
         for step in steps {
             clients.step(step);
@@ -532,7 +532,7 @@ proptest! {
 
     /// The log fails and lags. Every request gets one response, and the offsets still match the log.
     #[test]
-    fn everyone_is_answered_once(steps in steps(), faults in prop::collection::vec((0usize..120, 0u8..4), 0..20)) {
+    fn every_request_gets_exactly_one_response(steps in steps(), faults in prop::collection::vec((0usize..120, 0u8..4), 0..20)) {
         let mut clients = Clients::new();
         for (at, step) in steps.into_iter().enumerate() {
             for (_, fault) in faults.iter().filter(|(when, _)| *when == at) {

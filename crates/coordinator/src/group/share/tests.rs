@@ -49,7 +49,7 @@ impl World {
         Self { group: ShareGroup::new("g".into()), log: Vec::new(), image: delta.after().clone(), now_ms: 0 }
     }
 
-    /// Calls the group, and writes and applies what follows. Returns the response and the types of the records.
+    /// Runs an event and applies its records. Returns the response and the key types of the records.
     fn event<T>(
         &mut self,
         event: impl FnOnce(&ShareGroup, &View<'_>) -> Result<Change<T>, Refused>,
@@ -97,7 +97,7 @@ fn partitions(beat: &Heartbeat) -> Option<Vec<i32>> {
 }
 
 #[test]
-fn members_get_partitions_when_their_states_exist() {
+fn partitions_are_assigned_only_after_their_state_is_initialized() {
     let mut world = World::new(2);
     let (first, records) = world.beat("a", 0).unwrap();
     assert_eq!((first.response.member_epoch, partitions(&first)), (2, Some(Vec::new())));
@@ -116,7 +116,7 @@ fn members_get_partitions_when_their_states_exist() {
 }
 
 #[test]
-fn the_share_coordinator_is_asked_again() {
+fn initialization_is_retried_after_a_failure_or_timeout() {
     let mut world = World::new(1);
     let asked = world.beat("a", 0).unwrap().0.initialize;
     world.begun(&asked, false);
@@ -127,7 +127,7 @@ fn the_share_coordinator_is_asked_again() {
 }
 
 #[test]
-fn others_take_over_when_a_member_goes() {
+fn partitions_are_reassigned_when_a_member_leaves() {
     let mut world = World::new(4);
     let asked = world.beat("a", 0).unwrap().0.initialize;
     world.begun(&asked, true);
@@ -148,7 +148,7 @@ fn others_take_over_when_a_member_goes() {
 }
 
 #[test]
-fn a_new_coordinator_has_the_same_group() {
+fn replaying_the_log_restores_the_group() {
     let mut world = World::new(3);
     let asked = world.beat("a", 0).unwrap().0.initialize;
     world.begun(&asked, true);

@@ -71,7 +71,7 @@ impl World {
         self.send(member, StreamsGroupHeartbeatRequest { member_epoch: epoch, ..Default::default() })
     }
 
-    /// Sends a heartbeat with what every member tells. Writes and applies what follows.
+    /// Sends a heartbeat with the usual fields filled in, and applies its records.
     fn send(
         &mut self,
         member: &'static str,
@@ -109,7 +109,7 @@ impl World {
 
     fn apply(&mut self, records: Vec<OffsetsRecord>) {
         for record in records {
-            // A record must survive the log.
+            // Every record must survive encoding and decoding.
             let mut bytes = [bytes::BytesMut::new(), bytes::BytesMut::new()];
             record.encode_key(&mut bytes[0]).unwrap();
             record.encode_value(record.value_version(), &mut bytes[1]).unwrap();
@@ -120,7 +120,7 @@ impl World {
         }
     }
 
-    /// Lets all members send heartbeats until they have what they should have.
+    /// Sends heartbeats from all members until the group is stable.
     fn settle(&mut self, members: &[&'static str]) {
         for _ in 0..5 {
             for member in members {
@@ -170,7 +170,7 @@ fn statuses(beat: &Heartbeat) -> Vec<i8> {
 }
 
 #[test]
-fn the_topics_come_first() {
+fn no_task_is_assigned_until_all_topics_exist() {
     let mut world = World::new();
     let first = world.beat("a", 0).unwrap();
     assert_eq!((statuses(&first), first.response.member_epoch), (vec![1], 2), "`words` is missing");
@@ -194,7 +194,7 @@ fn the_topics_come_first() {
 }
 
 #[test]
-fn a_topic_with_other_partitions_stops_the_application() {
+fn internal_topic_with_a_wrong_partition_count_is_reported() {
     let mut world = World::new();
     world.create("words", 3);
     world.create(REPARTITION, 5);
@@ -202,7 +202,7 @@ fn a_topic_with_other_partitions_stops_the_application() {
 }
 
 #[test]
-fn tasks_move_when_members_come_and_go() {
+fn tasks_are_rebalanced_when_members_join_and_leave() {
     let mut world = World::ready(3);
     world.beat("a", 0).unwrap();
     assert_eq!(world.count("a", Role::Active), 6);
@@ -228,7 +228,7 @@ fn tasks_move_when_members_come_and_go() {
 }
 
 #[test]
-fn copies_of_a_state_are_in_other_processes() {
+fn standby_tasks_are_placed_in_other_processes() {
     let mut world = World::ready(2);
     for (member, process) in [("a", "one"), ("b", "one"), ("c", "two")] {
         let process_id = Some(process.to_owned());
@@ -246,7 +246,7 @@ fn copies_of_a_state_are_in_other_processes() {
 }
 
 #[test]
-fn a_member_may_commit_what_it_still_has() {
+fn older_epoch_may_commit_only_tasks_owned_since_then() {
     let mut world = World::ready(2);
     world.beat("a", 0).unwrap();
     world.beat("b", 0).unwrap();
@@ -268,7 +268,7 @@ fn a_member_may_commit_what_it_still_has() {
 }
 
 #[test]
-fn one_member_may_stop_all() {
+fn shutdown_request_reaches_all_members_until_the_group_is_empty() {
     let mut world = World::ready(1);
     world.beat("a", 0).unwrap();
     world.beat("b", 0).unwrap();
@@ -282,7 +282,7 @@ fn one_member_may_stop_all() {
 }
 
 #[test]
-fn other_topologies_are_refused() {
+fn changed_or_invalid_topologies_are_rejected() {
     let mut world = World::ready(1);
     world.beat("a", 0).unwrap();
     let mut other = topology();
@@ -304,7 +304,7 @@ fn other_topologies_are_refused() {
 
 /// This takes minutes if each round looks at all subtopologies.
 #[test]
-fn the_number_of_partitions_goes_through_a_long_chain() {
+fn partition_count_propagates_through_a_long_repartition_chain() {
     const LINKS: usize = 9_000;
     let link = |at: usize| Subtopology {
         subtopology_id: format!("{:04}", LINKS - at),
@@ -338,7 +338,7 @@ fn huge_topologies_are_refused() {
 }
 
 #[test]
-fn processes_tell_where_their_partitions_are() {
+fn endpoint_partitions_are_sent_only_when_their_epoch_differs() {
     let mut world = World::ready(2);
     let endpoint = UserEndpoint { host: "here".into(), port: 80 };
     let request = StreamsGroupHeartbeatRequest {
@@ -361,7 +361,7 @@ fn processes_tell_where_their_partitions_are() {
 }
 
 #[test]
-fn a_static_member_comes_back_to_its_tasks() {
+fn static_member_keeps_its_tasks_under_a_new_member_id() {
     let mut world = World::ready(2);
     let send = |world: &mut World, member, member_epoch| {
         let instance_id = Some("i".to_owned());
@@ -387,7 +387,7 @@ fn a_static_member_comes_back_to_its_tasks() {
 }
 
 #[test]
-fn a_new_coordinator_has_the_same_group() {
+fn replaying_the_log_restores_the_group() {
     let mut world = World::ready(3);
     world.settings.standby_replicas = 1;
     world.beat("a", 0).unwrap();

@@ -128,7 +128,7 @@ impl World {
 }
 
 #[test]
-fn states_survive_with_their_updates() {
+fn state_is_restored_from_snapshots_and_updates() {
     let (mut world, key) = (World::new(), key(0));
     assert_eq!(world.ask(&key, &write(0, 0, &[])), Some(Err(ErrorCode::INVALID_REQUEST)));
     world.ask(&key, &BEGIN).unwrap().unwrap();
@@ -149,7 +149,7 @@ fn states_survive_with_their_updates() {
 }
 
 #[test]
-fn the_number_of_finished_records_survives() {
+fn finished_record_count_survives_reordering_and_failover() {
     let (mut world, key) = (World::new(), key(0));
     let begun = StateRequest::Initialize { state_epoch: 1, start_offset: -1 };
     world.ask(&key, &begun).unwrap().unwrap();
@@ -169,13 +169,13 @@ fn the_number_of_finished_records_survives() {
     // The leader knows of a marker at 25, for which there is no batch.
     world.ask(&key, &told(10, 6, &[batch(20, 24, 2, 1)])).unwrap().unwrap();
     assert_eq!(seen(&mut world), (10, 6));
-    // The start moves over records that count already.
+    // The start offset moves past records that were already counted.
     world.ask(&key, &told(10, 16, &[batch(10, 19, 2, 1)])).unwrap().unwrap();
     assert_eq!(seen(&mut world), (25, 1));
-    // A request that was overtaken changes nothing.
+    // A request that arrives out of order changes nothing.
     world.ask(&key, &told(10, 6, &[])).unwrap().unwrap();
     assert_eq!(seen(&mut world), (25, 1));
-    // A leader before Kafka 4.2 does not tell the number.
+    // A leader before Kafka 4.2 does not send the count.
     world.ask(&key, &told(26, -1, &[batch(30, 31, 4, 1)])).unwrap().unwrap();
     assert_eq!(seen(&mut world), (26, 2));
     world.fail_over();
@@ -183,7 +183,7 @@ fn the_number_of_finished_records_survives() {
 }
 
 #[test]
-fn replaced_leaders_and_states_are_refused() {
+fn stale_leader_and_state_epochs_are_fenced() {
     let (mut world, key) = (World::new(), key(0));
     world.ask(&key, &BEGIN).unwrap().unwrap();
     let read = |leader_epoch| StateRequest::Read { leader_epoch };
@@ -198,7 +198,7 @@ fn replaced_leaders_and_states_are_refused() {
 }
 
 #[test]
-fn a_late_beginning_leaves_a_state_as_it_is() {
+fn repeated_initialization_without_a_start_offset_changes_nothing() {
     let (mut world, key) = (World::new(), key(0));
     let begin = |state_epoch| StateRequest::Initialize { state_epoch, start_offset: -1 };
     world.ask(&key, &begin(1)).unwrap().unwrap();
@@ -215,7 +215,7 @@ fn a_late_beginning_leaves_a_state_as_it_is() {
 }
 
 #[test]
-fn answers_wait_for_the_replicas() {
+fn responses_wait_for_the_high_watermark() {
     let (mut world, key) = (World::new(), key(0));
     world.log.held_at.set(Some(0));
     assert_eq!(world.ask(&key, &BEGIN), None);
@@ -228,7 +228,7 @@ fn answers_wait_for_the_replicas() {
 }
 
 #[test]
-fn the_log_does_not_grow_for_ever() {
+fn log_is_pruned_without_losing_state() {
     let mut world = World::new();
     world.ask(&key(1), &BEGIN).unwrap().unwrap();
     world.ask(&key(0), &BEGIN).unwrap().unwrap();
@@ -261,7 +261,7 @@ fn a_snapshot_stays_until_the_next_one_is_committed() {
 
 /// The `__share_group_state` of Apache Kafka 4.1.2.
 #[test]
-fn states_of_apache_kafka_come_back() {
+fn loads_states_written_by_apache_kafka() {
     let log = include_bytes!("../../../testdata/share_group_state/1.log");
     let mut shard = shard();
     let mut offset = 0;
@@ -305,7 +305,7 @@ fn a_deletion_visits_only_the_states_of_its_topic() {
     for key in [&key(0), &key(1), &other] {
         world.ask(key, &BEGIN).unwrap().unwrap();
     }
-    // No topic is left, so every state that is visited goes.
+    // All topics are deleted, so every state that the shard visits is removed.
     delete_all_topics(&mut world.shard);
     world.shard.note_deleted(&DeletedTopics { names: Vec::new(), ids: vec![key(0).topic] });
     world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());

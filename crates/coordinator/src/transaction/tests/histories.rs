@@ -128,7 +128,7 @@ impl History {
             Step::Marker { delivery, partition } => self.marker(delivery, partition),
             Step::LateMarker(number) if !self.arrived.is_empty() => {
                 let (order, partition) = self.arrived[number % self.arrived.len()].clone();
-                // Without an epoch of their own, transactions are not safe from this.
+                // Without an epoch per transaction (v1), a late marker is known to be unsafe.
                 if order.version >= TransactionVersion::V2 {
                     self.end(&order, partition);
                 }
@@ -283,7 +283,7 @@ impl History {
     }
 
     /// All faults have ended.
-    fn come_to_rest(&mut self) {
+    fn converge(&mut self) {
         self.take(Step::CommitLog);
         for _ in 0..8 {
             self.take(Step::Sleep(70_000));
@@ -308,14 +308,14 @@ impl History {
     }
 }
 
-/// Lives through a history, and then lets the faults end.
-fn live_through(version: i16, steps: Vec<Step>) -> Result<(), TestCaseError> {
+/// Runs a history, then checks that all transactions end once the faults stop.
+fn run_history(version: i16, steps: Vec<Step>) -> Result<(), TestCaseError> {
     let mut history = History::new(version);
     for step in steps {
         history.take(step);
         history.check();
     }
-    history.come_to_rest();
+    history.converge();
     history.check();
     for id in IDS {
         let state = history.world.shard.known(id).map(|known| known.state);
@@ -334,8 +334,8 @@ fn histories() -> impl Strategy<Value = (i16, Vec<Step>)> {
 proptest! {
     // `PROPTEST_CASES=2000` makes more than 10,000 transactions.
     #[test]
-    fn every_transaction_ends_in_one_way((version, steps) in histories()) {
-        live_through(version, steps)?;
+    fn every_transaction_has_the_same_outcome_in_all_partitions((version, steps) in histories()) {
+        run_history(version, steps)?;
     }
 }
 
@@ -356,8 +356,7 @@ fn planted_bugs_are_found() {
             failure_persistence: None,
             ..ProptestConfig::default()
         };
-        let found =
-            TestRunner::new(config).run(&histories(), |(version, steps)| live_through(version, steps));
+        let found = TestRunner::new(config).run(&histories(), |(version, steps)| run_history(version, steps));
         planted::plant(None);
         assert!(found.is_err(), "{} was not found", bug.name());
     }

@@ -1,9 +1,9 @@
-//! The markers on their way to the leaders.
+//! Tests of the batching of transaction markers.
 
 use super::*;
 use crate::transaction::markers::{Markers, Route};
 
-/// The refusal of the old marker would count as the result of the new one too.
+/// In one request, the error for the old marker would be taken as the result of the new one too.
 #[test]
 fn two_markers_of_a_producer_go_in_two_requests() {
     let mut markers = Markers::default();

@@ -83,7 +83,7 @@ fn reads_the_records_of_apache_kafka() {
 }
 
 #[test]
-fn version_1_keeps_the_epoch() {
+fn transactions_v1_do_not_bump_the_epoch() {
     let mut world = World::new(0);
     let producer = world.init("a", None).unwrap();
     assert_eq!(producer, Producer { id: 1_001, epoch: 0 });
@@ -112,7 +112,7 @@ fn version_1_keeps_the_epoch() {
 
 /// The table of KIP-890: the state, whether the client repeats its last request or begins a new one, and the result.
 #[test]
-fn version_2_tells_repeated_requests_from_new_ones() {
+fn transactions_v2_distinguish_retries_from_new_requests() {
     const FENCED: Result<(), ErrorCode> = Err(ErrorCode::PRODUCER_FENCED);
     const INVALID: Result<(), ErrorCode> = Err(ErrorCode::INVALID_TXN_STATE);
     let table = [
@@ -143,7 +143,7 @@ fn version_2_tells_repeated_requests_from_new_ones() {
 }
 
 #[test]
-fn an_empty_transaction_can_be_aborted_while_the_last_one_ends() {
+fn abort_of_an_empty_transaction_is_retriable_until_the_previous_one_completes() {
     const WAIT: Result<Producer, ErrorCode> = Err(ErrorCode::CONCURRENT_TRANSACTIONS);
     let mut world = World::new(2);
     let first = world.init("a", None).unwrap();
@@ -172,7 +172,7 @@ fn a_new_producer_fences_the_old_one() {
 }
 
 #[test]
-fn a_producer_goes_on_after_an_error() {
+fn producer_can_bump_its_own_epoch_after_an_error() {
     let mut world = World::new(2);
     let first = world.init("a", None).unwrap();
     let second = world.init("a", Some(first)).unwrap();
@@ -218,7 +218,7 @@ fn exhausted_epochs_lead_to_a_new_producer_id() {
 
 /// With the highest epoch, the next timeout could not fence the producer, and it would commit half a transaction.
 #[test]
-fn a_time_out_in_the_last_epoch_leads_to_a_new_producer_id() {
+fn timeout_in_the_last_epoch_leads_to_a_new_producer_id() {
     for aborts in [true, false] {
         let mut world = World::new(2);
         let mut last = world.init("a", None).unwrap();
@@ -240,7 +240,7 @@ fn a_time_out_in_the_last_epoch_leads_to_a_new_producer_id() {
 }
 
 #[test]
-fn a_late_transaction_is_aborted() {
+fn timed_out_transaction_is_aborted() {
     let mut world = World::new(2);
     assert_eq!(world.shard.next_timer_ms(), None, "an idle shard has no timer");
     let producer = world.init("a", None).unwrap();
@@ -283,7 +283,7 @@ fn unused_ids_are_deleted_in_batches_that_fit() {
 }
 
 #[test]
-fn nothing_counts_before_it_is_committed() {
+fn state_change_takes_effect_only_once_it_is_committed() {
     let mut world = World::new(2);
     let producer = world.init("a", None).unwrap();
     world.add("a", producer, 2, 1).unwrap();
@@ -314,7 +314,7 @@ fn nothing_counts_before_it_is_committed() {
 
 /// Otherwise a client would wait for 20 ms after each transaction.
 #[test]
-fn the_next_transaction_begins_when_the_last_one_has_ended() {
+fn add_partitions_is_held_until_the_previous_transaction_completes() {
     let mut world = World::new(2);
     let producer = world.init("a", None).unwrap();
     world.add("a", producer, 2, 1).unwrap();

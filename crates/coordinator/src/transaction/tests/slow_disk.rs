@@ -9,7 +9,8 @@ use super::*;
 use crate::runtime::TopicLog;
 use crate::transaction::TransactionCoordinator;
 
-/// A log that commits at once. While it `is_slow`, an append meets `barrier` when it begins, and before it ends.
+/// A log that commits at once. While `is_slow` is set, an append waits twice on `barrier`, so that a test can
+/// hold it.
 struct SlowLog {
     end: AtomicI64,
     is_slow: AtomicBool,
@@ -32,7 +33,7 @@ impl TopicLog for SlowLog {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn markers_are_still_needed_during_a_slow_write() {
+async fn marker_order_is_kept_while_the_shard_is_locked() {
     let log = Arc::new(SlowLog {
         end: AtomicI64::new(0),
         is_slow: AtomicBool::new(false),

@@ -85,7 +85,7 @@ impl Sim {
         }
     }
 
-    /// Ends the writes that were held back.
+    /// Completes the writes that were held back.
     pub(super) fn complete(&mut self, outcome: Result<(), ErrorCode>) {
         for after in std::mem::take(&mut self.held) {
             let mut out = Vec::new();

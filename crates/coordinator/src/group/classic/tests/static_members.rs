@@ -6,7 +6,7 @@ use super::super::*;
 use super::simulated_group::{Sim, member, metadata, static_member};
 
 #[test]
-fn a_stable_static_member_comes_back_without_a_rebalance() {
+fn static_member_rejoins_a_stable_group_without_a_rebalance() {
     let mut sim = Sim::new();
     sim.send_join(static_member("a1", "A"));
     sim.send_join(static_member("b1", "B"));
@@ -29,7 +29,7 @@ fn a_stable_static_member_comes_back_without_a_rebalance() {
 }
 
 #[test]
-fn a_static_leader_comes_back_and_must_not_assign() {
+fn restarted_static_leader_does_not_compute_an_assignment() {
     for can_skip_assignment in [true, false] {
         let mut sim = Sim::new();
         sim.send_join(static_member("a1", "A"));
@@ -45,7 +45,7 @@ fn a_static_leader_comes_back_and_must_not_assign() {
 }
 
 #[test]
-fn a_static_members_return_that_cannot_be_written_is_undone() {
+fn static_member_replacement_is_undone_if_the_write_fails() {
     let mut sim = Sim::new();
     sim.send_join(static_member("a1", "A"));
     sim.pass(3_000);
@@ -63,7 +63,7 @@ fn a_static_members_return_that_cannot_be_written_is_undone() {
 }
 
 #[test]
-fn a_static_member_with_another_choice_of_protocol_rebalances() {
+fn static_member_that_changes_the_selected_protocol_starts_a_rebalance() {
     let mut sim = Sim::new();
     sim.send_join(static_member("a1", "A"));
     sim.pass(3_000);
@@ -78,7 +78,7 @@ fn a_static_member_with_another_choice_of_protocol_rebalances() {
 }
 
 #[test]
-fn a_static_member_that_comes_back_in_completing_rebalances() {
+fn static_member_restart_in_completing_rebalance_starts_a_new_rebalance() {
     let mut sim = Sim::new();
     sim.send_join(static_member("a1", "A"));
     let b1 = sim.send_join(static_member("b1", "B"));
@@ -111,7 +111,7 @@ fn static_members_stay_when_they_do_not_rejoin() {
 
 /// Without a minimum wait, these timeouts from clients would make the join timer expire again and again.
 #[test]
-fn a_rebalance_that_waits_for_static_members_takes_its_time() {
+fn join_timer_has_a_minimum_while_waiting_for_static_members() {
     let mut sim = Sim::new();
     let hasty = |id: &str, instance: &str| JoinRequest {
         rebalance_timeout_ms: if id == "a1" { 0 } else { -1 },
@@ -142,7 +142,7 @@ fn a_rebalance_that_waits_for_static_members_takes_its_time() {
 }
 
 #[test]
-fn static_members_leave_by_instance_id_only_when_told() {
+fn static_member_can_be_removed_by_its_instance_id() {
     let mut sim = Sim::new();
     sim.send_join(static_member("a1", "A"));
     sim.pass(3_000);

@@ -1,4 +1,5 @@
-//! The assignors beside those of Apache Kafka 4.1.2: `testdata/consumer-assignments.txt` has what these said.
+//! Compares the assignors with those of Apache Kafka 4.1.2, whose results are in
+//! `testdata/consumer-assignments.txt`.
 
 use std::collections::BTreeMap;
 
@@ -68,7 +69,7 @@ fn cases() -> Vec<Case<'static>> {
 }
 
 #[test]
-fn assigns_as_kafka() {
+fn assignments_match_apache_kafka() {
     let cases = cases();
     assert!(cases.len() > 100);
     for (number, case) in cases.iter().enumerate() {

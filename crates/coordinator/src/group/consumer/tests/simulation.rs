@@ -2,8 +2,8 @@
 //! their subscriptions, topics grow, and the coordinator moves to another broker.
 //!
 //! Invariants, checked after every event:
-//! - What a client reads is held by its member and by nobody else.
-//! - No epoch goes back.
+//! - Every partition that a client reads is owned by its member alone.
+//! - No epoch decreases.
 //!
 //! When the faults end, every partition has exactly one reader, who subscribes to its topic.
 
@@ -24,24 +24,24 @@ struct Client {
     epoch: i32,
     topics: Vec<&'static str>,
     assignor: Option<&'static str>,
-    /// What it reads.
+    /// The partitions that it reads.
     reads: Partitions,
-    /// It has not told the coordinator yet what it reads.
-    has_news: bool,
+    /// Its next heartbeat must include its subscription and owned partitions.
+    needs_full_request: bool,
     is_cut_off: bool,
 }
 
 impl Client {
-    fn new(number: usize, dice: &mut Rng) -> Self {
-        let is_static = dice.index(3) == 0;
+    fn new(number: usize, rng: &mut Rng) -> Self {
+        let is_static = rng.index(3) == 0;
         Self {
             id: format!("m{number}"),
             instance_id: is_static.then(|| format!("i{number}")),
             epoch: 0,
-            topics: some_topics(dice),
-            assignor: [None, None, Some("uniform"), Some("range")][dice.index(4)],
+            topics: some_topics(rng),
+            assignor: [None, None, Some("uniform"), Some("range")][rng.index(4)],
             reads: Partitions::default(),
-            has_news: true,
+            needs_full_request: true,
             is_cut_off: false,
         }
     }
@@ -49,7 +49,7 @@ impl Client {
     fn request(&self) -> ConsumerGroupHeartbeatRequest {
         let request =
             heartbeat(&self.id, self.epoch).with_instance_id(self.instance_id.clone().map(Into::into));
-        if !self.has_news && self.epoch != 0 {
+        if !self.needs_full_request && self.epoch != 0 {
             return request;
         }
         let owned = self.reads.topics().map(|(id, partitions)| {
@@ -67,18 +67,18 @@ impl Client {
     fn beat(&mut self, world: &mut World, arrives: bool) {
         let response = world.heartbeat(&self.request());
         if !arrives {
-            self.has_news = true;
+            self.needs_full_request = true;
             return;
         }
         match response {
             Ok(response) => {
                 self.epoch = response.member_epoch;
-                self.has_news = false;
+                self.needs_full_request = false;
                 if let Some(assignment) = response.assignment {
                     let topics = assignment.topic_partitions.iter();
                     let told = topics.flat_map(|topic| topic.partitions.iter().map(|p| (topic.topic_id, *p)));
                     let told: Partitions = told.collect();
-                    self.has_news = told != self.reads;
+                    self.needs_full_request = told != self.reads;
                     self.reads = told;
                 }
             }
@@ -90,21 +90,21 @@ impl Client {
                     ErrorCode::FENCED_INSTANCE_ID,
                 ];
                 assert!(expected.contains(&refused.error), "{refused:?}");
-                (self.epoch, self.reads, self.has_news) = (0, Partitions::default(), true);
+                (self.epoch, self.reads, self.needs_full_request) = (0, Partitions::default(), true);
             }
         }
     }
 }
 
-fn some_topics(dice: &mut Rng) -> Vec<&'static str> {
-    match dice.index(3) {
-        0 => TOPICS.into_iter().filter(|_| dice.index(2) == 0).collect(),
+fn some_topics(rng: &mut Rng) -> Vec<&'static str> {
+    match rng.index(3) {
+        0 => TOPICS.into_iter().filter(|_| rng.index(2) == 0).collect(),
         _ => TOPICS.to_vec(),
     }
 }
 
 struct Run {
-    dice: Rng,
+    rng: Rng,
     world: World,
     clients: Vec<Client>,
     partitions: [i32; 3],
@@ -113,34 +113,34 @@ struct Run {
 
 impl Run {
     fn new(seed: u64) -> Self {
-        let mut dice = Rng::new(seed);
-        let partitions: [i32; 3] = std::array::from_fn(|_| 1 + i32::try_from(dice.index(6)).unwrap());
+        let mut rng = Rng::new(seed);
+        let partitions: [i32; 3] = std::array::from_fn(|_| 1 + i32::try_from(rng.index(6)).unwrap());
         let topics: Vec<(&str, i32)> = TOPICS.into_iter().zip(partitions).collect();
-        Self { dice, world: World::new(&topics), clients: Vec::new(), partitions, next_client: 0 }
+        Self { rng, world: World::new(&topics), clients: Vec::new(), partitions, next_client: 0 }
     }
 
     fn event(&mut self) {
         let epochs = (self.world.group().epoch, self.world.group().assignment_epoch);
-        let client = (!self.clients.is_empty()).then(|| self.dice.index(self.clients.len()));
-        match (self.dice.index(30), client) {
+        let client = (!self.clients.is_empty()).then(|| self.rng.index(self.clients.len()));
+        match (self.rng.index(30), client) {
             (0..=1, _) | (_, None) => {
-                self.clients.push(Client::new(self.next_client, &mut self.dice));
+                self.clients.push(Client::new(self.next_client, &mut self.rng));
                 self.next_client += 1;
             }
             (2, Some(client)) => self.leave(client),
             (3, Some(client)) => drop(self.clients.swap_remove(client)),
             (4, Some(client)) => {
-                self.clients[client].topics = some_topics(&mut self.dice);
-                self.clients[client].has_news = true;
+                self.clients[client].topics = some_topics(&mut self.rng);
+                self.clients[client].needs_full_request = true;
             }
             (5, _) => {
-                let topic = self.dice.index(3);
+                let topic = self.rng.index(3);
                 self.partitions[topic] += 1;
                 self.world.set_topic(TOPICS[topic], self.partitions[topic]);
             }
             (6, _) => self.world.fail_over(),
             (7, Some(client)) => self.clients[client].is_cut_off ^= true,
-            (8..=10, _) => self.world.wait(1_000 * i64::try_from(self.dice.index(15)).unwrap()),
+            (8..=10, _) => self.world.wait(1_000 * i64::try_from(self.rng.index(15)).unwrap()),
             (11..=13, Some(client)) => self.clients[client].beat(&mut self.world, false),
             (_, Some(client)) if self.clients[client].is_cut_off => {}
             (_, Some(client)) => self.clients[client].beat(&mut self.world, true),
@@ -154,18 +154,18 @@ impl Run {
     /// A client leaves. If it is a static member, it comes back under a new id.
     fn leave(&mut self, client: usize) {
         let mut client = self.clients.swap_remove(client);
-        client.has_news = false;
+        client.needs_full_request = false;
         client.epoch = if client.instance_id.is_some() { -2 } else { -1 };
         let _ = self.world.heartbeat(&client.request());
         if client.instance_id.is_some() {
             client.id = format!("m{}", self.next_client);
             self.next_client += 1;
-            (client.epoch, client.reads, client.has_news) = (0, Partitions::default(), true);
+            (client.epoch, client.reads, client.needs_full_request) = (0, Partitions::default(), true);
             self.clients.push(client);
         }
     }
 
-    /// A client that is still a member reads only what its member holds.
+    /// Checks that a client that is still a member reads only partitions that it owns.
     fn check_readers(&self) {
         let group = self.world.group();
         for client in &self.clients {
@@ -179,8 +179,8 @@ impl Run {
         }
     }
 
-    /// The faults end. Every partition gets its reader.
-    fn come_to_rest(&mut self) {
+    /// Runs without faults, and checks that every subscribed partition ends up with one reader.
+    fn converge(&mut self) {
         for _ in 0..40 {
             self.world.wait(3_000);
             for client in &mut self.clients {
@@ -204,14 +204,14 @@ impl Run {
 }
 
 #[test]
-fn ten_thousand_rebalances() {
+fn random_rebalances_never_give_a_partition_two_readers() {
     let (mut rebalances, mut seeds) = (0, 0..);
     while rebalances < 10_000 {
         let mut run = Run::new(seeds.next().unwrap());
         for _ in 0..250 {
             run.event();
         }
-        run.come_to_rest();
+        run.converge();
         rebalances += run.world.group().assignment_epoch;
     }
 }

@@ -166,7 +166,7 @@ impl World {
         }
     }
 
-    /// Looks up the topics for the patterns. `false` if nobody wants it.
+    /// Resolves the patterns that heartbeats have asked for. Returns false if there are none.
     pub(super) fn look_up(&mut self) -> bool {
         let patterns = std::mem::take(&mut self.wanted);
         if patterns.is_empty() {
@@ -190,7 +190,7 @@ impl World {
         self.now_ms = end;
     }
 
-    /// Another broker takes over. It knows only the log.
+    /// Simulates a failover: the group is rebuilt from the log alone.
     pub(super) fn fail_over(&mut self) {
         let mut group = ConsumerGroup::new("g".into());
         for record in &self.log {

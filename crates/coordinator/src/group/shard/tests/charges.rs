@@ -1,4 +1,5 @@
-//! The memory for members, for each kind of group: one group leaves room for others, and everything comes back.
+//! Member memory limits for each type of group: one group leaves room for others, and all charges are
+//! released.
 
 use protocol::internal_topics::offsets::{KeyValue, Subtopology};
 use protocol::messages::streams_group_heartbeat::Topology;
@@ -40,7 +41,7 @@ fn consumer(group: &str, member: &str, topic: String) -> ConsumerGroupHeartbeatR
 }
 
 impl World {
-    /// Whether there is memory for a new member with so many bytes.
+    /// Whether a new member of this size is admitted.
     fn admits(&mut self, kind: Kind, (group, port): (&str, u16), bytes: usize) -> bool {
         let (member, text, token) = (port.to_string(), "x".repeat(bytes), self.token());
         let error = self.run(|shard, cx| match kind {
@@ -89,7 +90,7 @@ impl World {
 }
 
 #[test]
-fn a_group_of_any_kind_leaves_room_for_others_and_gives_everything_back() {
+fn every_group_type_leaves_memory_for_others_and_releases_its_own() {
     for kind in [Kind::Classic, Kind::Pending, Kind::Consumer, Kind::Share, Kind::Streams] {
         let mut world = world();
         let members = (0..50).filter(|port| world.admits(kind, ("big", *port), 30_000)).count();
@@ -101,7 +102,7 @@ fn a_group_of_any_kind_leaves_room_for_others_and_gives_everything_back() {
 }
 
 #[test]
-fn a_group_that_has_its_share_can_rebalance() {
+fn group_at_its_memory_limit_can_still_rebalance() {
     let mut world = world();
     let members = (0..50).filter(|port| world.admits(Kind::Classic, ("g", *port), 30_000)).count();
     world.pass(9_000);
@@ -122,7 +123,7 @@ fn a_group_that_has_its_share_can_rebalance() {
 }
 
 #[test]
-fn a_member_pays_for_what_it_has_told_before_and_not_after_it_has_left() {
+fn member_is_charged_for_all_its_metadata_until_it_leaves() {
     let mut world = world();
     let beat = |world: &mut World, request: &ConsumerGroupHeartbeatRequest| {
         let token = world.token();
@@ -137,7 +138,7 @@ fn a_member_pays_for_what_it_has_told_before_and_not_after_it_has_left() {
 }
 
 #[test]
-fn a_group_that_admits_nobody_more_still_gets_its_assignment() {
+fn group_at_its_memory_limit_can_still_store_its_assignment() {
     let mut world = world();
     assert!((0..50).filter(|port| world.admits(Kind::Classic, ("g", *port), 30_000)).count() < 50);
     world.pass(9_000);
@@ -150,7 +151,7 @@ fn a_group_that_admits_nobody_more_still_gets_its_assignment() {
 }
 
 #[test]
-fn a_static_member_that_is_replaced_gives_its_memory_back_at_once() {
+fn replaced_static_member_releases_its_memory_at_once() {
     let mut world = world();
     // The group has room for a few of these members, and no session ends meanwhile.
     for life in 0..30 {
@@ -164,7 +165,7 @@ fn a_static_member_that_is_replaced_gives_its_memory_back_at_once() {
 }
 
 #[test]
-fn parked_joins_of_peers_that_have_gone_keep_their_memory_for_one_session() {
+fn abandoned_joins_release_their_memory_after_one_session() {
     let mut world = world();
     let parked = (0..50).filter(|port| world.admits(Kind::Classic, ("g", *port), 30_000)).count();
     assert_eq!(world.responses.len(), 50 - parked, "only the refused joins have a response");

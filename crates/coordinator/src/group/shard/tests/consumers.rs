@@ -1,4 +1,5 @@
-//! Consumer groups in a shard: what is written, who waits, and the live change between the two protocols.
+//! Consumer groups in a shard: their writes, their waits for the high watermark, and online upgrades and
+//! downgrades.
 
 use metadata::delta::MetadataDelta;
 use metadata::image::resource_type;
@@ -77,7 +78,7 @@ impl World {
     }
 
     /// The member epoch, and the partitions if there are new ones.
-    fn told(&mut self, request: &ConsumerGroupHeartbeatRequest) -> (i32, Option<Vec<i32>>) {
+    fn epoch_and_assignment(&mut self, request: &ConsumerGroupHeartbeatRequest) -> (i32, Option<Vec<i32>>) {
         let (response, _) = self.beat(request).unwrap();
         let partitions = |topics: Vec<
             protocol::messages::consumer_group_heartbeat_response::TopicPartitions,
@@ -85,7 +86,7 @@ impl World {
         (response.member_epoch, response.assignment.map(|assignment| partitions(assignment.topic_partitions)))
     }
 
-    /// Whether the heartbeat starts a look-up. If so, its result comes at once.
+    /// Sends a heartbeat, resolves any patterns that it asks for, and returns whether there were any.
     fn looks_up(&mut self, request: &ConsumerGroupHeartbeatRequest) -> bool {
         let token = self.token();
         let client = ClientContext::local("c");
@@ -151,7 +152,7 @@ fn assignment(version: u8, partitions: &[i32]) -> Bytes {
 }
 
 #[test]
-fn heartbeats_wait_for_the_records_of_their_group_alone() {
+fn heartbeat_waits_only_for_the_records_of_its_own_group() {
     let mut world = world();
     world.log.held_at.replace(Some(0));
     assert_eq!(world.beat(&heartbeat("c", 0)).unwrap().1, Wait::Yes);
@@ -171,13 +172,13 @@ fn heartbeats_wait_for_the_records_of_their_group_alone() {
 }
 
 #[test]
-fn a_group_with_members_changes_to_the_newer_protocol_and_back() {
+fn group_with_members_is_upgraded_and_downgraded_online() {
     let mut world = world();
     assert_eq!(world.join("", &[]).generation, 1);
     world.sync(1, &assignment(0, &[0, 1]));
     assert_eq!(world.kind(), ("classic", "Stable"));
 
-    assert_eq!(world.told(&heartbeat("c", 0)), (2, Some(vec![])));
+    assert_eq!(world.epoch_and_assignment(&heartbeat("c", 0)), (2, Some(vec![])));
     assert_eq!(world.kind(), ("consumer", "Reconciling"));
     assert_eq!(world.classic_beat(1), ErrorCode::REBALANCE_IN_PROGRESS);
     // The classic member gives up a partition in one round, and reaches the new epoch in the next one.
@@ -187,12 +188,12 @@ fn a_group_with_members_changes_to_the_newer_protocol_and_back() {
     assert_eq!(world.join("m", &[0]).generation, 2);
     assert_eq!(world.sync(2, &Bytes::new()).assignment, assignment(1, &[0]));
     assert_eq!(world.classic_beat(2), ErrorCode::NONE);
-    assert_eq!(world.told(&heartbeat("c", 2)), (2, Some(vec![1])));
+    assert_eq!(world.epoch_and_assignment(&heartbeat("c", 2)), (2, Some(vec![1])));
     assert_eq!(world.kind(), ("consumer", "Stable"));
     assert_eq!(world.replayed().list(), world.shard.list());
 
     let leaves = heartbeat("c", -1).with_topic_partitions(has(&[1]));
-    assert_eq!(world.told(&leaves), (-1, None));
+    assert_eq!(world.epoch_and_assignment(&leaves), (-1, None));
     assert_eq!(world.kind(), ("classic", "PreparingRebalance"));
     assert_eq!(world.replayed().list()[0].group_type, "classic");
     assert_eq!(world.classic_beat(2), ErrorCode::REBALANCE_IN_PROGRESS);
@@ -203,15 +204,15 @@ fn a_group_with_members_changes_to_the_newer_protocol_and_back() {
 }
 
 #[test]
-fn a_new_coordinator_assigns_the_partitions_of_the_last_newer_member() {
+fn new_coordinator_restarts_the_rebalance_after_a_downgrade() {
     let mut world = world();
     world.join("", &[]);
     world.sync(1, &assignment(0, &[0, 1]));
-    world.told(&heartbeat("c", 0));
+    world.epoch_and_assignment(&heartbeat("c", 0));
     world.join("m", &[0, 1]);
     world.join("m", &[0]);
-    assert_eq!(world.told(&heartbeat("c", 2)), (2, Some(vec![1])));
-    world.told(&heartbeat("c", -1));
+    assert_eq!(world.epoch_and_assignment(&heartbeat("c", 2)), (2, Some(vec![1])));
+    world.epoch_and_assignment(&heartbeat("c", -1));
     // The coordinator fails before the classic member has heard of the rebalance.
     world.shard = world.replayed();
     let end = world.log.high_watermark();
@@ -227,40 +228,44 @@ fn a_new_coordinator_assigns_the_partitions_of_the_last_newer_member() {
 }
 
 #[test]
-fn a_classic_member_keeps_its_partitions_while_the_group_changes_twice() {
+fn classic_member_keeps_its_partitions_across_a_downgrade_and_an_upgrade() {
     let mut world = world();
     world.join("", &[]);
     world.sync(1, &assignment(0, &[0, 1]));
-    assert_eq!(world.told(&heartbeat("c", 0)), (2, Some(vec![])));
-    world.told(&heartbeat("c", -1));
+    assert_eq!(world.epoch_and_assignment(&heartbeat("c", 0)), (2, Some(vec![])));
+    world.epoch_and_assignment(&heartbeat("c", -1));
     assert_eq!(world.kind(), ("classic", "PreparingRebalance"));
     // The classic member has not heard of anything, and reads both partitions.
-    assert_eq!(world.told(&heartbeat("d", 0)), (3, Some(vec![])));
-    assert_eq!(world.told(&heartbeat("d", 3)), (3, None));
+    assert_eq!(world.epoch_and_assignment(&heartbeat("d", 0)), (3, Some(vec![])));
+    assert_eq!(world.epoch_and_assignment(&heartbeat("d", 3)), (3, None));
     assert_eq!(world.classic_beat(1), ErrorCode::ILLEGAL_GENERATION);
     world.join("m", &[]);
-    assert_eq!(world.told(&heartbeat("d", 3)), (3, Some(vec![1])));
+    assert_eq!(world.epoch_and_assignment(&heartbeat("d", 3)), (3, Some(vec![1])));
 }
 
-/// A cooperative member goes on reading while the group waits for its assignment.
+/// A cooperative member keeps reading while the group waits for its assignment.
 #[test]
-fn a_classic_member_keeps_its_partitions_while_it_waits_for_the_next_ones() {
+fn upgrade_during_a_rebalance_preserves_owned_partitions() {
     let mut world = world();
     world.join("", &[]);
     world.sync(1, &assignment(0, &[0, 1]));
     assert_eq!(world.join("m", &[0, 1]).generation, 2);
-    // Another rebalance begins before the assignment is there. So the group forgets the last one.
+    // Another rebalance begins before the assignment arrives, so the group clears the previous one.
     assert_eq!(world.join("m", &[1, 0]).generation, 3);
-    assert_eq!(world.told(&heartbeat("c", 0)), (4, Some(vec![])));
+    assert_eq!(world.epoch_and_assignment(&heartbeat("c", 0)), (4, Some(vec![])));
     assert_eq!(world.join("m", &[0, 1]).generation, 3);
     assert_eq!(world.sync(3, &Bytes::new()).assignment, assignment(1, &[0]));
-    assert_eq!(world.told(&heartbeat("c", 4)), (4, None), "the member has not given up the partition");
+    assert_eq!(
+        world.epoch_and_assignment(&heartbeat("c", 4)),
+        (4, None),
+        "the member has not given up the partition"
+    );
     assert_eq!(world.join("m", &[0]).generation, 4);
-    assert_eq!(world.told(&heartbeat("c", 4)), (4, Some(vec![1])));
+    assert_eq!(world.epoch_and_assignment(&heartbeat("c", 4)), (4, Some(vec![1])));
 }
 
 #[test]
-fn a_group_stays_classic_if_the_policy_says_so() {
+fn migration_policy_can_forbid_an_upgrade() {
     let mut world = world();
     let mut config = GroupConfig::clone(&world.shard.config);
     config.consumer.may_upgrade = false;
@@ -271,33 +276,33 @@ fn a_group_stays_classic_if_the_policy_says_so() {
 }
 
 #[test]
-fn an_empty_group_changes_its_kind_and_keeps_its_offsets() {
+fn empty_group_keeps_its_offsets_when_it_changes_type() {
     let mut world = world();
     world.commit("g", "t", 5).unwrap();
-    assert_eq!(world.told(&heartbeat("c", 0)), (2, Some(vec![0, 1])));
+    assert_eq!(world.epoch_and_assignment(&heartbeat("c", 0)), (2, Some(vec![0, 1])));
     assert_eq!(world.commit("g", "t", 6), Err(ErrorCode::UNKNOWN_MEMBER_ID));
     let token = world.token();
     let commit = CommitRequest { generation: 2, member_id: "c", ..commit_of("t", 6) };
     let commit = CommitRequest { unknown_group: ErrorCode::GROUP_ID_NOT_FOUND, ..commit };
     assert_eq!(world.run(|shard, cx| shard.commit("g", commit, token, cx)), Ok(Wait::No));
     assert_eq!(world.run(|shard, cx| shard.delete_group("g", token, cx)), Err(ErrorCode::NON_EMPTY_GROUP));
-    world.told(&heartbeat("c", -1));
+    world.epoch_and_assignment(&heartbeat("c", -1));
     assert_eq!((world.kind(), world.offset("g", "t")), (("consumer", "Empty"), 6));
     assert_eq!(world.join("", &[]).error, ErrorCode::NONE);
     assert_eq!((world.kind().0, world.offset("g", "t")), ("classic", 6));
 }
 
 #[test]
-fn an_empty_group_goes_with_its_last_offset() {
+fn empty_consumer_group_without_offsets_expires() {
     let mut world = world();
-    world.told(&heartbeat("c", 0));
-    world.told(&heartbeat("c", -1));
+    world.epoch_and_assignment(&heartbeat("c", 0));
+    world.epoch_and_assignment(&heartbeat("c", -1));
     world.pass(600_000);
     assert!(world.shard.list().is_empty() && world.replayed().list().is_empty());
 }
 
 #[test]
-fn a_classic_member_does_not_end_the_look_ups() {
+fn classic_join_does_not_block_pattern_resolution() {
     let mut world = world();
     assert!(world.looks_up(&heartbeat("c", 0).with_subscribed_topic_regex(Some("a".into()))));
     // The next look-up must wait, and is due when the classic member joins.
@@ -318,16 +323,16 @@ fn a_replaced_classic_member_stays_fenced() {
     let mut world = world();
     world.join_as("", Some("i"), &[]);
     world.sync(1, &assignment(0, &[0, 1]));
-    assert_eq!(world.told(&static_join()), (1, Some(vec![0, 1])));
+    assert_eq!(world.epoch_and_assignment(&static_join()), (1, Some(vec![0, 1])));
     assert_eq!(world.join_as("m", Some("i"), &[]).error, ErrorCode::FENCED_INSTANCE_ID);
     assert_eq!(world.join_as("m", Some("i"), &[0, 1]).error, ErrorCode::FENCED_INSTANCE_ID);
-    assert_eq!(world.told(&heartbeat("c", 1)), (1, None));
+    assert_eq!(world.epoch_and_assignment(&heartbeat("c", 1)), (1, None));
 }
 
 #[test]
 fn a_static_member_that_returns_to_the_classic_protocol_keeps_its_partitions() {
     let mut world = world();
-    let (epoch, _) = world.told(&static_join());
+    let (epoch, _) = world.epoch_and_assignment(&static_join());
     let joined = world.join_as("", Some("i"), &[]);
     assert_eq!((joined.error, joined.generation), (ErrorCode::NONE, epoch));
     assert_eq!((&*joined.leader, joined.skip_assignment), ("m", true), "it looks for new partitions");
@@ -336,7 +341,7 @@ fn a_static_member_that_returns_to_the_classic_protocol_keeps_its_partitions() {
 }
 
 #[test]
-fn no_partition_stays_unread_when_a_static_member_changes_the_protocol() {
+fn upgrade_by_a_static_member_assigns_all_partitions() {
     // The leader has not assigned yet, has not heard of a new partition, or knows an older topic of this name.
     for assigned in [None, Some(vec![0]), Some(vec![2, 3])] {
         let mut world = world();
@@ -344,12 +349,12 @@ fn no_partition_stays_unread_when_a_static_member_changes_the_protocol() {
         if let Some(assigned) = &assigned {
             world.sync(1, &assignment(0, assigned));
         }
-        assert_eq!(world.told(&static_join()), (2, Some(vec![0, 1])), "{assigned:?}");
+        assert_eq!(world.epoch_and_assignment(&static_join()), (2, Some(vec![0, 1])), "{assigned:?}");
     }
 }
 
 #[test]
-fn a_setting_of_a_group_may_have_spaces() {
+fn group_config_values_are_trimmed() {
     let setting = ConfigRecord {
         resource_type: resource_type::GROUP,
         resource_name: "g".into(),
@@ -364,7 +369,7 @@ fn a_setting_of_a_group_may_have_spaces() {
 }
 
 #[test]
-fn sessions_that_end_together_take_one_turn_each() {
+fn only_one_expired_member_is_removed_per_call() {
     let mut world = world();
     for member in ["a", "b", "c"] {
         world.beat(&heartbeat(member, 0)).unwrap();

@@ -1,4 +1,4 @@
-//! An event pays only for what it touches, and what has gone keeps no memory.
+//! The work for an event depends only on what it affects, and removed state frees its memory.
 
 use metadata::delta::MetadataDelta;
 use protocol::messages::{GroupId, TopicName};
@@ -18,7 +18,7 @@ fn last_hash(world: &World) -> i64 {
     records.iter().rev().find_map(hash).unwrap()
 }
 
-/// Tells the groups of a change, and leaves the metadata as it is.
+/// Reports a metadata change to the groups without applying it to the image.
 fn note(world: &World, offset: i64, records: &[Record]) {
     let mut image = MetadataImage::clone(&world.shard.cluster.snapshot().metadata);
     image.provenance.last_offset = offset;
@@ -28,7 +28,7 @@ fn note(world: &World, offset: i64, records: &[Record]) {
 }
 
 #[test]
-fn a_count_looks_only_at_the_groups_that_have_changed() {
+fn counting_visits_only_the_groups_that_have_changed() {
     let mut world = world_with(1);
     for group in 0..50 {
         world.beat(&heartbeat("m", 0).with_group_id(GroupId(format!("g{group}").into()))).unwrap();
@@ -49,32 +49,33 @@ fn a_count_looks_only_at_the_groups_that_have_changed() {
 }
 
 #[test]
-fn only_changes_of_its_own_topics_are_news_for_a_group() {
+fn group_ignores_changes_to_other_topics() {
     let mut world = world_with(1);
     world.beat(&heartbeat("m", 0)).unwrap();
-    let news = |world: &mut World| world.shard.consumers.snapshot("g", &world.shard.cluster).topics_changed;
-    assert_eq!(news(&mut world), -1);
+    let topics_changed_at =
+        |world: &mut World| world.shard.consumers.snapshot("g", &world.shard.cluster).topics_changed;
+    assert_eq!(topics_changed_at(&mut world), -1);
     let (topic_id, ids) = (Uuid::from_u128(8), vec![1]);
     let partition =
         PartitionRecord { topic_id, replicas: ids.clone(), isr: ids, leader: 1, ..Default::default() };
     let topic = TopicRecord { name: "other".into(), topic_id };
     note(&world, 5, &[Record::Topic(topic), Record::Partition(partition.clone())]);
-    assert_eq!(news(&mut world), -1);
+    assert_eq!(topics_changed_at(&mut world), -1);
     note(&world, 6, &[Record::Partition(PartitionRecord { topic_id: TOPIC, partition_id: 1, ..partition })]);
-    assert_eq!(news(&mut world), 6);
+    assert_eq!(topics_changed_at(&mut world), 6);
     note(&world, 7, &[Record::RemoveTopic(RemoveTopicRecord { topic_id: TOPIC })]);
-    assert_eq!(news(&mut world), 7);
+    assert_eq!(topics_changed_at(&mut world), 7);
 }
 
 #[test]
-fn a_member_that_goes_causes_a_new_hash_only_if_it_takes_a_topic_along() {
+fn hash_is_recomputed_only_when_the_last_subscriber_of_a_topic_leaves() {
     let mut world = world_with(1);
     for (member, topic) in [("a", "t"), ("b", "t"), ("c", "none"), ("d", "nothing")] {
         let topics = Some(vec![TopicName(topic.into())]);
         world.beat(&heartbeat(member, 0).with_subscribed_topic_names(topics)).unwrap();
     }
     let hash = last_hash(&world);
-    // Nobody hears that the topic has more partitions. So only a new hash shows it.
+    // Add a partition without reporting the change, so that only a recomputed hash reveals it.
     world.shard.cluster = world_with(2).shard.cluster;
     for (member, expected) in [("a", hash), ("c", hash), ("b", 0)] {
         world.beat(&heartbeat(member, -1)).unwrap();

@@ -1,4 +1,5 @@
-//! The offsets of deleted topics: with both kinds of sources of metadata, with and without a coordinator at the time of the deletion.
+//! The offsets of deleted topics, in KRaft mode and ZooKeeper mode, with and without a coordinator running
+//! during the deletion.
 
 use arc_swap::ArcSwap;
 use metadata::delta::MetadataDelta;
@@ -13,10 +14,11 @@ use crate::runtime::marker::TransactionMarker;
 use crate::runtime::{Reply, TransactionWriter};
 use crate::source_rules::{Absence, LogRules, SourceRules};
 
-/// A source whose images may lack topics, and whose offsets have no topic id. The tests answer in its place.
-struct Told;
+/// The rules of ZooKeeper mode: images may lack topics, and offset records have no topic id. The tests
+/// confirm deletions themselves.
+struct ZooKeeperRules;
 
-impl SourceRules for Told {
+impl SourceRules for ZooKeeperRules {
     fn offset_version(&self) -> i16 {
         3
     }
@@ -34,10 +36,10 @@ impl SourceRules for Told {
     }
 }
 
-/// Topics that come and go.
+/// Metadata in which topics can be created and deleted.
 struct Changing {
     image: ArcSwap<MetadataImage>,
-    sends_assignment: bool,
+    is_zookeeper_mode: bool,
 }
 
 impl TopicLookup for Changing {
@@ -50,7 +52,7 @@ impl TopicLookup for Changing {
     }
 
     fn rules(&self) -> Arc<dyn SourceRules> {
-        if self.sends_assignment { Arc::new(Told) } else { Arc::new(LogRules) }
+        if self.is_zookeeper_mode { Arc::new(ZooKeeperRules) } else { Arc::new(LogRules) }
     }
 }
 
@@ -60,17 +62,17 @@ struct Broker {
     topics: Arc<Changing>,
     /// How far the controller's clock is ahead.
     skew_ms: i64,
-    /// The deleted topics that the shard has not heard of.
-    untold: Vec<Arc<str>>,
+    /// The deleted topics that have not been reported to the shard.
+    unreported: Vec<Arc<str>>,
 }
 
 impl Broker {
     /// A broker with the topics `t` and `u`.
-    fn new(sends_assignment: bool, skew_ms: i64) -> Self {
-        let topics = Arc::new(Changing { image: ArcSwap::default(), sends_assignment });
+    fn new(is_zookeeper_mode: bool, skew_ms: i64) -> Self {
+        let topics = Arc::new(Changing { image: ArcSwap::default(), is_zookeeper_mode });
         let mut world = World::new();
         world.shard.cluster = Arc::new(ClusterView::new(topics.clone()));
-        let mut broker = Self { world, topics, skew_ms, untold: Vec::new() };
+        let mut broker = Self { world, topics, skew_ms, unreported: Vec::new() };
         [OFFSETS_TOPIC, "t", "u"].into_iter().for_each(|name| broker.create(name));
         broker.load();
         broker
@@ -94,10 +96,10 @@ impl Broker {
         self.topics.image.store(image);
     }
 
-    /// A broker that follows the log starts, and gets all metadata in one delta. It does not load the shard yet.
+    /// Restarts the broker in KRaft mode, with all metadata in one delta. The shard is not loaded yet.
     fn restart(&mut self) {
         let image = MetadataImage::clone(&self.topics.metadata());
-        self.topics = Arc::new(Changing { image: ArcSwap::default(), sends_assignment: false });
+        self.topics = Arc::new(Changing { image: ArcSwap::default(), is_zookeeper_mode: false });
         self.world.shard.cluster = Arc::new(ClusterView::new(self.topics.clone()));
         self.follow(&MetadataDelta::between(MetadataImage::empty(), image));
     }
@@ -119,20 +121,20 @@ impl Broker {
     fn delete(&mut self, name: &str) {
         let topic_id = self.topics.metadata().topics.by_name(name).unwrap().id;
         self.change(&Record::RemoveTopic(RemoveTopicRecord { topic_id }));
-        self.untold.push(name.into());
+        self.unreported.push(name.into());
     }
 
-    fn tell(&mut self) -> Result<(), ErrorCode> {
+    fn report_deletions(&mut self) -> Result<(), ErrorCode> {
         self.world
             .shard
-            .note_deleted(&DeletedTopics { names: std::mem::take(&mut self.untold), ids: Vec::new() });
+            .note_deleted(&DeletedTopics { names: std::mem::take(&mut self.unreported), ids: Vec::new() });
         self.world.run(|shard, cx| shard.drop_deleted_topics(cx))
     }
 
     /// A new coordinator reads the log.
     fn load(&mut self) {
         self.world.shard = self.world.replayed();
-        self.tell().unwrap();
+        self.report_deletions().unwrap();
     }
 
     /// What OffsetFetch shows of `t` and `u`, by name and among all offsets.
@@ -160,7 +162,7 @@ impl Broker {
 }
 
 fn both_modes() -> [Broker; 2] {
-    [false, true].map(|sends_assignment| Broker::new(sends_assignment, 0).with_offsets())
+    [false, true].map(|is_zookeeper_mode| Broker::new(is_zookeeper_mode, 0).with_offsets())
 }
 
 #[test]
@@ -176,27 +178,27 @@ fn records_have_the_topic_id_if_the_source_allows_it() {
 }
 
 #[test]
-fn offsets_are_hidden_at_once_and_go_when_the_log_works() {
+fn offsets_of_a_deleted_topic_are_hidden_before_their_tombstones_are_written() {
     for mut broker in both_modes() {
         broker.world.log.fail.replace(Some(ErrorCode::NOT_ENOUGH_REPLICAS));
         broker.delete("t");
         assert_eq!(broker.shown(), [-1, 6]);
-        assert!(broker.tell().is_err());
+        assert!(broker.report_deletions().is_err());
         broker.create("t");
         assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [5, 6]));
         broker.world.log.fail.replace(None);
         broker.world.log.held_at.replace(Some(2));
-        broker.tell().unwrap();
+        broker.report_deletions().unwrap();
         assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
     }
 }
 
 #[test]
-fn a_new_coordinator_finds_a_replaced_topic_only_by_its_id() {
-    for sends_assignment in [false, true] {
+fn new_coordinator_detects_a_recreated_topic_only_by_its_id() {
+    for is_zookeeper_mode in [false, true] {
         // With a retention time of its own, an offset has the oldest format in both modes.
         for retention_ms in [None, Some(60_000)] {
-            let mut broker = Broker::new(sends_assignment, 0).with_offsets();
+            let mut broker = Broker::new(is_zookeeper_mode, 0).with_offsets();
             let request = CommitRequest { retention_ms, ..commit_of("t", 7) };
             broker.world.run(|shard, cx| shard.commit("g", request, Token(0), cx)).unwrap();
             broker.load();
@@ -204,7 +206,7 @@ fn a_new_coordinator_finds_a_replaced_topic_only_by_its_id() {
             broker.delete("t");
             broker.create("t");
             broker.load();
-            let left = [if sends_assignment { 7 } else { -1 }, 6];
+            let left = [if is_zookeeper_mode { 7 } else { -1 }, 6];
             assert_eq!((broker.shown(), broker.stored()), (left, left));
             broker.world.commit("g", "t", 1).unwrap();
             broker.load();
@@ -215,38 +217,38 @@ fn a_new_coordinator_finds_a_replaced_topic_only_by_its_id() {
 
 #[test]
 fn only_the_source_can_confirm_that_a_missing_topic_is_deleted() {
-    let [mut kraft, mut told] = both_modes();
+    let [mut kraft, mut zookeeper] = both_modes();
     kraft.delete("t");
     kraft.load();
     assert_eq!(kraft.stored(), [-1, 6]);
     let (sender, mut asked) = tokio::sync::mpsc::unbounded_channel();
-    told.world.shard.cluster.missing.set(sender).unwrap();
-    told.delete("t");
-    told.load();
-    assert_eq!((told.shown(), asked.try_recv()), ([5, 6], Ok(vec!["t".into()])));
-    assert!(told.world.shard.cluster.known.write().confirm_deleted(&"t".into()));
-    told.tell().unwrap();
-    assert_eq!(told.stored(), [-1, 6]);
+    zookeeper.world.shard.cluster.missing.set(sender).unwrap();
+    zookeeper.delete("t");
+    zookeeper.load();
+    assert_eq!((zookeeper.shown(), asked.try_recv()), ([5, 6], Ok(vec!["t".into()])));
+    assert!(zookeeper.world.shard.cluster.known.write().confirm_deleted(&"t".into()));
+    zookeeper.report_deletions().unwrap();
+    assert_eq!(zookeeper.stored(), [-1, 6]);
 }
 
 #[test]
-fn clocks_that_differ_cost_no_offset() {
-    for (sends_assignment, skew_ms) in [(true, 60_000), (true, -60_000), (false, 60_000)] {
-        let mut broker = Broker::new(sends_assignment, skew_ms).with_offsets();
+fn clock_skew_does_not_delete_valid_offsets() {
+    for (is_zookeeper_mode, skew_ms) in [(true, 60_000), (true, -60_000), (false, 60_000)] {
+        let mut broker = Broker::new(is_zookeeper_mode, skew_ms).with_offsets();
         broker.load();
         assert_eq!(broker.shown(), [5, 6]);
         broker.delete("t");
         broker.create("t");
-        broker.tell().unwrap();
+        broker.report_deletions().unwrap();
         assert_eq!(broker.stored(), [-1, 6], "a coordinator that has known the topic needs no clock");
     }
 }
 
 #[test]
-fn a_commit_that_comes_after_the_deletion_is_not_kept() {
+fn commit_for_a_deleted_topic_is_dropped() {
     for mut broker in both_modes() {
         broker.delete("t");
-        broker.tell().unwrap();
+        broker.report_deletions().unwrap();
         broker.world.commit("g", "t", 9).unwrap();
         broker.create("t");
         assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
@@ -254,7 +256,7 @@ fn a_commit_that_comes_after_the_deletion_is_not_kept() {
 }
 
 #[test]
-fn a_transaction_keeps_only_its_offset_for_the_new_topic() {
+fn transactional_offset_survives_only_if_it_is_for_the_recreated_topic() {
     for (is_for_new, shown) in [(false, -1), (true, 8)] {
         for mut broker in both_modes() {
             let commit = |broker: &mut Broker| {
@@ -268,7 +270,7 @@ fn a_transaction_keeps_only_its_offset_for_the_new_topic() {
             if is_for_new {
                 commit(&mut broker);
             }
-            broker.tell().unwrap();
+            broker.report_deletions().unwrap();
             let marker = TransactionMarker {
                 producer_id: 1,
                 producer_epoch: 0,
@@ -288,7 +290,7 @@ fn with_old_records() -> Broker {
 }
 
 #[test]
-fn an_old_offset_stays_if_its_topic_was_replaced_while_no_coordinator_ran() {
+fn offset_without_a_topic_id_is_kept_if_the_topic_was_recreated_unobserved() {
     let mut broker = with_old_records();
     broker.world.now += 86_400_000;
     broker.delete("t");
@@ -299,14 +301,14 @@ fn an_old_offset_stays_if_its_topic_was_replaced_while_no_coordinator_ran() {
 }
 
 #[test]
-fn old_offsets_stay_and_get_the_id_of_their_topic_once() {
+fn offsets_without_a_topic_id_are_rewritten_once_with_it() {
     let mut broker = with_old_records();
     broker.restart();
     broker.world.shard = broker.world.replayed();
     broker.world.log.fail.replace(Some(ErrorCode::NOT_ENOUGH_REPLICAS));
-    assert!(broker.tell().is_err());
+    assert!(broker.report_deletions().is_err());
     broker.world.log.fail.replace(None);
-    broker.tell().unwrap();
+    broker.report_deletions().unwrap();
     assert_eq!(broker.versions(), [3, 3, 4, 4]);
     broker.load();
     assert_eq!((broker.shown(), broker.versions().len()), ([5, 6], 4));
@@ -318,7 +320,7 @@ fn old_offsets_stay_and_get_the_id_of_their_topic_once() {
 }
 
 #[test]
-fn an_old_offset_for_the_second_topic_of_a_name_stays() {
+fn offset_without_a_topic_id_for_a_recreated_topic_is_kept() {
     let mut broker = with_old_records();
     broker.delete("t");
     broker.create("t");
@@ -329,7 +331,7 @@ fn an_old_offset_for_the_second_topic_of_a_name_stays() {
 }
 
 #[test]
-fn an_offset_with_its_own_retention_time_keeps_that_and_its_topic() {
+fn offset_with_a_retention_time_keeps_its_expiry_and_topic_id() {
     for is_compacted in [false, true] {
         let mut broker = Broker::new(false, 0);
         broker.commit_for_a_minute(7);
@@ -354,7 +356,7 @@ fn an_offset_with_its_own_retention_time_keeps_that_and_its_topic() {
 }
 
 #[test]
-fn an_old_offset_is_not_written_over_that_of_an_open_transaction() {
+fn rewrite_does_not_override_the_offset_of_an_open_transaction() {
     let mut broker = with_old_records();
     let writer = TransactionWriter { producer_id: 1, producer_epoch: 0, guard: None };
     let request = CommitRequest { transaction: Some(writer), ..commit_of("t", 8) };
@@ -369,11 +371,11 @@ fn an_old_offset_is_not_written_over_that_of_an_open_transaction() {
 #[test]
 fn a_deletion_visits_only_the_offsets_of_its_topic() {
     for mut broker in both_modes() {
-        // The shard does not hear of this deletion. So the offset of `u` goes if it is visited.
+        // This deletion is not reported, so the offset of `u` is removed only if the shard visits it.
         broker.delete("u");
-        broker.untold.clear();
+        broker.unreported.clear();
         broker.delete("t");
-        broker.tell().unwrap();
+        broker.report_deletions().unwrap();
         assert_eq!((broker.stored(), &broker.world.shard.topics_to_check), ([-1, 6], &Some(BTreeSet::new())));
     }
 }
@@ -385,20 +387,20 @@ fn a_topic_is_visited_again_until_its_offsets_have_its_id() {
     broker.delete("t");
     broker.load();
     assert_eq!(broker.world.shard.topics_to_check, Some(BTreeSet::from(["t".into()])));
-    // The image has only lacked the topic for a while.
+    // The topic was only temporarily missing from the image.
     broker.follow(&MetadataDelta::between((*broker.topics.metadata()).clone(), (*image).clone()));
-    broker.tell().unwrap();
+    broker.report_deletions().unwrap();
     let id = broker.world.shard.offsets.get("g", "t", 0).map(|offset| offset.topic_id);
     assert_eq!(id, image.topics.by_name("t").map(|topic| topic.id));
     assert_eq!(broker.world.shard.topics_to_check, Some(BTreeSet::new()));
 }
 
 #[test]
-fn a_controller_whose_clock_was_ahead_costs_no_old_offset_after_a_restart() {
+fn controller_clock_skew_does_not_delete_offsets_without_a_topic_id() {
     let mut broker = Broker::new(false, 86_400_000);
     broker.delete("t");
     broker.create("t");
-    broker.tell().unwrap();
+    broker.report_deletions().unwrap();
     broker.commit_for_a_minute(42);
     // Compaction removes the record with the topic id.
     broker.world.log.records.borrow_mut().remove(0);

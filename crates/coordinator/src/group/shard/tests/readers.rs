@@ -50,8 +50,8 @@ struct Client {
     epoch: i32,
     reads: BTreeSet<i32>,
     phase: Phase,
-    /// A classic member must join. A newer one has not told yet what it reads.
-    has_news: bool,
+    /// A classic member must rejoin. A KIP-848 member must report its owned partitions.
+    needs_update: bool,
     is_cut_off: bool,
 }
 
@@ -59,7 +59,7 @@ impl Client {
     fn new(kind: Kind, number: usize) -> Self {
         let id = if kind == Kind::Newer { format!("new-{number}").into() } else { "".into() };
         let (epoch, reads, phase) = (-1, BTreeSet::new(), Phase::Idle);
-        Self { kind, id, epoch, reads, phase, has_news: true, is_cut_off: false }
+        Self { kind, id, epoch, reads, phase, needs_update: true, is_cut_off: false }
     }
 
     /// The client takes its next step. If the response does not arrive, it does the same again later.
@@ -68,7 +68,7 @@ impl Client {
             return self.beat(world, arrives);
         }
         match self.phase {
-            Phase::Idle if self.has_news => self.join(world),
+            Phase::Idle if self.needs_update => self.join(world),
             Phase::Idle => {
                 let (id, epoch) = (self.id.clone(), self.epoch);
                 let error = world.run(|shard, cx| shard.heartbeat("g", &id, None, epoch, cx));
@@ -80,7 +80,7 @@ impl Client {
                 let Some(answer) = world.responses.remove(&token) else { return };
                 self.phase = Phase::Idle;
                 match answer {
-                    _ if !arrives => self.has_news = true,
+                    _ if !arrives => self.needs_update = true,
                     ShardResponse::Join(reply) => self.joined(world, &reply),
                     ShardResponse::Sync(reply) => self.synced(&reply),
                     ShardResponse::Done(Err(error)) => self.failed(error),
@@ -133,7 +133,7 @@ impl Client {
             assignment.assigned_partitions.into_iter().flat_map(|topic| topic.partitions).collect()
         };
         // A member that has given up partitions joins again, so that others get them.
-        self.has_news = !self.reads.is_subset(&assigned);
+        self.needs_update = !self.reads.is_subset(&assigned);
         self.reads = assigned;
     }
 
@@ -145,7 +145,7 @@ impl Client {
             ErrorCode::REBALANCE_IN_PROGRESS => {}
             error => panic!("{error:?}"),
         }
-        self.has_news = true;
+        self.needs_update = true;
         if self.epoch == -1 {
             self.reads.clear();
         }
@@ -161,7 +161,7 @@ impl Client {
             .with_rebalance_timeout_ms(-1)
             .with_subscribed_topic_names(None)
             .with_topic_partitions(None);
-        if self.has_news || epoch == 0 {
+        if self.needs_update || epoch == 0 {
             let owned = TopicPartitions::default()
                 .with_topic_id(TOPIC)
                 .with_partitions(self.reads.iter().copied().collect());
@@ -174,17 +174,17 @@ impl Client {
         let client = ClientContext::local("c");
         let beat = world.run(|shard, cx| shard.consumer_heartbeat(&request, client, token, cx));
         if !arrives {
-            self.has_news = true;
+            self.needs_update = true;
             return;
         }
         match beat.map(|(beat, _)| beat.response) {
             Ok(response) => {
                 self.epoch = response.member_epoch;
-                self.has_news = false;
+                self.needs_update = false;
                 if let Some(assignment) = response.assignment {
                     let told = assignment.topic_partitions.into_iter().flat_map(|topic| topic.partitions);
                     let told: BTreeSet<i32> = told.collect();
-                    self.has_news = told != self.reads;
+                    self.needs_update = told != self.reads;
                     self.reads = told;
                 }
             }
@@ -193,13 +193,13 @@ impl Client {
                 // The group is a classic one again.
                 let has_moved = refused.error == ErrorCode::GROUP_ID_NOT_FOUND;
                 assert!(has_moved || expected.contains(&refused.error), "{refused:?}");
-                (self.epoch, self.has_news) = (-1, true);
+                (self.epoch, self.needs_update) = (-1, true);
                 self.reads.clear();
             }
         }
     }
 
-    /// The client leaves the group in order.
+    /// The client leaves the group cleanly.
     fn leave(&self, world: &mut World) {
         if self.kind == Kind::Newer {
             let request = ConsumerGroupHeartbeatRequest::default()
@@ -217,7 +217,7 @@ impl Client {
     }
 }
 
-/// What a classic consumer tells when it joins, in version 2.
+/// A classic consumer's subscription, in version 2.
 fn subscription(owned: &BTreeSet<i32>, generation: i32) -> Bytes {
     let mut bytes = vec![0, 2, 0, 0, 0, 1, 0, 1, b't', 255, 255, 255, 255, 0, 0, 0, 1, 0, 1, b't'];
     bytes.extend(i32::try_from(owned.len()).unwrap().to_be_bytes());
@@ -226,7 +226,7 @@ fn subscription(owned: &BTreeSet<i32>, generation: i32) -> Bytes {
     bytes.into()
 }
 
-/// The leader shares the partitions out. Nobody gets what another member still reads.
+/// The leader's assignor. No member gets a partition that another still owns.
 fn assign(members: &[JoinMember]) -> HashMap<Arc<str>, Bytes> {
     let mut claims: Vec<(i32, usize, i32)> = Vec::new();
     for (at, member) in members.iter().enumerate() {
@@ -259,7 +259,7 @@ fn assign(members: &[JoinMember]) -> HashMap<Arc<str>, Bytes> {
     encoded.collect()
 }
 
-/// What has happened, and the client that it has happened to.
+/// One event of a history, and the client that it affected.
 #[derive(Debug)]
 #[expect(dead_code, reason = "a failed check prints it")]
 struct Event {
@@ -269,7 +269,7 @@ struct Event {
 }
 
 struct Run {
-    dice: Rng,
+    rng: Rng,
     world: World,
     clients: Vec<Client>,
     kinds: Vec<Kind>,
@@ -282,7 +282,7 @@ impl Run {
     fn new(seed: u64, kinds: &[Kind]) -> Self {
         let (world, clients) = (world_with(PARTITIONS), Vec::new());
         Self {
-            dice: Rng::new(seed),
+            rng: Rng::new(seed),
             world,
             clients,
             kinds: kinds.to_vec(),
@@ -292,11 +292,11 @@ impl Run {
     }
 
     fn event(&mut self) {
-        let client = (!self.clients.is_empty()).then(|| self.dice.index(self.clients.len()));
-        let choice = self.dice.index(40);
+        let client = (!self.clients.is_empty()).then(|| self.rng.index(self.clients.len()));
+        let choice = self.rng.index(40);
         match (choice, client) {
             (0, _) | (_, None) if self.clients.len() < 6 => {
-                let kind = self.kinds[self.dice.index(self.kinds.len())];
+                let kind = self.kinds[self.rng.index(self.kinds.len())];
                 self.clients.push(Client::new(kind, self.next_client));
                 self.next_client += 1;
             }
@@ -307,7 +307,7 @@ impl Run {
             (2, Some(client)) => drop(self.clients.swap_remove(client)),
             (3, _) => self.fail_over(),
             (4, Some(client)) => self.clients[client].is_cut_off ^= true,
-            (5..=7, _) => self.world.pass(500 * i64::try_from(self.dice.index(12)).unwrap()),
+            (5..=7, _) => self.world.pass(500 * i64::try_from(self.rng.index(12)).unwrap()),
             (8..=10, Some(client)) => self.clients[client].step(&mut self.world, false),
             (_, Some(client)) if self.clients[client].is_cut_off => {}
             (_, Some(client)) => self.clients[client].step(&mut self.world, true),
@@ -325,7 +325,7 @@ impl Run {
         let end = self.world.log.high_watermark();
         self.world.run(|shard, cx| shard.loaded(end, end, cx));
         for client in &mut self.clients {
-            client.has_news |= !matches!(client.phase, Phase::Idle);
+            client.needs_update |= !matches!(client.phase, Phase::Idle);
             client.phase = Phase::Idle;
         }
     }
@@ -366,8 +366,8 @@ impl Run {
         }
     }
 
-    /// The faults end. Every partition gets its reader.
-    fn come_to_rest(&mut self) {
+    /// Runs without faults, and checks that every partition ends up with one reader.
+    fn converge(&mut self) {
         for _ in 0..200 {
             self.world.pass(1_000);
             for client in &mut self.clients {
@@ -384,21 +384,21 @@ impl Run {
     }
 }
 
-/// Lives through one history. Returns the number of rebalances.
-fn live_through(seed: u64, kinds: &[Kind]) -> std::thread::Result<i32> {
+/// Runs one history, and returns the number of rebalances.
+fn run_history(seed: u64, kinds: &[Kind]) -> std::thread::Result<i32> {
     std::panic::catch_unwind(|| {
         let mut run = Run::new(seed, kinds);
         (0..300).for_each(|_| run.event());
-        run.come_to_rest();
+        run.converge();
         run.clients.iter().map(|client| client.epoch).max().unwrap_or(0)
     })
 }
 
-/// Runs groups with members of these kinds, until there were so many rebalances.
+/// Runs histories with members of these kinds until there have been `times` rebalances.
 fn rebalance(kinds: &[Kind], times: i32) {
     let (mut rebalances, mut seed) = (0, 0);
     while rebalances < times {
-        rebalances += live_through(seed, kinds).unwrap_or_else(|_| panic!("seed {seed} of {kinds:?}"));
+        rebalances += run_history(seed, kinds).unwrap_or_else(|_| panic!("seed {seed} of {kinds:?}"));
         seed += 1;
     }
 }
@@ -407,7 +407,7 @@ const KINDS: [&[Kind]; 4] =
     [&[Kind::Eager], &[Kind::Cooperative], &[Kind::Eager, Kind::Newer], &[Kind::Cooperative, Kind::Newer]];
 
 #[test]
-fn a_partition_has_one_reader() {
+fn random_rebalances_never_give_a_partition_two_readers() {
     KINDS.iter().for_each(|kinds| rebalance(kinds, 300));
 }
 
@@ -431,7 +431,7 @@ fn planted_bugs_are_found() {
     for (bug, kind) in bugs {
         let kinds = if bug == Bug::AbsentMemberKept { vec![kind] } else { vec![kind, Kind::Newer] };
         planted::plant(Some(bug));
-        let found = (0..3_000).any(|seed| live_through(seed, &kinds).is_err());
+        let found = (0..3_000).any(|seed| run_history(seed, &kinds).is_err());
         planted::plant(None);
         assert!(found, "{} was not found", bug.name());
     }

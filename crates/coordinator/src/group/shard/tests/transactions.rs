@@ -38,7 +38,7 @@ impl World {
 }
 
 #[test]
-fn offsets_show_when_the_transaction_is_committed() {
+fn offsets_become_visible_when_the_transaction_commits() {
     let mut world = World::new();
     world.commit("g", "t", 3).unwrap();
     world.write(7, 5);
@@ -63,13 +63,13 @@ fn a_group_with_only_pending_offsets_does_not_expire() {
 }
 
 #[test]
-fn a_marker_counts_when_it_is_committed_itself() {
+fn marker_takes_effect_only_below_the_high_watermark() {
     let mut world = World::new();
     world.write(7, 5);
     world.log.held_at.replace(Some(1));
     assert_eq!(world.end(7, true), Ok(Wait::Yes));
     assert_eq!((world.fetched(false), world.fetched(true)), (Ok(-1), Err(ErrorCode::UNSTABLE_OFFSET_COMMIT)));
-    // The response is late. The marker still counts when it is committed.
+    // The request times out, but the marker still takes effect once it is committed.
     world.pass(5_000);
     assert!(world.responses.values().any(|answer| matches!(answer, ShardResponse::Done(Err(_)))));
     world.log.held_at.replace(None);
@@ -96,7 +96,7 @@ fn a_repeated_marker_does_not_end_the_next_transaction() {
 }
 
 #[test]
-fn a_later_plain_commit_wins_when_it_is_committed() {
+fn later_commit_overrides_a_transactional_offset_once_it_is_replicated() {
     let mut world = World::new();
     world.write(7, 5);
     world.log.held_at.replace(Some(2));

@@ -39,7 +39,7 @@ struct History {
     world: World,
     /// The epoch and the partitions that each member has heard of.
     heard: BTreeMap<&'static str, (i32, Vec<i32>)>,
-    /// These members have no response to their last request, so they tell everything again.
+    /// The members that got no response to their last request, and so send a full request next.
     unanswered: BTreeSet<&'static str>,
 }
 
@@ -91,7 +91,7 @@ impl History {
 }
 
 /// Returns the number of rebalances.
-fn live_through(partitions: i32, steps: &[Step]) -> i32 {
+fn run_history(partitions: i32, steps: &[Step]) -> i32 {
     let mut history =
         History { world: World::new(partitions), heard: BTreeMap::new(), unanswered: BTreeSet::new() };
     let rest = MEMBERS.map(Step::Heartbeat).repeat(4);
@@ -103,12 +103,12 @@ fn live_through(partitions: i32, steps: &[Step]) -> i32 {
 }
 
 #[test]
-fn ten_thousand_rebalances() {
+fn random_rebalances_end_with_every_partition_assigned() {
     let (mut runner, histories) =
         (TestRunner::deterministic(), (1..8, prop::collection::vec(step(), 1..200)));
     let mut rebalances = 0;
     while rebalances < 10_000 {
         let (partitions, steps) = histories.new_tree(&mut runner).unwrap().current();
-        rebalances += live_through(partitions, &steps);
+        rebalances += run_history(partitions, &steps);
     }
 }

@@ -1,4 +1,5 @@
-//! The assignor beside that of Apache Kafka 4.2.2: `testdata/streams-assignments.txt` has what this said.
+//! Compares the assignor with that of Apache Kafka 4.2.2, whose results are in
+//! `testdata/streams-assignments.txt`.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +21,7 @@ fn tasks(active: &str, standby: &str) -> Tasks {
 }
 
 #[test]
-fn assigns_as_kafka() {
+fn assignments_match_apache_kafka() {
     let mut count = 0;
     for line in KAFKA.lines().filter(|line| !line.starts_with('#')) {
         let words: Vec<&str> = line.split(' ').collect();
@@ -58,7 +59,7 @@ fn assigns_as_kafka() {
 }
 
 #[test]
-fn without_members_or_tasks_there_is_nothing() {
+fn assignment_is_empty_without_members_or_tasks() {
     assert!(assign(&mut [], &[], 1).is_empty());
     let before = &Tasks::default();
     let mut one = [Candidate { id: "a", process: "p", before, restored: &NO_STATE }];

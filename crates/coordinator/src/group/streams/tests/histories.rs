@@ -85,7 +85,7 @@ impl History {
 }
 
 /// Returns the number of rebalances.
-fn live_through(steps: &[Step]) -> i32 {
+fn run_history(steps: &[Step]) -> i32 {
     let mut history = History { world: World::ready(PARTITIONS), epochs: HashMap::new() };
     let rest = MEMBERS.map(Step::Heartbeat).repeat(6);
     steps.iter().chain(&rest).for_each(|step| history.take(*step));
@@ -96,10 +96,10 @@ fn live_through(steps: &[Step]) -> i32 {
 }
 
 #[test]
-fn ten_thousand_rebalances() {
+fn random_rebalances_never_give_a_task_two_active_owners() {
     let (mut runner, histories) = (TestRunner::deterministic(), prop::collection::vec(step(), 1..200));
     let mut rebalances = 0;
     while rebalances < 10_000 {
-        rebalances += live_through(&histories.new_tree(&mut runner).unwrap().current());
+        rebalances += run_history(&histories.new_tree(&mut runner).unwrap().current());
     }
 }
