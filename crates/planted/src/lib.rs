@@ -1,32 +1,25 @@
 //! Bugs that the simulation plants into the running code, to show that it would find them.
 //!
-//! Without the feature `planted-bugs`, [`is`] is always false, and the compiler removes the places. Only the simulation turns
-//! the feature on. At most one bug is active at a time, and only on one thread.
+//! Bugs exist only in builds with debug assertions. In a release build, [`is`] is always false and the compiler removes them.
+//! A Cargo feature would not do, because the simulation would enable it for every build of the whole workspace.
+//! At most one bug is active at a time, and only on one thread.
 
-#[cfg(feature = "planted-bugs")]
 use std::cell::Cell;
 
-#[cfg(feature = "planted-bugs")]
 thread_local! {
     static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
 }
 
 /// Activates a bug on this thread; `None` removes it.
-#[cfg(feature = "planted-bugs")]
 pub fn plant(bug: Option<Bug>) {
+    assert!(bug.is_none() || cfg!(debug_assertions), "bugs can be planted only with debug assertions");
     PLANTED.set(bug);
 }
 
 /// Whether this bug is active on this thread.
-#[cfg(feature = "planted-bugs")]
+#[inline]
 pub fn is(bug: Bug) -> bool {
-    PLANTED.get() == Some(bug)
-}
-
-/// No bug can be planted.
-#[cfg(not(feature = "planted-bugs"))]
-pub const fn is(_: Bug) -> bool {
-    false
+    cfg!(debug_assertions) && PLANTED.get() == Some(bug)
 }
 
 macro_rules! bugs {
@@ -162,7 +155,7 @@ bugs! {
     EarlierPartitionsForgotten = "earlier-partitions-forgotten",
 }
 
-#[cfg(all(test, feature = "planted-bugs"))]
+#[cfg(all(test, debug_assertions))]
 mod tests {
     use super::*;
 
