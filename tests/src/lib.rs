@@ -3,13 +3,13 @@
 //! ```text
 //!   tests/*/    ──  scenario ──  Program (a client under tests/clients, spoken to in JSON lines)
 //!        │                          │
-//!        └────────  Node  ──────────┘     ours (the release binary) or Apache Kafka, same properties file
+//!        └────────  Node  ──────────┘     minikafka or Apache Kafka, same properties file
 //! ```
 //!
-//! `cargo xtask test` downloads everything that the tests need besides the Rust tool chain into `target/test-setup`. A
-//! test whose [needs] this machine cannot meet is left out. `MINIKAFKA_TEST_TARGET=apache` runs the same tests with
-//! Apache Kafka 4.1.2, to prove that the tests are right. The tests do not sleep for a fixed time. A wait ends with the
-//! expected event, or fails at its deadline and prints the output so far.
+//! `cargo test` runs the tests that need only Rust. `cargo xtask test` also runs those with other [needs], which it
+//! downloads into `target/test-setup`. `MINIKAFKA_TEST_TARGET=apache` runs the same tests against Apache Kafka 4.4.0, to
+//! prove that the tests are right. The tests do not sleep for a fixed time. A wait ends with the expected event, or fails
+//! at its deadline and prints the output so far.
 //!
 //! | modules | purpose |
 //! |---|---|

@@ -38,7 +38,7 @@ pub fn is_ready(line: &str) -> bool {
 /// The program under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// minikafka: the release binary of this workspace.
+    /// minikafka, built from this workspace.
     Ours,
     /// Another build of minikafka, which `MINIKAFKA_BEFORE` names. Benchmarks compare with it.
     Before,

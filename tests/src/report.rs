@@ -8,6 +8,7 @@ pub struct Report {
     started: Instant,
     passed: usize,
     failures: Vec<(String, String)>,
+    ignored: usize,
     filtered: usize,
 }
 
@@ -19,7 +20,7 @@ impl Report {
     pub fn from_args() -> Report {
         let filters = std::env::args().skip(1).filter(|a| !a.starts_with('-') && a != Self::ALL).collect();
         println!();
-        Report { filters, started: Instant::now(), passed: 0, failures: Vec::new(), filtered: 0 }
+        Report { filters, started: Instant::now(), passed: 0, failures: Vec::new(), ignored: 0, filtered: 0 }
     }
 
     /// Whether the caller only wants the names of the tests.
@@ -60,6 +61,13 @@ impl Report {
         }
     }
 
+    /// Reports the whole program as one ignored test.
+    pub fn ignore_all(mut self, reason: &str) -> std::process::ExitCode {
+        println!("test {} ... ignored, {reason}", Self::ALL);
+        self.ignored += 1;
+        self.finish()
+    }
+
     /// Prints the failures and the last line. Returns the exit code for the process.
     pub fn finish(self) -> std::process::ExitCode {
         if !self.failures.is_empty() {
@@ -70,9 +78,10 @@ impl Report {
         }
         let verdict = if self.failures.is_empty() { "ok" } else { "FAILED" };
         println!(
-            "\ntest result: {verdict}. {} passed; {} failed; 0 ignored; 0 measured; {} filtered out; finished in {:.2}s\n",
+            "\ntest result: {verdict}. {} passed; {} failed; {} ignored; 0 measured; {} filtered out; finished in {:.2}s\n",
             self.passed,
             self.failures.len(),
+            self.ignored,
             self.filtered,
             self.started.elapsed().as_secs_f64()
         );

@@ -1,6 +1,10 @@
-//! The paths of the target directory, of the binary under test, and of everything that `cargo xtask test` downloads.
+//! Builds the binary under test, and finds everything that `cargo xtask test` downloads.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
+use serde_json::Value;
 
 use crate::needs::Need;
 
@@ -20,13 +24,18 @@ pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ lies in the repository").to_path_buf()
 }
 
-/// Cargo's target directory. A program is in `<target>/<profile>`, a test binary in `<target>/<profile>/deps`, an
-/// example in `<target>/<profile>/examples`.
+/// Cargo's target directory.
 pub fn target() -> PathBuf {
+    profile_dir().parent().expect("programs lie under the target directory").to_path_buf()
+}
+
+/// The directory of the profile that this program was built with, such as `target/debug`. Test binaries are in its `deps`, and
+/// examples in its `examples`.
+fn profile_dir() -> PathBuf {
     let exe = std::env::current_exe().expect("the path of the running program");
-    let is_below = exe.parent().is_some_and(|dir| dir.ends_with("deps") || dir.ends_with("examples"));
-    let levels = if is_below { 3 } else { 2 };
-    exe.ancestors().nth(levels).expect("programs lie under the target directory").to_path_buf()
+    let mut dirs = exe.ancestors().skip(1);
+    let dir = dirs.find(|dir| !dir.ends_with("deps") && !dir.ends_with("examples"));
+    dir.expect("programs lie under the target directory").to_path_buf()
 }
 
 /// A file or directory that `cargo xtask test` prepares. If it is missing, panics with the command to run.
@@ -45,12 +54,46 @@ pub fn fetched(relative: &str) -> PathBuf {
     path
 }
 
-/// The release binary of the node, or the binary in `MINIKAFKA_BIN`.
+/// The binary under test: the one in `MINIKAFKA_BIN`, or else a build of the current sources.
 pub fn minikafka() -> PathBuf {
-    let path =
-        std::env::var_os("MINIKAFKA_BIN").map_or_else(|| target().join("release/minikafka"), PathBuf::from);
-    assert!(path.exists(), "{} is missing: run `cargo build --release` first", path.display());
-    path
+    if let Some(path) = std::env::var_os("MINIKAFKA_BIN").map(PathBuf::from) {
+        assert!(path.exists(), "MINIKAFKA_BIN is {}, which does not exist", path.display());
+        return path;
+    }
+
+    // A failure is kept too, or every test would repeat the build.
+    static BUILT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
+    BUILT
+        .get_or_init(build_minikafka)
+        .clone()
+        .unwrap_or_else(|why| panic!("the server does not build: {why}"))
+}
+
+/// Builds the server as `cargo run` does, with the profile of this program. Cargo builds a binary only for the tests of its own
+/// package, so a file that is already in the target directory may be from older sources.
+fn build_minikafka() -> Result<PathBuf, String> {
+    let profile_dir = profile_dir();
+    let profile = profile_dir.file_name().filter(|name| *name != "debug").unwrap_or("dev".as_ref());
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo.args(["build", "--quiet", "--bin", "minikafka", "--message-format=json-render-diagnostics"]);
+    cargo.arg("--profile").arg(profile).arg("--target-dir").arg(target()).current_dir(root());
+
+    // Build scripts watch the variables that describe a package. With those of this test, their crates would be built again.
+    for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()) {
+        if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(name);
+        }
+    }
+
+    let output = cargo.output().map_err(|e| format!("cargo cannot be run: {e}"))?;
+    if !output.status.success() {
+        return Err(String::from_utf8_lossy(&output.stderr).into_owned());
+    }
+
+    let messages = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>();
+    let mut executables =
+        messages.flatten().filter_map(|message| message["executable"].as_str().map(PathBuf::from));
+    executables.next().ok_or_else(|| "cargo did not report an executable".to_owned())
 }
 
 /// The binary in `MINIKAFKA_BEFORE`: an older build, for comparisons.

@@ -14,7 +14,7 @@ use minikafka_tests::clients::behaviour::ClientTest;
 use minikafka_tests::clients::program::Program;
 use minikafka_tests::clients::{CLIENTS, Client};
 use minikafka_tests::kafka_tools::Tools;
-use minikafka_tests::needs::Need;
+use minikafka_tests::needs::{self, Need};
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::report::Report;
 use minikafka_tests::verify::observe;
@@ -25,11 +25,13 @@ const FAST_GROUPS: [(&str, &str); 2] =
 
 fn main() -> ExitCode {
     if Report::only_lists() {
-        if !std::env::args().any(|word| word == "--ignored") {
-            println!("{}: test", Report::ALL);
-        }
+        println!("{}: test", Report::ALL);
         return ExitCode::SUCCESS;
     }
+    if needs::is_plain_cargo_test() {
+        return Report::from_args().ignore_all("needs third-party clients");
+    }
+
     let mut report = Report::from_args();
     let wanted = CLIENTS.iter().filter(|c| report.wants(c.name));
     let (chosen, left_out): (Vec<_>, Vec<_>) = wanted.partition(|c| catch_unwind(c.command).is_ok());
@@ -58,6 +60,8 @@ fn run(chosen: &[&Client], mut report: Report) -> ExitCode {
     for ((client, before), after) in chosen.iter().zip(before).zip(after) {
         report.add(client.name, before.and(after.map_err(|e| format!("after the restart: {e}"))));
     }
+
+    // Without these, the client of the same name is skipped, and with it the whole program.
     if !Need::Java.is_met() || !Need::Kcat.is_met() {
         return report.finish();
     }

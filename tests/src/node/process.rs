@@ -4,17 +4,23 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
 use std::process::{Child, Command, Stdio};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use crate::needs::{Need, OPEN_FILES};
 use crate::node::output::Output;
 
-/// A command whose process dies with the thread that starts it, so that an aborted test leaves nothing behind. Only Linux
-/// can do that.
+/// A command whose process dies with the thread that starts it, so that an aborted test leaves nothing behind. That takes
+/// `setpriv` from util-linux. Without it, the process only ends with a test that unwinds.
 pub fn dying_with_the_test(program: impl AsRef<OsStr>) -> Command {
-    if !cfg!(target_os = "linux") || !Need::Linux.is_met() {
+    static HAS_SETPRIV: LazyLock<bool> = LazyLock::new(|| {
+        let probe = Command::new("setpriv").args(["--pdeathsig", "KILL", "true"]).output();
+        probe.is_ok_and(|output| output.status.success())
+    });
+    if !*HAS_SETPRIV {
         return Command::new(program);
     }
+
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "--"]).arg(program);
     command
