@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::setup::{self, pom, unless_stamped};
 use crate::shell::{Failed, Shell};
-use crate::test::Builder;
+use crate::test::against_release;
 
 /// The folder of each application, the program in `tests/clients/applications` that uses it, and its Maven artifacts.
 const APPLICATIONS: &[(&str, &str, &[&str])] = &[
@@ -58,12 +58,11 @@ pub(crate) fn run(shell: &Shell, names: &[&str]) -> Result<(), Failed> {
     }
     let quix = shell.setup_dir().join("applications/quix");
     setup::virtual_environment(shell, &quix, "tests/clients/applications/requirements.txt")?;
-    shell.build_node("release")?;
     let mut test = vec!["--test", "coordinators", "--"];
     // The tests mostly wait for the end of a session.
     test.extend(["--ignored", "--test-threads=3", "--skip", "librdkafka_epochs"]);
-    test.extend(names);
-    Builder::new(shell)?.cargo_test(&[], &test)
+    test.extend(if names.is_empty() { &["applications::"] } else { names });
+    against_release(shell, &[], &test)
 }
 
 fn compile(shell: &Shell, dir: &Path, source: &Path) -> Result<(), Failed> {

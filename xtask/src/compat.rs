@@ -56,13 +56,12 @@ pub(crate) fn run(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
     if ["kafka", "kafka-admin", "kafka-security", "kafka-streams"].into_iter().any(wants) {
         apache_kafka::fetch(shell, &folder(shell, "kafka"))?;
     }
-    if std::env::var_os("MINIKAFKA_BIN").is_none() {
-        shell.build_node("release")?;
-    }
-    let mut words = vec!["run", "-q", "-p", "minikafka-tests", "--example", "compat", "--"];
+
+    let node = shell.node_under_test("release")?;
+    let mut words = vec!["run", "-q", "--example", "compat", "--"];
     words.extend(suites);
     words.extend(flags);
-    shell.run("cargo", &words)
+    shell.run_with(&[("MINIKAFKA_BIN", &node)], "cargo", &words)
 }
 
 fn folder(shell: &Shell, name: &str) -> PathBuf {

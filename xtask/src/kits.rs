@@ -36,10 +36,9 @@ pub(crate) fn command(shell: &Shell, task: &str, names: &[&str]) -> Result<(), F
         return Err(Failed(format!("{name} is none of the kits {:?}", KITS.map(|(kit, _)| kit))));
     }
     let packages = shell.program("packages");
-    let given = |profile| std::env::var("MINIKAFKA_BIN").or_else(|_| shell.build_node(profile));
     let (node, tasks): (_, &[&[&str]]) = match task {
-        "test" => (given("release")?, &[&["setup"], &["lint"], &["test"]]),
-        "measure" => (given("dist")?, &[&["setup"], &["measure"]]),
+        "test" => (shell.node_under_test("release")?, &[&["setup"], &["lint"], &["test"]]),
+        "measure" => (shell.node_under_test("dist")?, &[&["setup"], &["measure"]]),
         "verify" => (String::new(), &[&["setup"], &["verify", &packages]]),
         _ => return Err(Failed(format!("{task} is none of test, verify and measure"))),
     };

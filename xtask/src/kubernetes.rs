@@ -64,7 +64,7 @@ fn images(shell: &Shell, dir: &str) -> Result<(), Failed> {
         shell.run_in(sources.as_ref(), &[], "cargo", &build)?;
         Ok(format!("{sources}/target/release/minikafka"))
     })?;
-    let current = env::var("MINIKAFKA_BIN").or_else(|_| shell.build_node("release"))?;
+    let current = shell.node_under_test("release")?;
     let script = format!("{TESTS}/image.sh");
     shell.run(&script, &[dir, "before", &sources, &before])?;
     shell.run(&script, &[dir, "current", ".", &current])?;

@@ -30,9 +30,10 @@ const USAGE: &str = "\
 cargo xtask setup                     download what the tests need into target/test-setup (only missing parts)
 cargo xtask tidy                      formatting, lints, sizes, layers, and the links of rustdoc
 cargo xtask codegen                   generate the protocol's tables and structs from Apache Kafka's schemas
-cargo xtask run [ARGUMENTS]           run a node that is not optimised: after a change, it is built in seconds
+cargo xtask run [ARGUMENTS]           the same as `cargo run`
 cargo xtask check [NAME...]           tidy without rustdoc, and every test that needs only Rust; with names, only those tests
 cargo xtask test [NAME...]            the same, and all that can be set up here: other clients, Kafka's tools, the image
+cargo xtask test --remaining          the same without what `cargo test` runs
 cargo xtask test --all                also the tests beside nodes of Apache Kafka, the portable node, and the types for Windows
 cargo xtask package [--profile P] [amd64] [arm64]
                                       write the static program and the test kits to target/packages; default: dist, both
@@ -74,10 +75,10 @@ fn main() -> ExitCode {
         ["setup"] => setup::run(&shell),
         ["tidy"] => tidy::run(&shell),
         ["codegen"] => codegen::run(&shell),
-        ["run", words @ ..] => test::Builder::incremental(&shell)
-            .and_then(|mut builder| shell.run(&builder.unoptimised_node()?, words)),
+        ["run", words @ ..] => shell.build_node("dev").and_then(|node| shell.run(&node, words)),
         ["check", filters @ ..] if are_names(filters) => test::run(&shell, test::Scope::Check, filters),
         ["test"] => test::run(&shell, test::Scope::Test, &[]),
+        ["test", "--remaining"] => test::run(&shell, test::Scope::Remaining, &[]),
         ["test", "--all"] => test::run(&shell, test::Scope::All, &[]),
         ["test", filters @ ..] if are_names(filters) => test::run(&shell, test::Scope::All, filters),
         ["notices"] => notices::generate(&shell),
@@ -183,8 +184,7 @@ fn soak_options<'a>(words: &[&'a str]) -> Option<Vec<(&'static str, &'a str)>> {
 
 /// A run can start at any round, because the rounds share only the data.
 fn soak_kill(shell: &Shell, env: &[(&str, &str)]) -> Result<(), Failed> {
-    shell.build_node("release")?;
-    test::Builder::new(shell)?.cargo_test(env, &["--test", "disk", "--", "--nocapture", "kill::"])
+    test::against_release(shell, env, &["--test", "disk", "--", "--include-ignored", "--nocapture", "kill::"])
 }
 
 /// Environment variables with their values.
@@ -212,7 +212,6 @@ fn chaos_options<'a>(words: &[&'a str]) -> Option<(&'a str, &'a str, Variables<'
 
 /// The number of a round decides its faults, so a single round can be repeated.
 fn soak_chaos(shell: &Shell, faults: &str, mode: &str, env: &[(&str, &str)]) -> Result<(), Failed> {
-    shell.build_node("release")?;
     if matches!(faults, "" | "disk" | "power") {
         setup::programs(shell, &[needs::Need::LoopDevices])?;
     }
@@ -223,12 +222,12 @@ fn soak_chaos(shell: &Shell, faults: &str, mode: &str, env: &[(&str, &str)]) -> 
         "" => ("cluster", format!("chaos::{mode}::faults_under_load")),
         _ => ("cluster", format!("chaos::{mode}::{faults}_")),
     };
-    test::Builder::new(shell)?.cargo_test(env, &["--test", program, "--", "--nocapture", &tests])
+    test::against_release(shell, env, &["--test", program, "--", "--include-ignored", "--nocapture", &tests])
 }
 
 /// Builds the node and runs the failover measurement.
 fn failover(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
-    let node = measured_node(shell)?;
+    let node = shell.node_under_test("dist")?;
     shell.run("cargo", &["build", "--release", "-p", "minikafka-tests", "--example", "failover"])?;
     shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program("release/examples/failover"), words)
 }
@@ -238,14 +237,9 @@ fn bench(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
     if words.contains(&"client") || words.contains(&"publish") {
         build_rdkafka_bench(shell)?;
     }
-    let node = measured_node(shell)?;
+    let node = shell.node_under_test("dist")?;
     shell.run("cargo", &["build", "--profile", "dist", "-p", "minikafka-bench"])?;
     shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program("dist/minikafka-bench"), words)
-}
-
-/// The node that a benchmark measures: the one in `MINIKAFKA_BIN`, or a build with the profile `dist`.
-fn measured_node(shell: &Shell) -> Result<String, Failed> {
-    std::env::var("MINIKAFKA_BIN").or_else(|_| shell.build_node("dist"))
 }
 
 /// Builds the program that the client library is compared with.

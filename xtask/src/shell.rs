@@ -73,8 +73,19 @@ impl Shell {
 
     /// Builds the node with a profile, and returns its path.
     pub(crate) fn build_node(&self, profile: &str) -> Result<String, Failed> {
-        self.run("cargo", &["build", "--profile", profile, "-p", "minikafka-node"])?;
-        Ok(self.program(&format!("{profile}/minikafka")))
+        // `cargo run` has the features of all default members, and these two profiles share its build. What is shipped or measured
+        // has only the features of the product.
+        let is_shared = matches!(profile, "dev" | "release");
+        let selection = if is_shared { ["--bin", "minikafka"] } else { ["-p", "minikafka-node"] };
+        self.run("cargo", &[["build", "--profile", profile].as_slice(), &selection].concat())?;
+
+        let dir = if profile == "dev" { "debug" } else { profile };
+        Ok(self.program(&format!("{dir}/minikafka")))
+    }
+
+    /// The binary in `MINIKAFKA_BIN`, or else a build with this profile.
+    pub(crate) fn node_under_test(&self, profile: &str) -> Result<String, Failed> {
+        std::env::var("MINIKAFKA_BIN").or_else(|_| self.build_node(profile))
     }
 
     /// The repository's root.
@@ -144,14 +155,13 @@ impl Shell {
     /// Runs a command, and hands over each line of its output as it comes.
     pub(crate) fn read_lines(
         &self,
-        env: &[(&str, &str)],
         program: &str,
         arguments: &[&str],
         mut each: impl FnMut(&str),
     ) -> Result<(), Failed> {
-        self.announce(env, program, arguments);
+        self.announce(&[], program, arguments);
         let mut command = self.command(program);
-        command.args(arguments).envs(env.iter().copied()).current_dir(&self.root).stdout(Stdio::piped());
+        command.args(arguments).current_dir(&self.root).stdout(Stdio::piped());
         let status = command.spawn().and_then(|mut child| {
             let lines = child.stdout.take().into_iter().flat_map(|output| BufReader::new(output).lines());
             lines.map_while(Result::ok).for_each(|line| each(&line));

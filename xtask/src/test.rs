@@ -1,11 +1,11 @@
-//! `cargo xtask check` and `cargo xtask test`: the order of their steps, and their last lines.
+//! `cargo xtask check` and `cargo xtask test`: the order of their steps, and their summary.
 //!
-//! Processor time is what a small machine lacks, and most tests wait for their nodes. So the steps overlap:
+//! A small machine is short of CPU time, and most tests wait for their nodes. So the steps overlap:
 //!
 //! ```text
-//!   set-up ───────────────────────────┬─ tests, each in its own process; the kits ────┬─ result
-//!   release build ─┬─ test programs ──┤                                               │
-//!                  └─ image ──────────┴─ doc tests, other systems (low priority) ─────┘
+//!   set-up ──────────────────────────────┬─ tests, each in its own process; the kits ───────┬─ result
+//!   server ─┬─ test programs, clippy ────┤                                                  │
+//!           └─ image ────────────────────┴─ doc tests, other systems (low priority) ────────┘
 //! ```
 
 mod load;
@@ -17,9 +17,8 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::thread::{self, ScopedJoinHandle};
 use std::time::Instant;
 
-pub(crate) use self::programs::Builder;
 use self::programs::Test;
-use self::runner::Outcome;
+use self::runner::{Environment, Outcome};
 use crate::needs::Need;
 use crate::shell::{Failed, Shell, is_ci};
 use crate::{codegen, cross, docker, kits, kubernetes, linters, package, setup, tidy};
@@ -27,22 +26,29 @@ use crate::{codegen, cross, docker, kits, kubernetes, linters, package, setup, t
 /// How much runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// Format, lints, and the tests that need only Rust, with a node that is not optimised.
+    /// Formatting, lints, and the tests that need only Rust.
     Check,
-    /// What can be set up on this machine, and fits the time of CI on two processors.
+    /// What can be set up on this machine, and fits the time of CI on two CPUs.
     Test,
+    /// The same without what plain `cargo test` runs.
+    Remaining,
     /// Also the tests beside nodes of Apache Kafka, those of a node with the feature `portable`, and the type check for Windows.
     All,
 }
 
-impl Scope {
-    fn builder(self, shell: &Shell) -> Result<Builder<'_>, Failed> {
-        if self == Self::Check { Builder::incremental(shell) } else { Builder::new(shell) }
-    }
-}
+/// A step that is not a test. It has passed (`None`), has failed, or says why this machine cannot run it.
+type Step = (&'static str, Result<Option<String>, Failed>);
 
-/// The groups that did not run, and why not.
-type LeftOut = BTreeMap<String, String>;
+/// The needs that this machine cannot meet, each with the reason.
+type Unmet = BTreeMap<Need, String>;
+
+/// The result of the builds.
+struct Built {
+    node: String,
+    portable_node: Option<String>,
+    tests: Vec<Test>,
+    steps: Vec<Step>,
+}
 
 /// Runs the checks and tests. With `filters`, runs only the tests whose names contain one of them.
 pub(crate) fn run(shell: &Shell, scope: Scope, filters: &[&str]) -> Result<(), Failed> {
@@ -53,114 +59,155 @@ pub(crate) fn run(shell: &Shell, scope: Scope, filters: &[&str]) -> Result<(), F
         tidy::sources(shell)?;
         steps.push(("rustfmt", tidy::format(shell)));
     }
-    let (unmet, tests) = thread::scope(|threads| {
-        let unmet = threads.spawn(|| match scope {
-            Scope::Check => Ok(setup::only_rust(shell)),
-            Scope::Test | Scope::All => shell.in_background("set-up", |shell| Ok(setup::what_it_can(shell))),
-        });
-        let tests = build(shell, scope, is_whole, &mut steps);
-        (joined(unmet), tests)
+
+    let (unmet, built) = thread::scope(|threads| {
+        let unmet = threads.spawn(|| set_up(shell, scope));
+        let built = if is_whole { build_whole(shell, scope) } else { build_named(shell, filters) };
+        (joined(unmet), built)
     });
-    let (mut unmet, mut tests) = (unmet?, tests?);
-    if let Some((need, why)) = unmet.iter().next().filter(|_| scope != Scope::Check && is_ci()) {
-        return Err(Failed(format!(
-            "with CI=true nothing may be left out, but {} is missing: {why}",
-            need.name()
-        )));
-    }
-    if scope == Scope::Test {
-        unmet.insert(Need::ApacheNode, "`cargo xtask test --all` runs them".to_owned());
-    }
-    tests.retain(|test| is_whole || filters.iter().any(|filter| test.to_string().contains(filter)));
-    if tests.is_empty() {
-        return Err(Failed(format!("no test has one of {filters:?} in its name")));
-    }
-    // The tests with processes take longest, so the others fill the end of the run. A fixed shuffle parts neighbours, which
-    // tend to be heavy together.
+    let unmet = unmet?;
+    let Built { node, portable_node, mut tests, steps: build_steps } = built?;
+    steps.extend(build_steps);
+
+    // The tests with processes take longest, so the others fill the end of the run. A fixed shuffle separates neighbouring tests,
+    // which tend to be heavy together.
     let shuffle = BuildHasherDefault::<DefaultHasher>::default();
     tests.sort_by_cached_key(|test| {
         (!test.program.name.starts_with("tests/"), shuffle.hash_one(test.to_string()))
     });
-    let (outcomes, beside) = thread::scope(|threads| {
-        let steps = threads.spawn(|| if is_whole { beside_the_tests(shell, scope) } else { Vec::new() });
+
+    let node = std::env::var("MINIKAFKA_BIN").unwrap_or(node);
+    let environment = Environment { node, portable_node, unmet: unmet.keys().copied().collect() };
+    let outcomes = thread::scope(|threads| {
+        let beside = threads.spawn(|| if is_whole { beside_the_tests(shell, scope) } else { Vec::new() });
         let mut kits = None;
-        let outcomes = runner::run(shell, &tests, &unmet.keys().copied().collect::<Vec<_>>(), || {
+        let outcomes = runner::run(shell, &tests, &environment, || {
             let test = || shell.in_background("kits", |shell| kits_and_packages(shell, &unmet));
             kits = (is_whole && scope != Scope::Check).then(|| threads.spawn(test));
         });
-        let kits = kits.map(|kits| ("the test kits", joined(kits)));
-        (outcomes, joined(steps).into_iter().chain(kits).collect::<Vec<_>>())
+
+        steps.extend(joined(beside));
+        steps.extend(kits.map(|kits| ("the test kits", joined(kits))));
+        outcomes
     });
-    steps.extend(beside);
     if is_whole && !unmet.contains_key(&Need::Java) {
         steps.push(("the tables from Kafka's schemas", codegen::check(shell).map(|()| None)));
     }
+
     println!("\nfinished in {} s", started.elapsed().as_secs());
     conclude(scope, &tests, &outcomes, &unmet, steps)
 }
 
-/// A step that is no test. It has passed (`None`), has failed, or says why this machine cannot run it.
-type Step = (&'static str, Result<Option<String>, Failed>);
+/// Runs `cargo test` with these options against the release build, for the long runs.
+pub(crate) fn against_release(shell: &Shell, env: &[(&str, &str)], options: &[&str]) -> Result<(), Failed> {
+    let node = shell.node_under_test("release")?;
+    shell.run_with(
+        &[&[("MINIKAFKA_BIN", node.as_str())], env].concat(),
+        "cargo",
+        &[&["test"], options].concat(),
+    )
+}
+
+/// Installs what the tests of this scope need.
+fn set_up(shell: &Shell, scope: Scope) -> Result<Unmet, Failed> {
+    if scope == Scope::Check {
+        return Ok(setup::only_rust(shell));
+    }
+
+    let mut unmet = shell.in_background("set-up", |shell| Ok(setup::what_it_can(shell)))?;
+    if is_ci()
+        && let Some((need, why)) = unmet.first_key_value()
+    {
+        return Err(Failed(format!(
+            "with CI=true nothing may be skipped, but {} is missing: {why}",
+            need.name()
+        )));
+    }
+
+    if !Need::Minikafka.is_met() {
+        unmet.insert(Need::Minikafka, "the target is Apache Kafka".to_owned());
+    }
+    if scope != Scope::All {
+        unmet.insert(Need::ApacheNode, "`cargo xtask test --all` runs them".to_owned());
+    }
+    Ok(unmet)
+}
+
+/// Builds for a few tests after an edit, so the server is not optimized.
+fn build_named(shell: &Shell, filters: &[&str]) -> Result<Built, Failed> {
+    let node = shell.node_under_test("dev")?;
+    let mut built =
+        Built { node, portable_node: None, tests: programs::all_tests(shell)?, steps: Vec::new() };
+    if filters.iter().any(|filter| filter.contains("portable")) {
+        add_portable(shell, Scope::All, &mut built)?;
+    }
+
+    built.tests.retain(|test| filters.iter().any(|filter| test.to_string().contains(filter)));
+    if built.tests.is_empty() {
+        return Err(Failed(format!("no test has one of {filters:?} in its name")));
+    }
+    Ok(built)
+}
+
+/// Builds for a whole run, and runs clippy. The image is tested meanwhile, because its fixed ports must not meet those of the tests.
+fn build_whole(shell: &Shell, scope: Scope) -> Result<Built, Failed> {
+    let node = shell.build_node(if scope == Scope::Check { "dev" } else { "release" })?;
+    let test_image = || shell.in_background("image", |shell| docker::test_if_possible(shell, &node));
+
+    thread::scope(|threads| {
+        let image = (scope != Scope::Check).then(|| threads.spawn(test_image));
+
+        let tests = programs::all_tests(shell)?;
+        let mut built = Built { node: node.clone(), portable_node: None, tests, steps: Vec::new() };
+        add_portable(shell, scope, &mut built)?;
+        if scope == Scope::Remaining {
+            built.tests.retain(|test| !test.is_in_cargo_test());
+        }
+
+        built.steps.push(("clippy", tidy::clippy(shell)));
+        built.steps.extend(image.map(|image| ("the container image", joined(image))));
+        Ok(built)
+    })
+}
+
+/// Adds the tests that run once more with the feature `portable`.
+fn add_portable(shell: &Shell, scope: Scope, built: &mut Built) -> Result<(), Failed> {
+    // Other systems have only the portable backend.
+    if !cfg!(target_os = "linux") {
+        return Ok(());
+    }
+
+    match scope {
+        Scope::Check => {}
+        // Only the lower crates are compiled again for these two.
+        Scope::Test | Scope::Remaining => {
+            built.tests.extend(programs::portable_tests(shell, &["log", "net"])?)
+        }
+        Scope::All => {
+            built.tests.extend(programs::portable_process_tests(&built.tests)?);
+            built.tests.extend(programs::portable_tests(shell, &["log", "net", "broker"])?);
+            built.portable_node = Some(programs::build_portable_node(shell)?);
+        }
+    }
+    Ok(())
+}
 
 /// These share the kits' working directories, so they run one after the other.
-fn kits_and_packages(shell: &Shell, unmet: &BTreeMap<Need, String>) -> Result<Option<String>, Failed> {
+fn kits_and_packages(shell: &Shell, unmet: &Unmet) -> Result<Option<String>, Failed> {
     match kits::test(shell, unmet)? {
         Some(why) => Ok(Some(format!("{why}; the packages are not checked"))),
         None => package::check(shell).map(|()| None),
     }
 }
 
-/// Builds the node and the tests.
-fn build(shell: &Shell, scope: Scope, is_whole: bool, steps: &mut Vec<Step>) -> Result<Vec<Test>, Failed> {
-    let mut builder = scope.builder(shell)?;
-    let tests = match scope {
-        Scope::Check => builder.tests_with_unoptimised_node()?,
-        Scope::Test | Scope::All => build_for_release(shell, &mut builder, scope, is_whole, steps)?,
-    };
-    let lints = match (builder.has_warned, builder.has_clippy) {
-        (true, _) => Err(Failed("the build has printed warnings".to_owned())),
-        (false, has_clippy) => Ok((!has_clippy).then(|| "it is not installed".to_owned())),
-    };
-    steps.push(("clippy", lints));
-    Ok(tests)
-}
-
-/// The tests of the release build. The image is tested while they are built: its fixed ports must not meet theirs.
-fn build_for_release(
-    shell: &Shell,
-    builder: &mut Builder<'_>,
-    scope: Scope,
-    has_image: bool,
-    steps: &mut Vec<Step>,
-) -> Result<Vec<Test>, Failed> {
-    // Other systems have only the portable way.
-    let has_portable = cfg!(target_os = "linux");
-    let portable = match scope {
-        _ if !has_portable => Vec::new(),
-        Scope::All => builder.portable()?,
-        Scope::Check | Scope::Test => builder.portable_without_node()?,
-    };
-    let node = shell.build_node("release")?;
-    let mut tests = thread::scope(|threads| {
-        let image = has_image.then(|| {
-            threads.spawn(|| shell.in_background("image", |shell| docker::test_if_possible(shell, &node)))
-        });
-        let tests = builder.tests();
-        steps.extend(image.map(|image| ("the container image", joined(image))));
-        tests
-    })?;
-    if has_portable && scope == Scope::All {
-        tests.extend(programs::with_portable_node(shell, &tests)?);
-    }
-    tests.extend(portable);
-    Ok(tests)
-}
-
 /// The compilers get the CPU time that the tests leave. Steps that download keep their priority, or they would time out.
 fn beside_the_tests(shell: &Shell, scope: Scope) -> Vec<Step> {
-    let doc_tests =
-        |shell: &Shell| scope.builder(&shell.at_low_priority())?.cargo_test(&[], &["-q", "--doc"]);
-    let mut steps = vec![("doc tests", shell.in_background("doc-tests", doc_tests).map(|()| None))];
+    let mut steps = Vec::new();
+    if scope != Scope::Remaining {
+        let doc_tests = |shell: &Shell| shell.at_low_priority().run("cargo", &["test", "-q", "--doc"]);
+        steps.push(("doc tests", shell.in_background("doc-tests", doc_tests).map(|()| None)));
+    }
+
     if scope != Scope::Check {
         steps.push((
             "shellcheck, actionlint, eslint, tsc and javac -Xlint",
@@ -177,39 +224,43 @@ fn beside_the_tests(shell: &Shell, scope: Scope) -> Vec<Step> {
     steps
 }
 
-/// Prints the failures, the sums, and a line for each group that was left out.
+/// Prints the failures, the totals, and a line for each group that was skipped.
 fn conclude(
     scope: Scope,
     tests: &[Test],
     outcomes: &[Outcome],
-    unmet: &BTreeMap<Need, String>,
+    unmet: &Unmet,
     steps: Vec<Step>,
 ) -> Result<(), Failed> {
     let count = |wanted: Outcome| outcomes.iter().filter(|outcome| **outcome == wanted).count();
-    let (mut failures, mut left_out) = (Vec::new(), LeftOut::new());
-    for (test, _) in tests.iter().zip(outcomes).filter(|(_, outcome)| **outcome == Outcome::Failed) {
-        failures.push(test.to_string());
-    }
-    let is_told = |need: Need| scope != Scope::Check && count(Outcome::LeftOut(need)) > 0;
-    for (need, why) in unmet.iter().filter(|(need, _)| is_told(**need)) {
-        let group = format!("the tests that need {} ({})", need.name(), count(Outcome::LeftOut(*need)));
-        left_out.insert(group, why.clone());
+    let failed_tests = tests.iter().zip(outcomes).filter(|(_, outcome)| **outcome == Outcome::Failed);
+    let mut failures: Vec<String> = failed_tests.map(|(test, _)| test.to_string()).collect();
+
+    let mut skipped_groups = Vec::new();
+    for (need, why) in unmet {
+        let skipped = count(Outcome::Skipped(*need));
+        if skipped > 0 && scope != Scope::Check {
+            skipped_groups.push(format!("the tests that need {} ({skipped}): {why}", need.name()));
+        }
     }
     for (name, step) in steps {
         match step {
             Ok(None) => {}
             Ok(Some(why)) if is_ci() => failures.push(format!("{name}: with CI=true it must run: {why}")),
-            Ok(Some(why)) => drop(left_out.insert(name.to_owned(), why)),
+            Ok(Some(why)) => skipped_groups.push(format!("{name}: {why}")),
             Err(Failed(why)) => failures.push(format!("{name}: {why}")),
         }
     }
+
+    let passed = count(Outcome::Passed);
+    let skipped = tests.len() - passed - count(Outcome::Failed);
     failures.iter().for_each(|failure| println!("FAILED: {failure}"));
-    let (passed, failed) = (count(Outcome::Passed), count(Outcome::Failed));
-    println!("{passed} passed, {} failed, {} skipped", failures.len(), tests.len() - passed - failed);
-    left_out.iter().for_each(|(group, why)| println!("left out: {group}: {why}"));
-    if scope == Scope::Check && passed + failed < tests.len() {
+    println!("{passed} passed, {} failed, {skipped} skipped", failures.len());
+    skipped_groups.iter().for_each(|group| println!("skipped: {group}"));
+    if scope == Scope::Check && skipped > 0 {
         println!("The skipped tests need more than Rust: `cargo xtask test` runs them");
     }
+
     if failures.is_empty() { Ok(()) } else { Err(Failed("not everything has passed".to_owned())) }
 }
 

@@ -1,7 +1,7 @@
 //! Checks what the compiler does not check: file sizes, file headers, and the dependencies between crates. Also runs
 //! rustfmt, clippy and rustdoc.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
@@ -105,12 +105,16 @@ pub(crate) fn run(shell: &Shell) -> Result<(), Failed> {
     if let Some(why) = format(shell)? {
         return Err(Failed(format!("rustfmt: {why}")));
     }
-    lints(shell)
+    if let Some(why) = clippy(shell)? {
+        return Err(Failed(format!("clippy: {why}")));
+    }
+    rustdoc(shell)
 }
 
 /// The checks that compile nothing. They print all their complaints before the task fails.
 pub(crate) fn sources(shell: &Shell) -> Result<(), Failed> {
     let mut complaints = layers(shell)?;
+    complaints.extend(built_twice(shell)?);
     let sources = rust_files(shell.root());
     for (path, text) in &sources {
         complaints.extend(file(path, text));
@@ -135,10 +139,16 @@ pub(crate) fn format(shell: &Shell) -> Result<Option<String>, Failed> {
     shell.run("cargo", &["fmt", "--all", "--check"]).map(|()| None)
 }
 
-/// Runs clippy and rustdoc.
-fn lints(shell: &Shell) -> Result<(), Failed> {
-    shell
-        .run("cargo", &[&["clippy", "-q", "--all-targets"], WORKSPACE, &["--", "-D", "warnings"]].concat())?;
+/// Runs clippy. If this machine cannot, returns the reason.
+pub(crate) fn clippy(shell: &Shell) -> Result<Option<String>, Failed> {
+    if !shell.succeeds("cargo", &["clippy", "--version"]) {
+        return Ok(Some("it is not installed".to_owned()));
+    }
+    let words = [&["clippy", "-q", "--all-targets"], WORKSPACE, &["--", "-D", "warnings"]].concat();
+    shell.run("cargo", &words).map(|()| None)
+}
+
+fn rustdoc(shell: &Shell) -> Result<(), Failed> {
     let env = [("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links")];
     shell.run_with(
         &env,
@@ -169,6 +179,21 @@ fn layers(shell: &Shell) -> Result<Vec<String>, Failed> {
         }
     }
     Ok(complaints)
+}
+
+/// Finds the crates that have other features in the tests than in `cargo run`. Everything above such a crate is built twice.
+fn built_twice(shell: &Shell) -> Result<Vec<String>, Failed> {
+    let crates_with_features = |options: &[&str]| -> Result<BTreeSet<String>, Failed> {
+        let tree =
+            shell.read("cargo", &[&["tree", "--prefix=none", "--format={p} [{f}]"], options].concat())?;
+        Ok(tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect())
+    };
+    let in_run = crates_with_features(&["--edges=no-dev"])?;
+    let in_tests = crates_with_features(WORKSPACE)?;
+
+    let complaint =
+        |line| format!("{line}: the tests enable more features, so enable them in tests/Cargo.toml too");
+    Ok(in_run.difference(&in_tests).map(complaint).collect())
 }
 
 /// Finds folders in which nobody would find a module by its name.

@@ -1,7 +1,6 @@
 //! Runs each test in its own process, several at a time, from all test programs together.
 //!
-//! `cargo test` runs one program after another, so every program ends with a machine that waits for one test. And it cannot
-//! tell a test that was left out from one that failed.
+//! `cargo test` runs one program after another with a fixed number of threads, and it cannot skip a test that has started.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use super::load::{self, Load};
 use super::programs::Test;
-use crate::needs::{LEFT_OUT, Need, UNMET};
+use crate::needs::{Need, SKIPPED, UNMET};
 use crate::shell::Shell;
 
 /// The tests of this program measure a node, so no other test runs beside them.
@@ -30,14 +29,27 @@ const UNWOUND: i32 = 101;
 pub(super) enum Outcome {
     Passed,
     Failed,
-    LeftOut(Need),
+    Skipped(Need),
+}
+
+/// What the tests run against.
+pub(super) struct Environment {
+    /// The path of the server.
+    pub(super) node: String,
+    /// The path of the server with the feature `portable`, if it was built.
+    pub(super) portable_node: Option<String>,
+    pub(super) unmet: Vec<Need>,
 }
 
 /// Runs the tests, and prints a line for each. Returns the outcomes in the order of the tests. `beside` starts other work, once
 /// the tests that need the machine for themselves have ended.
-pub(super) fn run(shell: &Shell, tests: &[Test], unmet: &[Need], beside: impl FnOnce()) -> Vec<Outcome> {
+pub(super) fn run(
+    shell: &Shell,
+    tests: &[Test],
+    environment: &Environment,
+    beside: impl FnOnce(),
+) -> Vec<Outcome> {
     let mut beside = Some(beside);
-    let unmet = unmet.iter().map(|need| need.name()).collect::<Vec<_>>().join(",");
     let mut outcomes = vec![Outcome::Failed; tests.len()];
     let (alone, together): (Vec<usize>, Vec<usize>) =
         (0..tests.len()).partition(|at| tests[*at].program.name == ALONE);
@@ -49,7 +61,7 @@ pub(super) fn run(shell: &Shell, tests: &[Test], unmet: &[Need], beside: impl Fn
             if (running.len() < least || has_room)
                 && let Some(at) = queue.next()
             {
-                match Running::start(&tests[at], &unmet, shell.log_file(&format!("test-{at}"))) {
+                match Running::start(&tests[at], environment, shell.log_file(&format!("test-{at}"))) {
                     Ok(test) => running.push((at, test)),
                     Err(why) => println!("FAILED to start  {}: {why}", tests[at]),
                 }
@@ -88,11 +100,19 @@ struct Running {
 }
 
 impl Running {
-    fn start(test: &Test, unmet: &str, output: PathBuf) -> io::Result<Self> {
-        let file = File::create(&output)?;
+    fn start(test: &Test, environment: &Environment, output: PathBuf) -> io::Result<Self> {
+        let portable_node = environment.portable_node.as_ref().filter(|_| test.is_portable);
+        let unmet: Vec<&str> = environment.unmet.iter().map(|need| need.name()).collect();
+
         let mut command = Command::new(&test.program.executable);
-        command.args([&test.name, "--exact", "--nocapture"]).current_dir(&test.program.dir).env(UNMET, unmet);
-        command.envs(test.node.iter().map(|node| ("MINIKAFKA_BIN", node)));
+        command.args([&test.name, "--exact", "--nocapture"]).current_dir(&test.program.dir);
+        command.env("MINIKAFKA_BIN", portable_node.unwrap_or(&environment.node)).env(UNMET, unmet.join(","));
+        // Only then may the test use more than Rust, so a missing mark fails here as it does in `cargo test`.
+        if test.needs.is_some() {
+            command.arg("--ignored");
+        }
+
+        let file = File::create(&output)?;
         let child = command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file).spawn()?;
         Ok(Self { child, started: Instant::now(), output })
     }
@@ -123,7 +143,7 @@ impl Running {
         let why = code.err().map(|why| why.to_string()).unwrap_or_default();
         match outcome {
             Outcome::Passed => println!("ok       {seconds:6.1} s  {test}"),
-            Outcome::LeftOut(need) => println!("left out {seconds:6.1} s  {test}: needs {}", need.name()),
+            Outcome::Skipped(need) => println!("skipped  {seconds:6.1} s  {test}: needs {}", need.name()),
             Outcome::Failed => println!("FAILED   {seconds:6.1} s  {test}\n{text}{why}"),
         }
         outcome
@@ -132,11 +152,11 @@ impl Running {
 
 /// A missing need unwinds without a panic. So a panic before it is a failure. A later one is from a thread that joins.
 fn outcome(code: Option<i32>, output: &str) -> Outcome {
-    let (before, after) = output.split_once(LEFT_OUT).unwrap_or_default();
+    let (before, after) = output.split_once(SKIPPED).unwrap_or_default();
     let named = after.lines().next();
     match (code, Need::ALL.iter().find(|need| Some(need.name()) == named)) {
         (Some(0), _) => Outcome::Passed,
-        (Some(UNWOUND), Some(need)) if !before.contains("panicked at") => Outcome::LeftOut(*need),
+        (Some(UNWOUND), Some(need)) if !before.contains("panicked at") => Outcome::Skipped(*need),
         _ => Outcome::Failed,
     }
 }
@@ -147,13 +167,13 @@ mod tests {
 
     #[test]
     fn a_missing_need_does_not_hide_a_failure() {
-        let needs_java = format!("running 1 test\n{LEFT_OUT}Java\n");
-        assert_eq!(outcome(Some(UNWOUND), &needs_java), Outcome::LeftOut(Need::Java));
+        let needs_java = format!("running 1 test\n{SKIPPED}Java\n");
+        assert_eq!(outcome(Some(UNWOUND), &needs_java), Outcome::Skipped(Need::Java));
         let panicked = format!("thread 'main' panicked at a.rs:1:1\n{needs_java}");
         assert_eq!(outcome(Some(UNWOUND), &panicked), Outcome::Failed);
         assert_eq!(outcome(Some(1), &needs_java), Outcome::Failed);
         assert_eq!(outcome(None, &needs_java), Outcome::Failed);
-        assert_eq!(outcome(Some(UNWOUND), &format!("{LEFT_OUT}Cobol\n")), Outcome::Failed);
+        assert_eq!(outcome(Some(UNWOUND), &format!("{SKIPPED}Cobol\n")), Outcome::Failed);
         assert_eq!(outcome(Some(0), ""), Outcome::Passed);
     }
 }
