@@ -86,24 +86,53 @@ fn is_in_memory(file: &impl AsFd, bytes: Range<u64>) -> bool {
     samples.all(|at| platform::is_cached(file.as_fd(), at))
 }
 
-#[cfg(test)]
+// The portable backend cannot tell what is in memory.
+#[cfg(all(test, target_os = "linux", not(feature = "portable")))]
 mod tests {
+    use std::io::IoSliceMut;
+
+    use rustix::io::{ReadWriteFlags, preadv2};
+
     use super::*;
 
+    const SIZE: u64 = 4 << 20;
+
+    /// Whether the file system of a cached file can evict it, and then refuse a read that would wait. Nothing is ever cold on tmpfs
+    /// or overlayfs, for example.
+    fn can_be_cold(file: &File) -> bool {
+        const TMPFS: rustix::fs::FsWord = 0x0102_1994;
+        let read = preadv2(file, &mut [IoSliceMut::new(&mut [0])], 0, ReadWriteFlags::NOWAIT);
+        read.is_ok() && rustix::fs::fstatfs(file).unwrap().f_type != TMPFS
+    }
+
+    /// Asking starts a read-ahead, which sometimes finishes before the kernel replies. So this tries a few times.
+    fn after_eviction(file: &File, ask: impl Fn() -> Option<ColdPart>) -> Option<ColdPart> {
+        (0..20).find_map(|_| {
+            platform::evict(file.as_fd(), 0, SIZE).unwrap();
+            ask()
+        })
+    }
+
     #[test]
-    fn a_part_is_cold_until_it_is_loaded() {
-        // The temporary directory may be in memory, where nothing is ever cold.
-        let temp = tempfile::tempdir().unwrap();
+    fn an_evicted_part_is_cold_until_it_is_loaded() {
+        // The usual temporary directory is often in memory.
+        let temp = tempfile::tempdir_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap();
         let path = temp.path().join("0.log");
-        std::fs::write(&path, vec![7; 1 << 20]).unwrap();
-        let file = Arc::new(SegmentFile::open(&path, 0, false).unwrap());
-        assert!(ColdPart::of_records(&file, 0..1 << 20).is_none());
-        file.with_file(File::sync_data).unwrap();
-        platform::evict(File::open(&path).unwrap().as_fd(), 0, 1 << 30).unwrap();
-        let Some(cold) = ColdPart::of_records(&file, 0..1 << 20) else { return };
-        assert!(ColdPart::of_indexes(vec![path.clone()]).is_some());
-        cold.load();
-        assert!(ColdPart::of_records(&file, 0..1 << 20).is_none());
-        assert!(ColdPart::of_indexes(vec![path, temp.path().join("missing")]).is_none());
+        std::fs::write(&path, vec![7; SIZE as usize]).unwrap();
+        let file = File::open(&path).unwrap();
+        file.sync_data().unwrap();
+        let can_be_cold = can_be_cold(&file);
+
+        let segment = Arc::new(SegmentFile::open(&path, 0, false).unwrap());
+        let records = || ColdPart::of_records(&segment, 0..SIZE);
+        let indexes = || ColdPart::of_indexes(vec![path.clone(), temp.path().join("missing")]);
+
+        for ask in [&records as &dyn Fn() -> Option<ColdPart>, &indexes] {
+            let cold = after_eviction(&file, ask);
+            assert_eq!(cold.is_some(), can_be_cold);
+
+            cold.iter().for_each(ColdPart::load);
+            assert!(ask().is_none());
+        }
     }
 }
