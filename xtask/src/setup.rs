@@ -103,7 +103,10 @@ pub(crate) fn what_it_can(shell: &Shell) -> BTreeMap<Need, String> {
 
 /// Like [`what_it_can`] on a machine that has only Rust.
 pub(crate) fn only_rust(shell: &Shell) -> BTreeMap<Need, String> {
-    let is_unmet = |need: &&Need| !OF_THE_SYSTEM.contains(need) || meet(shell, **need).is_err();
+    let is_unmet = |need: &&Need| match need {
+        Need::Minikafka => false,
+        _ => !OF_THE_SYSTEM.contains(need) || meet(shell, **need).is_err(),
+    };
     Need::ALL.iter().filter(is_unmet).map(|need| (*need, "it is not Rust".to_owned())).collect()
 }
 
