@@ -46,23 +46,23 @@ pub(crate) fn memory_limit() -> u64 {
     #[expect(clippy::useless_conversion, reason = "32 bits on some machines")]
     let machine = u64::from(info.totalram).saturating_mul(info.mem_unit.into());
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    groups.lines().filter_map(group_limit).fold(machine, u64::min)
+    groups.lines().filter_map(|line| group_limit(Path::new("/sys/fs/cgroup"), line)).fold(machine, u64::min)
 }
 
 /// The smallest limit for one line of `/proc/self/cgroup`, which has the form `id:controllers:/path`. A group's limit
 /// also applies to the groups below it.
-fn group_limit(line: &str) -> Option<u64> {
+fn group_limit(mount: &Path, line: &str) -> Option<u64> {
     let mut parts = line.splitn(3, ':');
     let (_, controllers, path) = (parts.next()?, parts.next()?, parts.next()?);
     let (root, file) = match controllers {
-        "" => ("/sys/fs/cgroup", "memory.max"),
-        list if list.split(',').any(|c| c == "memory") => ("/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
+        "" => (mount.to_path_buf(), "memory.max"),
+        list if list.split(',').any(|c| c == "memory") => (mount.join("memory"), "memory.limit_in_bytes"),
         _ => return None,
     };
     // Inside a container the path may be that of the host. Then only the root of the tree exists here.
     let groups = Path::new(path).ancestors();
     let limit = |group: &Path| {
-        let place = Path::new(root).join(group.strip_prefix("/").unwrap_or(group)).join(file);
+        let place = root.join(group.strip_prefix("/").unwrap_or(group)).join(file);
         fs::read_to_string(place).ok()?.trim().parse::<u64>().ok()
     };
     groups.filter_map(limit).min()
@@ -83,7 +83,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cgroup_without_the_memory_controller_sets_no_limit() {
-        assert_eq!(group_limit("3:cpu,cpuacct:/x"), None);
+    fn the_smallest_limit_of_a_memory_cgroup_and_its_parents_applies() {
+        let mount = tempfile::tempdir().unwrap();
+        for (file, limit) in [
+            ("memory.max", "max"),
+            ("a/memory.max", "100"),
+            ("a/b/memory.max", "200"),
+            ("memory/memory.limit_in_bytes", "300"),
+        ] {
+            let path = mount.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, format!("{limit}\n")).unwrap();
+        }
+
+        assert_eq!(group_limit(mount.path(), "0::/a/b"), Some(100));
+        assert_eq!(group_limit(mount.path(), "0::/"), None);
+        assert_eq!(group_limit(mount.path(), "4:memory:/path/on/the/host"), Some(300));
+        assert_eq!(group_limit(mount.path(), "3:cpu,cpuacct:/a/b"), None);
     }
 }
