@@ -87,3 +87,28 @@ fn a_wrong_path_is_noticed() {
         assert_eq!(lost_paths(&format!("see `{wrong}`."), &entries), [wrong]);
     }
 }
+
+/// These pages name the test of each upstream fix, so a renamed test must be renamed there too.
+#[test]
+fn cited_tests_exist() {
+    let is_source = |entry: &&String| entry.ends_with(".rs") && !entry.ends_with("docs/links.rs");
+    let read = |entry: &String| std::fs::read_to_string(setup::root().join(entry)).unwrap();
+    let sources: String = markdown::entries("").iter().filter(is_source).map(read).collect();
+
+    let mut cited = Vec::new();
+    for path in markdown::below("tests/compat/upstream") {
+        for (number, line) in &Document::read(&path).prose {
+            let names = line.split('`').skip(1).step_by(2).filter(|code| is_test_name(code));
+            cited.extend(names.map(|name| (format!("{path}:{number}"), name.to_owned())));
+        }
+    }
+    assert!(!cited.is_empty());
+
+    cited.retain(|(_, name)| !sources.contains(&format!("fn {name}(")));
+    assert!(cited.is_empty(), "tests that do not exist: {cited:#?}");
+}
+
+fn is_test_name(code: &str) -> bool {
+    code.matches('_').count() >= 3
+        && code.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
+}
