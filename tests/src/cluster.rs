@@ -97,12 +97,12 @@ impl From<Quorum> for Mode {
 /// Makes tests in the modules `kraft` and `zookeeper` of these functions, which take the `Mode`.
 #[macro_export]
 macro_rules! in_both_modes {
-    ($($test:ident),+ $(,)?) => {
+    ($($(#[$attribute:meta])* $test:ident),+ $(,)?) => {
         mod kraft {
-            $(#[test] fn $test() { super::$test($crate::cluster::Mode::KRAFT); })+
+            $(#[test] $(#[$attribute])* fn $test() { super::$test($crate::cluster::Mode::KRAFT); })+
         }
         mod zookeeper {
-            $(#[test] fn $test() { super::$test($crate::cluster::Mode::ZOOKEEPER); })+
+            $(#[test] $(#[$attribute])* fn $test() { super::$test($crate::cluster::Mode::ZOOKEEPER); })+
         }
     };
 }

@@ -16,12 +16,12 @@ use crate::setup;
 /// Defines a test for each mode of the controller. `$test` gets the options of `dev` for that mode.
 #[macro_export]
 macro_rules! steered_in_both_modes {
-    ($($test:ident),+ $(,)?) => {
+    ($($(#[$attribute:meta])* $test:ident),+ $(,)?) => {
         mod kraft {
-            $(#[test] fn $test() { super::$test(&[]) })+
+            $(#[test] $(#[$attribute])* fn $test() { super::$test(&[]) })+
         }
         mod zookeeper {
-            $(#[test] fn $test() { super::$test(&["--zookeeper"]) })+
+            $(#[test] $(#[$attribute])* fn $test() { super::$test(&["--zookeeper"]) })+
         }
     };
 }

@@ -175,6 +175,7 @@ mod tests {
 
     /// Tests only the bugs that show quickly. `cargo xtask sim --bugs` tests all of them.
     #[test]
+    #[cfg_attr(not(debug_assertions), ignore = "only a debug build has planted bugs")]
     fn planted_bugs_are_found() {
         use Bug::{AckAtAppend, HighWatermarkPastIsr, MinorityCommits, NoDivergingEpoch, UncommittedRead};
         for bug in [AckAtAppend, HighWatermarkPastIsr, MinorityCommits, NoDivergingEpoch, UncommittedRead] {

@@ -21,44 +21,60 @@ use crate::terminal::Terminal;
 const TOP: &str = "";
 
 macro_rules! parts {
-    ($($test:ident: $page:literal from $heading:expr, needs $needs:expr, prints $texts:expr;)+) => {
+    ($($test:ident: $page:literal from $heading:expr, $(needs $need:ident,)? prints $texts:expr;)+) => {
         /// The page and the first heading of each part.
         const PARTS: &[(&str, &str)] = &[$(($page, $heading)),+];
 
-        $(
-            #[test]
-            fn $test() {
-                part($page, $heading, &$needs, &$texts);
-            }
-        )+
+        $(part_test!($test $($need)?: part($page, $heading, &$texts));)+
+    };
+}
+
+/// The reason of `#[ignore]` must be a literal, so each need has its own rule.
+macro_rules! part_test {
+    ($test:ident: $run:expr) => {
+        #[test]
+        fn $test() {
+            $run;
+        }
+    };
+    ($test:ident Curl: $run:expr) => { part_test!($test Curl "needs curl": $run); };
+    ($test:ident Kcat: $run:expr) => { part_test!($test Kcat "needs kcat": $run); };
+    ($test:ident Openssl: $run:expr) => { part_test!($test Openssl "needs openssl": $run); };
+    ($test:ident $need:ident $reason:literal: $run:expr) => {
+        #[test]
+        #[ignore = $reason]
+        fn $test() {
+            Need::$need.require();
+            $run;
+        }
     };
 }
 
 // A consumer that finds nothing may still end with 0, so each part names lines that must be printed.
 parts! {
-    readme: "README.md" from TOP, needs [], prints ["hello"];
-    running_for_development: "docs/running.md" from TOP, needs [], prints [];
-    running_one_node: "docs/running.md" from "## One node", needs [], prints [];
-    running_several_nodes: "docs/running.md" from "## Several nodes", needs [], prints ["CurrentVoters:"];
-    running_with_zookeeper: "docs/running.md" from "## With ZooKeeper", needs [], prints ["Topic: orders"];
-    security: "docs/security.md" from TOP, needs [Need::Openssl], prints ["Created topic orders.", "hello"];
-    standard_clients: "docs/clients.md" from TOP, needs [Need::Kcat], prints ["hello"];
-    rust_client: "docs/clients.md" from "## The Rust library", needs [], prints [];
-    control_api: "docs/control-api.md" from TOP, needs [Need::Curl], prints ["{\"id\":2,\"state\":\"killed\""];
-    testing_your_application: "docs/testing-your-application.md" from TOP, needs [Need::Curl], prints [];
-    explore: "docs/explore.md" from TOP, needs [], prints ["0 of 1 fault broke a test"];
-    tools: "docs/tools.md" from TOP, needs [], prints ["Topic: orders"];
-    operations: "docs/operations.md" from TOP, needs [], prints ["Broker 2 is no longer registered"];
-    tour_log: "docs/how-it-works/01-log.md" from TOP, needs [Need::Curl], prints ["baseOffset: 2", "00000000000000000003.log"];
-    tour_requests: "docs/how-it-works/02-requests.md" from TOP, needs [Need::Curl], prints ["tea", "milk"];
-    tour_replication: "docs/how-it-works/03-replication.md" from TOP, needs [Need::Curl], prints ["safe", "later"];
-    tour_raft: "docs/how-it-works/04-raft.md" from TOP, needs [Need::Curl], prints ["LeaderEpoch:"];
-    tour_controller: "docs/how-it-works/05-controller.md" from TOP, needs [Need::Curl], prints ["{\"type\":\"PARTITION_CHANGE"];
-    tour_groups: "docs/how-it-works/06-groups.md" from TOP, needs [Need::Curl], prints ["\"error\":\"REBALANCE_IN_PROGRESS"];
-    tour_transactions: "docs/how-it-works/07-transactions.md" from TOP, needs [Need::Curl], prints ["Processed a total of 0", "The producer has failed", "Offset:1\tplain"];
-    tour_failures: "docs/how-it-works/08-failures.md" from TOP, needs [Need::Curl], prints ["Broker 3 was fenced"];
-    tour_security: "docs/how-it-works/09-security.md" from TOP, needs [Need::Curl], prints ["It was refused"];
-    tour_zookeeper: "docs/how-it-works/10-zookeeper.md" from TOP, needs [Need::Curl], prints ["[1, 2, 3]", "{\"version\":2,\"brokerid\":", "tea"];
+    readme: "README.md" from TOP, prints ["hello"];
+    running_for_development: "docs/running.md" from TOP, prints [];
+    running_one_node: "docs/running.md" from "## One node", prints [];
+    running_several_nodes: "docs/running.md" from "## Several nodes", prints ["CurrentVoters:"];
+    running_with_zookeeper: "docs/running.md" from "## With ZooKeeper", prints ["Topic: orders"];
+    security: "docs/security.md" from TOP, needs Openssl, prints ["Created topic orders.", "hello"];
+    standard_clients: "docs/clients.md" from TOP, needs Kcat, prints ["hello"];
+    rust_client: "docs/clients.md" from "## The Rust library", prints [];
+    control_api: "docs/control-api.md" from TOP, needs Curl, prints ["{\"id\":2,\"state\":\"killed\""];
+    testing_your_application: "docs/testing-your-application.md" from TOP, needs Curl, prints [];
+    explore: "docs/explore.md" from TOP, prints ["0 of 1 fault broke a test"];
+    tools: "docs/tools.md" from TOP, prints ["Topic: orders"];
+    operations: "docs/operations.md" from TOP, prints ["Broker 2 is no longer registered"];
+    tour_log: "docs/how-it-works/01-log.md" from TOP, needs Curl, prints ["baseOffset: 2", "00000000000000000003.log"];
+    tour_requests: "docs/how-it-works/02-requests.md" from TOP, needs Curl, prints ["tea", "milk"];
+    tour_replication: "docs/how-it-works/03-replication.md" from TOP, needs Curl, prints ["safe", "later"];
+    tour_raft: "docs/how-it-works/04-raft.md" from TOP, needs Curl, prints ["LeaderEpoch:"];
+    tour_controller: "docs/how-it-works/05-controller.md" from TOP, needs Curl, prints ["{\"type\":\"PARTITION_CHANGE"];
+    tour_groups: "docs/how-it-works/06-groups.md" from TOP, needs Curl, prints ["\"error\":\"REBALANCE_IN_PROGRESS"];
+    tour_transactions: "docs/how-it-works/07-transactions.md" from TOP, needs Curl, prints ["Processed a total of 0", "The producer has failed", "Offset:1\tplain"];
+    tour_failures: "docs/how-it-works/08-failures.md" from TOP, needs Curl, prints ["Broker 3 was fenced"];
+    tour_security: "docs/how-it-works/09-security.md" from TOP, needs Curl, prints ["It was refused"];
+    tour_zookeeper: "docs/how-it-works/10-zookeeper.md" from TOP, needs Curl, prints ["[1, 2, 3]", "{\"version\":2,\"brokerid\":", "tea"];
 }
 
 #[test]
@@ -68,8 +84,7 @@ fn other_pages() {
     }
 }
 
-fn part(path: &str, heading: &str, needs: &[Need], beginnings: &[&str]) {
-    needs.iter().for_each(|need| need.require());
+fn part(path: &str, heading: &str, beginnings: &[&str]) {
     let page = Document::read(path);
     let blocks = blocks_of(&page, heading);
     assert!(!blocks.is_empty(), "{path} has no example from {heading:?} on");

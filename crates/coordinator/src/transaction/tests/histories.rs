@@ -340,6 +340,7 @@ proptest! {
 }
 
 #[test]
+#[cfg_attr(not(debug_assertions), ignore = "only a debug build has planted bugs")]
 fn planted_bugs_are_found() {
     let bugs = [
         Bug::ProducerEpochKept,
