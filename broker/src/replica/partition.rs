@@ -746,8 +746,9 @@ impl<L: ReplicaLog> PartitionState<L> {
 
 /// The recovery point to write to the checkpoint file for a log.
 ///
-/// If the log has lost its tail but the replica is still electable, the result is just past the log end. The
-/// next startup then reports an unclean shutdown, so the replica is not elected before it has caught up.
+/// If a fully synced log has lost its tail but the replica is still electable, the result is just past the log
+/// end. The next startup then reports an unclean shutdown, so the replica is not elected before it has caught
+/// up.
 pub(crate) fn recovery_point(log: &impl ReplicaLog, loss: Loss, may_be_elected: bool) -> i64 {
     let on_disk = log.recovery_point();
     let must_report = loss == Loss::Tail && may_be_elected && on_disk == log.log_end_offset();

@@ -102,7 +102,8 @@ impl Role {
         }
     }
 
-    /// The leader's endpoints, as learned when this node started to follow it. Empty in all other roles.
+    /// The leader's endpoints, as learned when this node started to follow it. A prospective node keeps them. Empty in
+    /// all other roles.
     fn leader_endpoints(&self) -> &[Endpoint] {
         match self {
             Role::Prospective(state) => state.leader.as_ref().map_or(&[], |leader| &leader.endpoints),

@@ -108,8 +108,8 @@ pub fn marked_dir_name(partition: &TopicPartition, id: Uuid, mark: &str) -> Stri
     format!("{}{tail}", &partition.topic[..end])
 }
 
-/// The only regular file in a replica's directory that Apache Kafka does not have. Its `.deleted` suffix makes Apache
-/// Kafka and earlier releases remove it when they open the log, so it cannot become stale through their changes.
+/// The name of a log's manifest, a file that Apache Kafka does not have. Its `.deleted` suffix makes Apache Kafka and
+/// earlier releases remove it when they open the log, so it cannot become stale through their changes.
 pub const MANIFEST_FILE: &str = "minikafka-manifest.may-be.deleted";
 
 /// Parses `<first missing offset>.missing`, the marker file in which data formats 2 and 3 recorded lost records.

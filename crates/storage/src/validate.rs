@@ -105,8 +105,8 @@ pub struct Validated {
     pub opened_bytes: usize,
 }
 
-/// Checks the rules that a Produce request of this `version` imposes on its batches. This runs before authorization and
-/// partition lookup. Versions below 3 have no such rules.
+/// Checks the rules that a Produce request of this `version` imposes on its batches. The caller runs this before
+/// [`validate()`]. Versions below 3 have no such rules.
 pub fn check_request(version: i16, records: &[u8]) -> Result<(), ValidateError> {
     if version < 3 {
         return Ok(());

@@ -65,7 +65,8 @@ pub(super) struct LeaderAddress {
 pub(super) struct Follower {
     pub(super) leader: LeaderAddress,
     pub(super) fetch_deadline: i64,
-    /// Whether a Fetch from this leader has succeeded. After that, pre-votes are rejected.
+    /// Whether a Fetch from this leader has succeeded. After that, pre-votes are rejected until the leader resigns,
+    /// times out or becomes unreachable.
     pub(super) has_fetched: bool,
     /// Number of consecutive connections to this leader that were lost or refused.
     pub(super) disconnects: u32,

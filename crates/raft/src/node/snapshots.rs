@@ -79,7 +79,8 @@ impl<L: Log> Node<L> {
             return Ok(true);
         };
         if response.error != ErrorCode::NONE {
-            // The leader has deleted this snapshot. The next Fetch will say which one to download instead.
+            // The leader has deleted this snapshot, or rejects the position. The next Fetch will say which snapshot to
+            // download.
             follower.download = None;
             return Ok(false);
         }

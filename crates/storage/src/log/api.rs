@@ -76,7 +76,8 @@ impl Kind {
     }
 }
 
-/// What recovery found and did while a log was opened. All fields are zero or empty after a clean shutdown.
+/// What recovery found and did while a log was opened. All fields are zero or empty for an intact log after a clean
+/// shutdown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RecoveryReport {
     /// Number of segments whose batches were read and validated.

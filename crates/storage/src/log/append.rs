@@ -40,8 +40,11 @@ impl Summary {
 impl Log {
     /// Appends batches that [`crate::validate`] has accepted. Writes their offsets and the leader epoch into `records`.
     ///
-    /// Nothing is synced, and on error nothing is appended. A retry of a batch that is already in the log is not
-    /// appended again: the result then has `duplicate` set, and the offsets of the original append.
+    /// The records are not synced. On error nothing is appended, unless the error comes from updating the transaction
+    /// index after an abort marker was written.
+    ///
+    /// A retry of a batch that is already in the log is not appended again: the result then has `duplicate` set, and
+    /// the offsets of the original append.
     pub fn append_as_leader(
         &mut self,
         records: &mut [u8],
