@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_table_of_the_section_is_replaced() {
+    fn publishing_replaces_only_the_table_under_the_given_heading() {
         let page = "# A\n\n## B\n\n| 1 |\n| 2 |\n\ntext\n\n## C\n\n| 3 |\n";
         assert_eq!(replace_table(page, "A", "| 4 |\n"), None);
         assert_eq!(replace_table(page, "B", "| 4 |\n"), Some(page.replace("1 |\n| 2", "4")));

@@ -124,7 +124,7 @@ fn acknowledged_batch_is_on_all_three_baseline_servers() {
 }
 
 #[test]
-fn bad_response_fails_the_run() {
+fn fetch_response_without_the_expected_records_fails_the_benchmark() {
     let data = tempfile::tempdir().expect("a temporary directory");
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("a bound socket has an address");
@@ -138,7 +138,7 @@ fn bad_response_fails_the_run() {
 }
 
 #[test]
-fn ladder_measures_every_operation_with_every_kind_of_load() {
+fn scaling_benchmark_measures_every_operation_with_every_kind_of_load() {
     Need::Linux.require();
     let mut stage = Stage::start(Duration::ZERO).expect("a cluster");
     for thing in THINGS {
@@ -151,7 +151,7 @@ fn ladder_measures_every_operation_with_every_kind_of_load() {
 }
 
 #[test]
-fn ladder_flags_unexplained_cost_growth() {
+fn scaling_benchmark_flags_cost_growth_that_has_no_known_reason() {
     let line = |cell, last| ladder::line(cell, &[1.0, 1.0, last]);
     assert!(!line("commit-groups", 2.0).1);
     assert!(line("commit-groups", 2.1).1);

@@ -602,7 +602,7 @@ mod tests {
     }
 
     #[test]
-    fn a_custom_tls_engine_is_refused_only_with_tls() {
+    fn custom_ssl_engine_factory_is_rejected_only_if_tls_is_used() {
         let key = "ssl.engine.factory.class";
         let check =
             |protocol| of_file(&[("security.protocol", protocol), (key, "a.Mine")]).0.check_connections();

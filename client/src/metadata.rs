@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_topic_is_forgotten() {
+    fn deleted_topic_is_removed_from_the_metadata_cache() {
         let now = Instant::now();
         let mut metadata = Metadata::new(AGE);
         metadata.learn(&answer(1, 0), now);
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn unauthorized_topic_gives_a_non_retriable_authorization_error() {
+    fn unauthorized_topic_causes_a_non_retriable_authorization_error() {
         let mut metadata = Metadata::new(AGE);
         let mut refused = answer(1, 0);
         refused.topics[0].error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED.code();

@@ -155,7 +155,7 @@ mod tests {
     /// `testdata/java-partitions.txt` has the choices of `BuiltInPartitioner` of Apache Kafka 4.1.2: for each key, the number of
     /// partitions, the chosen one, and the key. The last line has a checksum of 100,000 choices.
     #[test]
-    fn random_keys_get_the_same_partitions_as_in_the_java_client() {
+    fn random_keys_map_to_the_same_partitions_as_in_the_java_client() {
         let mut seed = 42u64;
         let mut random = || {
             seed ^= seed << 13;

@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn the_formats_before_kafka_0_11_are_read() {
+    fn message_formats_older_than_kafka_0_11_are_decoded() {
         let mut chunk = chunk(Vec::new(), 7, &[]);
         chunk.batches = Bytes::from_static(include_bytes!("../../crates/protocol/testdata/old-formats.log"));
         let first = chunk.next().unwrap().unwrap();
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn aborted_records_and_markers_are_left_out() {
+    fn aborted_records_and_transaction_markers_are_skipped() {
         let of = |base, producer| batch(base, &["x", "y"]).producer(producer, 0, 0).transactional(true);
         let marker = |base, producer, kind: u8| {
             let mut marker = BatchBuilder::new(base).producer(producer, 0, -1).transactional(true).control();
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn maximum_offset_does_not_overflow() {
+    fn reading_a_record_at_the_maximum_offset_does_not_overflow() {
         let mut chunk = chunk(vec![batch(0, &["a"])], -1, &[]);
         chunk.open_batch().unwrap();
         chunk.open.as_mut().unwrap().header.base_offset = i64::MAX;

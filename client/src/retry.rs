@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backoff_grows_until_the_timeout() {
+    fn retry_backoff_grows_until_the_call_times_out() {
         let start = Instant::now();
         let mut attempts = Attempts::new(&Config::default(), Duration::from_secs(1), start);
         let missing = || Error::missing(ErrorCode::BROKER_NOT_AVAILABLE, "no broker");

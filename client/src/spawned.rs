@@ -30,7 +30,7 @@ fn some_client() -> Client {
 }
 
 #[test]
-fn admin_futures_are_send() {
+fn admin_futures_implement_send() {
     macro_rules! each {
         ($($admin:ident => $call:expr;)+) => {$(
             let client = some_client();
@@ -84,7 +84,7 @@ fn admin_futures_are_send() {
 }
 
 #[test]
-fn producer_and_consumer_futures_are_send() {
+fn producer_and_consumer_futures_implement_send() {
     let (client, other) = (some_client(), some_client());
     spawned(async move {
         let mut consumer = other.consumer()?;

@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn format_takes_kafkas_flags() {
+    fn storage_format_accepts_the_flags_of_kafka_storage() {
         let cli = parse("minikafka storage format -c f -t id -g -r 4.0 -f a=1 -f b=2 -s -S x").unwrap();
         let Some(Command::Storage { command: StorageCommand::Format(options), .. }) = cli.command else {
             panic!("{cli:?}")

@@ -119,7 +119,7 @@ fn tables() -> BTreeMap<&'static str, String> {
 }
 
 #[test]
-fn the_tables_match_the_code() {
+fn generated_tables_match_the_property_definitions() {
     let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/configuration.md");
     let written = std::fs::read_to_string(&file).unwrap();
     let (mut page, mut tables) = (String::new(), tables());

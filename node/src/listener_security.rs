@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn users_can_be_in_a_jaas_file() {
+    fn sasl_users_can_be_defined_in_a_jaas_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), format!("KafkaServer {{ {PLAIN} required user_ann=\"x\"; }};")).unwrap();
         let options = format!("-Xmx1g -D{JAAS_FILE}={}", file.path().display());

@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_at_the_path_of_the_socket_is_kept() {
+    fn binding_a_unix_socket_fails_instead_of_replacing_a_regular_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
         assert_eq!(bind_path(file.path()).unwrap_err().kind(), io::ErrorKind::AddrInUse);
         assert!(file.path().is_file());

@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reader_is_strict() {
+    fn parser_rejects_malformed_prometheus_text() {
         let good = "# HELP a A.\n# TYPE a gauge\na{b=\"x\\\"\\\\\\n\",c=\"\"} 1.5\na 2\n";
         assert_eq!(Scrape::parse(good).value("a", &[("b", "x\"\\\n"), ("c", "")]), 1.5);
         let head = "# HELP a A.\n# TYPE a gauge\n";

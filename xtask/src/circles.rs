@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_circle_is_found_and_parents_and_children_are_none() {
+    fn module_cycles_are_reported_except_between_parent_and_child() {
         let uses = read(&[
             ("lib.rs", "use crate::top::T;"),
             ("top.rs", "mod part; use self::part::P; use crate::low::L;"),

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_package_needs_every_file() {
+    fn package_check_fails_if_a_license_or_notice_file_is_missing() {
         let required = ["LICENSE", "notices/crates.txt"].map(str::to_owned);
         assert!(check_listing("jar", "META-INF/LICENSE\nMETA-INF/notices/crates.txt\n", &required).is_ok());
         assert!(check_listing("jar", "META-INF/LICENSE\nMETA-INF/notices/\n", &required).is_err());

@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tool_output_gives_a_result_only_if_all_records_were_transferred() {
+    fn tool_output_is_accepted_only_if_all_records_were_transferred() {
         let window =
             "500 records sent, 99.5 records/sec (0.10 MB/sec), 4.0 ms avg latency, 9.0 ms max latency.";
         let summary = format!("{window}, 3 ms 50th, 8 ms 95th, 9 ms 99th, 9 ms 99.9th.");

@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn new_partition_looks_up_its_offset_before_fetching() {
+    fn newly_assigned_partition_looks_up_its_offset_before_fetching() {
         let (mut positions, now) = (Positions::default(), Instant::now());
         positions.assign([name()]);
         let asked = ask(&mut positions, now).committed.remove(0);

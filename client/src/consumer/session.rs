@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn changed_topic_id_starts_a_new_session() {
+    fn changed_topic_id_starts_a_new_fetch_session() {
         for (id, has_ids) in [(2, true), (0, false)] {
             let mut session = Session::default();
             next(&mut session, &[(0, 5), (1, 7), (2, 0)]);
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_is_followed_by_a_full_fetch() {
+    fn failed_fetch_is_followed_by_a_full_fetch() {
         let mut session = Session::default();
         next(&mut session, &[(0, 5), (1, 7)]);
         session.answered(42);

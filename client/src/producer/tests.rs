@@ -258,7 +258,7 @@ fn run(world: &mut World, steps: Vec<Step>) -> Vec<(u64, usize, i64)> {
 
 /// The halves of later batches must not push a batch without a response out of the five that the broker remembers.
 #[test]
-fn a_batch_whose_retry_is_lost_too_is_written_once() {
+fn batch_is_written_once_even_if_its_retry_is_also_lost() {
     use Fate::{Fine, Invalid, Lost, Unanswered};
     use Step::{Answer, Append, Pass};
     let mut steps = vec![Append(19), Pass(1000), Answer(Lost)];
@@ -284,7 +284,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1000))]
 
     #[test]
-    fn each_record_is_written_once_and_in_order(
+    fn idempotent_producer_writes_each_record_once_and_in_order_despite_failures(
         steps in steps(),
         partitions in 1..4usize,
         limit in prop_oneof![Just(0), 80..200usize],
@@ -321,7 +321,11 @@ proptest! {
 
 proptest! {
     #[test]
-    fn batches_that_are_too_large_are_split_in_order(steps in steps(), limit in 80..200usize, is_idempotent: bool) {
+    fn oversized_batches_are_split_without_reordering_their_records(
+        steps in steps(),
+        limit in 80..200usize,
+        is_idempotent: bool
+    ) {
         let steps = steps.into_iter().map(|step| match step {
             Step::Answer(_) => Step::Answer(Fate::Fine),
             step => step,
@@ -376,7 +380,7 @@ fn batch_is_retried_up_to_the_limit_with_exponential_backoff() {
 }
 
 #[test]
-fn ignore_keys_spreads_one_key_over_all_partitions() {
+fn records_with_the_same_key_spread_over_all_partitions_if_keys_are_ignored() {
     let rules = Rules { partitioner: Partitioner::Default, ignores_keys: true, ..rules(false, 0) };
     let mut world = World::with(rules, 4);
     let data = RecordData { key: Some(b"same"), ..RecordData::default() };
@@ -386,7 +390,7 @@ fn ignore_keys_spreads_one_key_over_all_partitions() {
 }
 
 #[test]
-fn a_batch_waits_for_linger_or_until_it_is_full() {
+fn batch_is_sent_when_linger_ms_expires_or_it_is_full() {
     let mut world = World::new(false, 1);
     let _first = world.append(0);
     world.send();

@@ -533,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_are_added_before_they_are_written() {
+    fn partitions_are_added_to_the_transaction_before_records_are_sent_to_them() {
         let mut transactions = open(Protocol::Explicit);
         assert!(!transactions.admits("a", 0) && transactions.is_empty());
         transactions.add([TopicPartition::new("a", 0)]);
@@ -546,7 +546,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_batch_fails_the_whole_transaction() {
+    fn out_of_order_sequence_error_forces_the_transaction_to_abort() {
         let mut transactions = open(Protocol::Implicit);
         let again = || Verdict::Again(refused(ErrorCode::NOT_ENOUGH_REPLICAS));
         assert!(matches!(transactions.judge(again()), Verdict::Again(_)));
@@ -560,7 +560,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fenced_producer_stays_fenced() {
+    fn fenced_producer_cannot_begin_another_transaction() {
         let mut transactions = open(Protocol::Implicit);
         transactions.fail(&refused(ErrorCode::PRODUCER_FENCED));
         transactions.ended(None);

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_of_any_size_is_one_acknowledgement() {
+    fn offset_gap_of_any_size_is_acknowledged_as_one_range() {
         let gaps = vec![(1, 4, vec![0]), (6, i64::MAX - 1, vec![0]), (i64::MAX, i64::MAX, vec![0])];
         assert_eq!(outcome(&[0, 5], -1, i64::MAX), (vec![0, 5], 0, gaps));
     }

@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fenced_member_rejoins() {
+    fn share_group_member_rejoins_after_fenced_member_epoch() {
         let now = Instant::now();
         let mut membership = Membership { epoch: JOIN_EPOCH, beat_at: now };
         let second = Duration::from_secs(1);

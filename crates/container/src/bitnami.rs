@@ -543,7 +543,7 @@ mod tests {
     }
 
     #[test]
-    fn brokers_use_the_first_client_login_if_the_default_is_disabled() {
+    fn brokers_log_in_as_the_first_client_user_if_the_default_password_is_disabled() {
         let mixed = [
             ("KAFKA_INTER_BROKER_LISTENER_NAME", "INTERNAL"),
             ("KAFKA_CLIENT_USERS", "alice"),

@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn data_directory_follows_the_mounted_volume() {
+    fn data_directory_is_placed_in_the_mounted_volume() {
         let declared =
             format!("29 22 8:1 /volumes/{}/_data {DEFAULT} rw - ext4 /dev/sda1 rw", "a7".repeat(32));
         let with_data = |at: &str, used: &str| {

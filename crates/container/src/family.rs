@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn image_variant_ignores_foreign_variables_except_security_settings() {
+    fn variables_of_other_image_variants_are_ignored_except_security_settings() {
         let all = "CLUSTER_ID KAFKA_AUTHORIZER_CLASS_NAME KAFKA_CFG_NUM_PARTITIONS KAFKA_CFG_SSL_CLIENT_AUTH \
                    KAFKA_CREATE_TOPICS KAFKA_LISTENERS KAFKA_METRICS_LISTENER KAFKA_MIN_INSYNC_REPLICAS NODE_ID";
         let dropped = |tag: &str| {

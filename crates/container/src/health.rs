@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn starting_node_is_not_healthy() {
+    fn container_is_unhealthy_while_its_node_is_starting() {
         assert!(!is_healthy(container(&["bash -c sleep 5 && /etc/confluent/docker/run", "sleep 5"])));
         for command in ["/minikafka container run", "minikafka start --sources container /etc/k"] {
             let late = Container { age: Duration::MAX, listens: true, ..container(&[command]) };

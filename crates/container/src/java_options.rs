@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn jaas_option_points_to_an_existing_file_or_is_removed() {
+    fn jaas_option_is_redirected_or_removed_if_its_file_is_missing() {
         let settled = |name: &str, existing: &str| {
             let mut variables = Pairs::from([(name.to_owned(), format!("-Da=b {JAAS_OPTION}/own"))]);
             let missing = settle(&mut variables, |path| path == existing);

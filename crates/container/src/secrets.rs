@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn secret_file_variables_become_locations_and_passwords() {
+    fn secret_file_variables_are_translated_to_keystore_locations_and_passwords() {
         let read = |path: &str| match path {
             "/etc/kafka/secrets/creds" => Ok("pw\n".to_owned()),
             _ => Err(io::ErrorKind::NotFound.into()),

@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn invalid_topic_entry_does_not_prevent_the_others() {
+    fn invalid_entry_in_kafka_create_topics_is_reported_and_the_others_are_kept() {
         let read = |pairs: &[(&str, &str)]| {
             let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
             let (topics, wrong) = topics(&pairs.iter().map(own).collect());

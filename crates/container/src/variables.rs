@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn command_variables_set_their_target_variables() {
+    fn output_of_a_command_variable_sets_the_corresponding_kafka_variable() {
         let names = [
             "KAFKA_BROKER_ID",
             "BROKER_ID_COMMAND",

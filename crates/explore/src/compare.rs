@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn only_differences_from_the_baseline_are_reported() {
+    fn only_differences_from_the_run_without_faults_are_reported() {
         let usual = orders(3, 1);
         assert!(effects(&usual, orders(3, 1)).is_empty());
         assert_eq!(effects(&usual, orders(5, 3)), ["2 records are duplicated in \"orders\""]);
@@ -135,13 +135,13 @@ mod tests {
     }
 
     #[test]
-    fn varying_or_unknown_record_count_is_not_reported() {
+    fn record_count_is_not_reported_if_it_is_unknown_or_varies_without_faults() {
         assert_eq!(Effects::new([&[orders(8, 0)], &[orders(9, 0)]], &[orders(7, 0)]), Effects::default());
         assert_eq!(Effects::new([&[orders(8, 0)], &[orders(8, 0)]], &[]), Effects::default());
     }
 
     #[test]
-    fn a_fetch_below_a_commit_is_a_redelivery() {
+    fn fetch_below_the_committed_offset_is_reported_as_a_redelivery() {
         let log = [request("Fetch", "in", 0), commit("in", 2), request("Fetch", "in", 0)];
         assert_eq!(
             effects(&observation(&log[..2]), observation(&log)),

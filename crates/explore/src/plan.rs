@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_hit_the_first_second_and_last_request_that_both_runs_made() {
+    fn faults_target_the_first_second_and_last_request_common_to_both_baseline_runs() {
         for (first, second, expected) in [(9, 7, &[0, 1, 6][..]), (2, 2, &[0, 1]), (1, 3, &[0]), (1, 0, &[])]
         {
             let faults = planned(Kind::LostResponse, &vec![produce("a"); first], &vec![produce("a"); second]);
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn random_names_become_prefixes_and_keep_their_ids() {
+    fn topic_with_a_random_suffix_is_matched_by_prefix_and_its_fault_id_is_stable() {
         let plan = |one, other| planned(Kind::LostResponse, &[produce(one)], &[produce(other)]).remove(0);
         let fault = plan("my.orders-1700-ab", "my.orders-1700-ac");
         assert_eq!(fault.rule.when.topic.unwrap(), "my.orders-*");
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn ignored_clients_get_no_faults() {
+    fn no_faults_are_planned_for_ignored_clients() {
         let seed = |topic| Request { client: "seeder".to_owned(), ..produce(topic) };
         let log = [seed("input"), seed("a"), produce("a")];
         let [fault] = &planned(Kind::LostResponse, &log, &log)[..] else { panic!("expected one fault") };
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_is_rejected_only_after_the_last_commit_of_another_topic() {
+    fn rejected_after_commit_is_planned_only_for_a_produce_after_the_last_commit_on_another_topic() {
         let is_planned = |log: &[Request]| !planned(Kind::RejectedAfterCommit, log, log).is_empty();
         assert!(is_planned(&[commit("in", 1), produce("out"), commit("in", 1)]));
         assert!(!is_planned(&[produce("out"), commit("in", 1), produce("out"), commit("in", 2)]));
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_aborted_only_if_it_commits_offsets() {
+    fn transaction_abort_is_planned_only_for_a_transaction_that_commits_offsets() {
         let offsets = Request { api: "TxnOffsetCommit".to_owned(), ..commit("in", 1) };
         let log = [produce("out"), offsets]
             .map(|request| Request { transactional_id: Some("tx".to_owned()), ..request });
@@ -277,14 +277,14 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_that_seeds_an_input_topic_gets_no_faults() {
+    fn no_faults_are_planned_for_a_transaction_that_writes_to_an_input_topic() {
         let log = [produce("input"), request("EndTxn", "", 0), produce("out"), request("EndTxn", "", 0)]
             .map(|request| Request { transactional_id: Some("tx".to_owned()), ..request });
         assert_eq!(planned(Kind::ProducerFenced, &log, &log)[0].rule.after, 1);
     }
 
     #[test]
-    fn a_single_broker_gets_only_faults_that_can_fire() {
+    fn only_faults_that_can_fire_are_planned_for_a_single_broker() {
         let run =
             [Observation { nodes: vec![0], ..observation(&[request("ApiVersions", "", 0), produce("a")]) }];
         let all = faults("t", [&run, &run], &[], &[]);

@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_is_online_if_listed_or_unassigned_or_none_are_listed() {
+    fn directory_is_online_if_it_is_registered_or_unassigned_or_the_broker_registered_none() {
         let dir = Uuid::from_u64_pair(7, 7);
         assert!(is_online(dir, &[]) && is_online(dir, &[dir]) && is_online(UNASSIGNED, &[dir]));
         assert!(!is_online(LOST, &[dir]) && !is_online(dir, &[Uuid::from_u64_pair(8, 8)]));

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_published_once() {
+    fn metadata_transaction_is_published_only_when_it_ends() {
         let (begin, end) = (BeginTransactionRecord::default(), EndTransactionRecord::default());
         let mut loader = Loader::new(MetadataImage::empty());
         feed(&mut loader, &[ids(1), Record::BeginTransaction(begin), ids(2)]);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn an_aborted_transaction_leaves_no_trace() {
+    fn aborted_metadata_transaction_does_not_change_the_image() {
         let mut loader = Loader::new(MetadataImage::empty());
         feed(&mut loader, &[ids(1), Record::BeginTransaction(BeginTransactionRecord::default()), ids(2)]);
         feed(&mut loader, &[Record::AbortTransaction(AbortTransactionRecord::default())]);

@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn naming_the_same_leader_bumps_the_leader_epoch() {
+    fn partition_change_that_sets_the_same_leader_bumps_the_leader_epoch() {
         let after = partition().merge(&PartitionChangeRecord { leader: 1, ..change() }).unwrap();
         assert_eq!((after.leader, after.leader_epoch, after.partition_epoch), (1, 1, 1));
     }

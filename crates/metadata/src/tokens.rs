@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn credentials_of_removed_tokens_are_forgotten() {
+    fn cached_scram_credentials_of_a_removed_token_are_dropped() {
         let (logins, mut image) = (TokenLogins::new(settings()), image());
         let find = |image: &MetadataImage, id| logins.find(image, ScramMechanism::Sha256, id);
         let (token, first) = find(&image, "b").unwrap();
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_see_their_own_tokens_and_those_that_acls_allow() {
+    fn principal_can_describe_only_its_own_tokens_and_those_that_acls_allow() {
         let (ann, dan) = (Principal::user("ann"), Principal::user("dan"));
         assert_eq!(seen(ann.clone(), &[], None), ["ann"]);
         assert_eq!(seen(ann.clone(), &[], Some(&["bob"])), [""; 0]);

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_task_that_polled_last_is_woken() {
+    async fn cancellation_wakes_the_task_that_polled_most_recently() {
         let token = CancellationToken::new();
         let mut cancellation = Cancellation::of(token.clone());
         assert!(Pin::new(&mut cancellation).poll(&mut Context::from_waker(Waker::noop())).is_pending());

@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn credentials_follow_a_redirect_only_within_their_origin() {
+    async fn credentials_are_sent_after_a_redirect_only_to_the_same_origin() {
         let ((own, own_url), (other, other_url)) = (server().await, server().await);
         let answers = vec![
             (307, "/b".into()),
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_response_may_precede_the_request_and_have_irregular_headers() {
+    async fn response_is_accepted_even_if_it_arrives_early_or_has_malformed_headers() {
         let many = "A: b\r\n".repeat(120);
         for headers in ["", "A : b\r\n", "A: b\r\n c\r\n", "no colon\r\n", many.as_str()] {
             let (mut client, mut server) = tokio::io::duplex(4096);

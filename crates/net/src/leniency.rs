@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn node_timeouts_start_at_the_first_injected_fault() {
+    fn missed_heartbeats_count_only_after_the_cluster_stops_waiting_for_slow_nodes() {
         let (sender, receiver) = watch::channel(Shared::default());
         let leniency = Leniency(Some(receiver));
         for (now_ms, for_slow_nodes, excused) in

@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn link_fault_applies_at_once_and_only_to_its_own_network() {
+    fn link_fault_applies_at_once_and_does_not_affect_other_clusters() {
         let [one, other] = [(); 2].map(|()| Node { id: 1, ..Node::default() });
         assert_ne!(one, other);
         let mut gates =

@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn append_keeps_the_order() {
+    fn appending_an_outbox_keeps_bytes_and_file_ranges_in_order() {
         let file = Arc::new(tempfile::tempfile().unwrap());
         let mut first = Outbox::new();
         first.buffer().extend_from_slice(b"a");

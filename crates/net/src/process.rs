@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn busy_task_can_be_frozen_thawed_and_killed() {
+    fn in_process_node_with_a_busy_task_can_be_frozen_thawed_and_killed() {
         let (process, turns) =
             (Process::new(Node { id: 1, ..Node::default() }), Arc::new(AtomicUsize::new(0)));
         let (counted, (begun, has_begun)) = (turns.clone(), mpsc::channel());

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn peer_that_closes_every_connection_has_unknown_status() {
+    async fn probe_reports_unknown_for_a_peer_that_closes_every_connection() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let closing = tokio::spawn(async move {
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn unresolvable_host_has_unknown_status() {
+    async fn probe_reports_unknown_for_an_unresolvable_host() {
         assert_eq!(look_at("no such host", 1, PROBE_TIMEOUT).await, Reach::Unknown);
     }
 }

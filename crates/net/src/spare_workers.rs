@@ -156,7 +156,7 @@ mod tests {
 
     /// As many workers hang as there are processors. One of them is the worker that polls the sockets.
     #[test]
-    fn spare_workers_replace_those_that_hang() {
+    fn spare_worker_threads_serve_requests_while_the_regular_workers_hang() {
         let (data, control) = (runtime(2 * processors()), runtime(1));
         let listener = data.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
         let address = listener.local_addr().unwrap();
@@ -216,7 +216,7 @@ mod tests {
 
     /// A task that has yielded waits in a place that belongs to its worker.
     #[test]
-    fn parked_spare_worker_does_not_strand_tasks() {
+    fn tasks_keep_running_when_spare_workers_are_parked() {
         let (data, control) = (runtime(2 * processors()), runtime(1));
         let turns: Arc<Vec<AtomicUsize>> =
             Arc::new((0..8 * processors()).map(|_| AtomicUsize::new(0)).collect());

@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_does_not_wait_for_an_abandoned_blocking_call() {
+    fn command_exits_without_waiting_for_an_abandoned_blocking_call() {
         let (release, released) = mpsc::channel();
         let (start, started) = tokio::sync::oneshot::channel();
         let command = async {

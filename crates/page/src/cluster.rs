@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn lag_is_unknown_if_an_end_offset_is_missing_or_below_the_commit() {
+    fn lag_is_unknown_if_an_end_offset_is_missing_or_below_the_committed_offset() {
         assert_eq!(lag(&offsets(&[2, 9]), &offsets(&[10, 9])), Some(8));
         assert_eq!(lag(&offsets(&[2, 9]), &offsets(&[10, 7])), None);
         assert_eq!(lag(&offsets(&[10, 2]), &offsets(&[10])), None);

@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn records_query_has_a_topic_and_optional_offsets() {
+    fn records_query_requires_a_topic_and_accepts_optional_offsets() {
         let from = Some(BTreeMap::from([(0, 12), (3, 0)]));
         assert_eq!(
             RecordsQuery::parse("topic=t&from=0:12,3:0"),

@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_planted_bug_is_active() {
+    fn planting_a_bug_activates_only_that_bug() {
         assert!(!is(Bug::StaleIsrAnswer));
         plant(Some(Bug::StaleIsrAnswer));
         assert!(is(Bug::StaleIsrAnswer) && !is(Bug::AckAtAppend));

@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn acl_enums_have_kafkas_codes_and_names() {
+    fn acl_enums_use_kafkas_codes_and_names() {
         assert_eq!(Operation::from_code(9), Some(Operation::ClusterAction));
         assert_eq!(Operation::from_code(ANY), None);
         assert_eq!(PatternType::from_code(MATCH), None);

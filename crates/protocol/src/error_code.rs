@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn retriable_agrees_with_the_client_library() {
+    fn retriable_error_codes_match_those_of_the_kafka_protocol_crate() {
         for &code in ErrorCode::ALL {
             let theirs = kafka_protocol::ResponseError::try_from_code(code.code());
             let theirs = theirs.is_some_and(|error| error.is_retriable());

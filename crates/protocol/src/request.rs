@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_versions_keep_key_and_correlation_id() {
+    fn header_with_an_unknown_api_or_version_is_still_parsed() {
         let mut frame = BytesMut::new();
         RequestHeader::put(ApiKey::API_VERSIONS, 99, 7, Some("golden"), &mut frame);
         frame.put_slice(b"whatever follows");

@@ -436,7 +436,7 @@ mod tests {
     const FLEXIBLE: Form = Form { version: 0, flexible: true };
 
     #[test]
-    fn lengths_are_bounded_by_the_remaining_bytes() {
+    fn length_beyond_the_remaining_bytes_is_rejected() {
         let lie = [0x7f, 0xff, 0xff, 0xff, 1, 2];
         assert_eq!(Vec::<i8>::take(CLASSIC, &mut Reader::new(&lie)), Err(DecodeError::Length(0x7fff_ffff)));
         let lie = [0xff, 0xff, 0xff, 0xff, 0x0f];
@@ -447,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn an_array_must_not_be_null() {
+    fn null_is_rejected_for_a_non_nullable_array() {
         for (bytes, form, count) in [
             (&[0, 0, 0, 0][..], CLASSIC, Some(0)),
             (&[0xff, 0xff, 0xff, 0xff], CLASSIC, None),
@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn null_and_empty_differ() {
+    fn null_and_empty_strings_stay_distinct_in_a_round_trip() {
         for form in [CLASSIC, FLEXIBLE] {
             for value in [None, Some(String::new()), Some("minikafka".to_owned())] {
                 let mut out = BytesMut::new();

@@ -128,7 +128,7 @@ mod tests {
 
     /// What Java 17 makes of these names.
     #[test]
-    fn names_are_written_as_java_writes_them() {
+    fn distinguished_names_are_formatted_as_in_java() {
         for line in include_str!("../testdata/names.jsonl").lines() {
             let case: Value = serde_json::from_str(line).unwrap();
             let Some(hex) = case["der"].as_str() else { continue };
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn truncated_names_are_rejected() {
+    fn truncated_distinguished_names_are_rejected() {
         let name = [0x30, 0x0e, 0x31, 0x0c, 0x30, 0x0a, 6, 3, 0x55, 4, 3, 0x13, 3, b'a', b'b', b'c'];
         assert_eq!(written(&name).as_deref(), Some("CN=abc"));
         for end in 0..name.len() {

@@ -287,7 +287,7 @@ mod tests {
 
     /// What Apache Kafka 4.1 and Java 17 make of these texts.
     #[test]
-    fn texts_are_read_as_java_reads_them() {
+    fn jaas_configurations_are_parsed_as_in_java() {
         let property = |name: &str| (name == "java.specification.version").then(|| "17".to_owned());
         for line in include_str!("../testdata/jaas.jsonl").lines() {
             let case: Value = serde_json::from_str(line).unwrap();

@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_ends_at_the_next_option() {
+    fn jaas_path_with_spaces_ends_at_the_next_java_option() {
         let path = "/My Files - old/jaas.conf";
         for text in [
             format!("-Xmx1g  {JAAS_OPTION}{path}\n-Da=b"),

@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn signature_of_another_key_is_rejected() {
+    fn signature_made_with_another_key_is_rejected() {
         let certificates =
             crate::stores::certificates_of_pem(include_bytes!("../testdata/old/localhost.pem")).unwrap();
         let old = OldCertificate::parse(&certificates[0]).unwrap();
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn wildcard_matches_exactly_one_label() {
+    fn host_name_wildcard_matches_exactly_one_label() {
         assert!(names_host("Kafka", "kafka") && names_host("*.example.org", "a.example.org"));
         assert!(
             !names_host("*.example.org", "example.org") && !names_host("*.example.org", "a.b.example.org")

@@ -210,7 +210,7 @@ mod tests {
 
     /// What Apache Kafka 4.1 makes of these rules.
     #[test]
-    fn rules_work_as_in_kafka() {
+    fn principal_mapping_rules_produce_the_same_names_as_in_kafka() {
         for line in include_str!("../testdata/principal-rules.jsonl").lines() {
             let case: Value = serde_json::from_str(line).unwrap();
             let rules = case["rules"].as_str().map_or(Ok(PrincipalRules::default()), PrincipalRules::parse);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn catastrophic_backtracking_gives_no_principal() {
+    fn rule_with_catastrophic_backtracking_fails_instead_of_hanging() {
         let rules = PrincipalRules::parse("RULE:^(?=(a+)+$)b$/$1/").unwrap();
         assert_eq!(rules.name(&format!("{}!", "a".repeat(40))), None);
     }

@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_store_as_trust_store_gives_only_its_own_certificate() {
+    fn keystore_used_as_a_truststore_trusts_only_its_own_certificate_and_not_the_issuer() {
         const WITH_ISSUER: &[u8] = include_bytes!("../testdata/stores/with-issuer.p12");
         for (store, length) in [(SERVER, 1), (CLIENT, 1), (WITH_ISSUER, 2)] {
             let own =
@@ -241,7 +241,7 @@ mod tests {
     const CERTIFICATE: &str = include_str!("../testdata/old/localhost.pem");
 
     #[test]
-    fn pem_texts_may_have_any_white_space() {
+    fn pem_is_parsed_regardless_of_whitespace() {
         let chain = CERTIFICATE.repeat(2);
         let usual = key_of_pem(KEY.as_bytes(), chain.as_bytes(), None).unwrap();
         assert_eq!(usual.chain.len(), 2);
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_does_not_quote_the_key() {
+    fn error_for_a_malformed_pem_does_not_contain_the_private_key() {
         let damaged = KEY.replacen("KEY-----\n", "KEY ", 1).replace('\n', " ");
         let error = key_of_pem(damaged.as_bytes(), CERTIFICATE.as_bytes(), None).unwrap_err();
         assert!(error.to_string().len() < 60, "{error}");

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn values_come_from_files_directories_and_the_environment() {
+    fn config_providers_resolve_values_from_files_directories_and_the_environment() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().display();
         fs::write(dir.path().join("pairs"), "\u{feff}user=ann\r\npassword=${env:PATH}\n").unwrap();

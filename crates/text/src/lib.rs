@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_encoding_gives_the_same_text() {
+    fn every_supported_encoding_decodes_to_the_same_text() {
         for bytes in as_saved("a=grün\r\nb=2\n") {
             assert_eq!(Text::read(&*bytes).unwrap().content, "a=grün\r\nb=2\n", "{bytes:?}");
         }

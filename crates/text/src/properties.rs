@@ -144,7 +144,7 @@ mod tests {
 
     /// What Java 17 makes of these texts. `Record.java` beside them writes the file.
     #[test]
-    fn texts_are_read_as_java_reads_them() {
+    fn properties_files_are_parsed_as_in_java() {
         for line in include_str!("../testdata/properties/java.jsonl").lines() {
             let (text, pairs): (String, Value) = serde_json::from_str(line).unwrap();
             assert_eq!(serde_json::json!(read(text.as_bytes()).ok()), pairs, "{text:?}");

@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_super_user_may_do_everything() {
+    fn acl_check_needs_a_matching_id_and_permission_except_for_a_super_user() {
         let acl = [Acl { permissions: READ, id: digest(b"ann:secret") }];
         assert!(is_allowed(&acl, READ, &[digest(b"ann:secret")]));
         assert!(!is_allowed(&acl, WRITE, &[digest(b"ann:secret")]));

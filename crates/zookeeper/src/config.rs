@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn every_key_is_read() {
+    fn documented_defaults_are_the_real_defaults_and_unknown_properties_are_reported() {
         let defaults: Vec<(&str, &str)> = KEYS.iter().map(|(key, default, _)| (*key, *default)).collect();
         assert_eq!(config(&defaults), config(&[]));
         let config =
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_key() {
+    fn configuration_errors_name_the_property_or_the_unsupported_mode() {
         assert!(config(&[("clientPort", "70000")]).unwrap_err().contains("\"70000\" for clientPort"));
         assert!(
             config(&[("server.1", "a"), ("server.2", "b")]).unwrap_err().contains("only standalone mode")

@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn null_is_not_empty() {
+    fn null_and_empty_buffers_stay_distinct_in_a_round_trip() {
         let mut writer = Writer::new();
         writer.buffer(None).buffer(Some(b"")).string("é").count(1).long(-7).int(-1);
         let mut reader = Reader::new(writer.into_bytes().into());
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn impossible_lengths_are_refused() {
+    fn invalid_buffer_and_vector_lengths_are_rejected() {
         for length in [-2, 5, i32::MAX] {
             let mut writer = Writer::new();
             writer.int(length).int(0);

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_are_validated() {
+    fn malformed_znode_paths_are_rejected() {
         for path in ["/", "/a", "/a/b.c/..d", "/é"] {
             assert!(is_valid(path), "{path}");
         }
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn upwards_lists_a_path_and_its_ancestors() {
+    fn walking_up_a_path_yields_the_path_and_then_its_ancestors() {
         assert_eq!(upwards("/a/b").collect::<Vec<_>>(), ["/a/b", "/a", "/"]);
         assert_eq!(upwards("/").collect::<Vec<_>>(), ["/"]);
         assert_eq!((parent("/a"), parent("a"), name("/a/b")), (Some("/"), None, "b"));

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sessions_expire_in_time() {
+    fn session_expires_one_timeout_after_its_last_activity() {
         let mut deadlines = Deadlines::default();
         assert_eq!(deadlines.next(), None);
         deadlines.set(1, 1000, 0);

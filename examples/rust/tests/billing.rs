@@ -48,12 +48,12 @@ async fn commit_before_the_work(app: &mut Billing) -> minikafka_client::Result<(
 }
 
 #[tokio::test]
-async fn a_commit_before_the_work_passes_without_a_fault() -> Outcome {
+async fn committing_before_processing_bills_the_order_if_nothing_fails() -> Outcome {
     bill_an_order(&Cluster::builder().start().await?, commit_before_the_work).await
 }
 
 #[tokio::test]
 #[should_panic(expected = "order 7 has no invoice")]
-async fn a_commit_before_the_work_loses_the_order() {
+async fn committing_before_processing_loses_the_order_if_the_invoice_fails() {
     an_invoice_fails(commit_before_the_work).await.unwrap();
 }

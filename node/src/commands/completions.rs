@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_read_as_a_shell_reads_it() {
+    fn command_line_is_split_into_words_with_shell_quoting_rules() {
         let line = Line::read(r#"tool  --server="a:1" --group my\ 'gr"#);
         assert_eq!(line.words, ["tool", "--server", "a:1", "--group", "my gr"]);
         assert_eq!((line.kept, line.quote), (3, Some('\'')));

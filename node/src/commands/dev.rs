@@ -725,7 +725,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_with_its_own_id_or_listeners_keeps_its_controller() {
+    fn overriding_the_node_id_or_listeners_keeps_the_controller_listener() {
         let member = Member {
             number: 1,
             first_id: 1,
@@ -752,7 +752,7 @@ mod tests {
     }
 
     #[test]
-    fn first_broker_id_must_agree_with_the_data_and_properties() {
+    fn first_broker_id_must_not_conflict_with_existing_data_or_the_broker_id_property() {
         let plan = |first_broker_id| Plan { first_broker_id, ..Plan::default() };
         assert_eq!(first_id(&plan(None), None, 3), Ok(1));
         assert_eq!(first_id(&plan(None), Some(0), 3), Ok(0));

@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_of_a_private_key_are_not_shown() {
+    fn warning_for_unknown_properties_hides_lines_of_a_private_key() {
         let keys = ["MIIEvQIBADANBgkqhkiG9w0B", "qzx", "some.key"].map(|key| (key.to_owned(), String::new()));
         let warning = without_effect(&StaticConfig::new(BTreeMap::from(keys)).unwrap()).unwrap();
         assert!(

@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_similar_name_is_suggested() {
+    fn correction_is_suggested_only_if_a_known_property_has_a_similar_name() {
         for (name, expected) in [
             ("num.partitons", Some("num.partitions")),
             ("KAFKA_LOG_DIRS", Some("log.dirs")),

@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn jwks_is_required_at_startup_and_refreshed() {
+    fn jwks_must_load_at_startup_and_is_refreshed_afterwards() {
         let keys = open(&server(&["", KEYS, MORE_KEYS]), 20).unwrap();
         let begun = std::time::Instant::now();
         while keys.keys().len() < 2 {

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn kraft_directory_is_rejected_and_left_unchanged() {
+    fn zookeeper_mode_rejects_a_kraft_log_directory_and_leaves_it_unchanged() {
         let dir = tempfile::tempdir().unwrap();
         let text = "version=1\ncluster.id=cluster\nnode.id=1\n";
         fs::write(dir.path().join("meta.properties"), text).unwrap();

@@ -417,7 +417,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn per_topic_and_per_partition_series_are_limited() {
+    fn number_of_per_topic_and_per_partition_metric_series_is_capped() {
         let topics = (0..TOPICS_MAX + 7).map(|n| (Arc::from(format!("t{n:05}")), FlowCounts::default()));
         let partition = |n: usize| PartitionSnapshot {
             topic: "t".into(),

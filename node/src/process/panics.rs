@@ -50,14 +50,14 @@ mod tests {
     }
 
     #[test]
-    fn panic_ends_the_process_unless_it_is_in_a_connection() {
-        assert_eq!(status_of("a_task_fails"), Some(STATUS));
-        assert_eq!(status_of("a_connection_fails"), Some(0));
+    fn panic_exits_the_process_unless_it_is_in_a_connection_task() {
+        assert_eq!(status_of("child_process_panics_in_a_background_task"), Some(STATUS));
+        assert_eq!(status_of("child_process_survives_a_panic_in_a_connection_task"), Some(0));
     }
 
     #[test]
     #[ignore = "another test runs it in its own process"]
-    fn a_task_fails() {
+    fn child_process_panics_in_a_background_task() {
         end_the_process();
         let runtime = Runtime::new().unwrap();
         runtime.spawn(async { panic!("on purpose") });
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     #[ignore = "another test runs it in its own process"]
-    fn a_connection_fails() {
+    fn child_process_survives_a_panic_in_a_connection_task() {
         end_the_process();
         let runtime = Runtime::new().unwrap();
         let failed = runtime.spawn(net::tasks::contained(async { panic!("on purpose") }));

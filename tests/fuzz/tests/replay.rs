@@ -15,7 +15,7 @@ use minikafka_fuzz::{Mutator, TARGETS, Target, check};
 const MUTANTS: usize = 400;
 
 #[test]
-fn corpus_and_its_mutations_pass_every_target() {
+fn every_fuzz_target_survives_its_corpus_and_mutations_of_it() {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let seed = number("MINIKAFKA_FUZZ_SEED").unwrap_or(1);
     let time = number("MINIKAFKA_FUZZ_SECONDS").map(Duration::from_secs);

@@ -133,19 +133,19 @@ mod tests {
     }
 
     #[test]
-    fn quorums_keep_every_invariant() {
+    fn simulated_raft_quorums_keep_every_invariant() {
         runs(Kind::Quorum, 0..80);
         // An observer hears of an epoch from a candidate that then loses its disk.
         runs(Kind::Quorum, 50_032_531..50_032_532);
     }
 
     #[test]
-    fn clusters_keep_every_invariant() {
+    fn simulated_kraft_clusters_keep_every_invariant() {
         runs(Kind::Cluster, 0..25);
     }
 
     #[test]
-    fn clusters_in_zookeeper_keep_every_invariant() {
+    fn simulated_zookeeper_mode_clusters_keep_every_invariant() {
         runs(Kind::ZooKeeper, 0..25);
         // A member of the ISR is killed while it repairs its log.
         runs(Kind::ZooKeeper, 4922..4923);
@@ -176,7 +176,7 @@ mod tests {
     /// Tests only the bugs that show quickly. `cargo xtask sim --bugs` tests all of them.
     #[test]
     #[cfg_attr(not(debug_assertions), ignore = "only a debug build has planted bugs")]
-    fn planted_bugs_are_found() {
+    fn simulation_detects_deliberately_planted_bugs() {
         use Bug::{AckAtAppend, HighWatermarkPastIsr, MinorityCommits, NoDivergingEpoch, UncommittedRead};
         for bug in [AckAtAppend, HighWatermarkPastIsr, MinorityCommits, NoDivergingEpoch, UncommittedRead] {
             let found = (0..20).find_map(|seed| run(Kind::Cluster, seed, Some(bug), false).err());
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn same_seed_gives_the_same_run() {
+    fn same_seed_reproduces_the_same_run() {
         for kind in Kind::ALL {
             assert_eq!(run(kind, 7, None, false), run(kind, 7, None, false));
         }

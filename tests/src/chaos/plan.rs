@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_occurs_and_a_seed_repeats() {
+    fn plans_cover_every_fault_kind_and_are_reproducible_from_their_seed() {
         let plans: Vec<_> = (0..400).map(|seed| plan(&mut Random::new(seed))).collect();
         for kind in WEIGHTS.iter().map(|(kind, _)| *kind).chain([Kind::KillAndDamage, Kind::StopAndDamage]) {
             assert!(plans.iter().flatten().any(|step| step.kind == kind), "{kind:?}");

@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_data_that_was_written_back_survives() {
+    fn power_cut_preserves_only_data_that_was_written_back() {
         let mounts = PrivateMounts::enter();
         for file_system in [FileSystem::Ext4, FileSystem::Xfs] {
             let disk = mounts.disk(file_system, &mounts.scratch().join("disk"));
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn the_guard_accepts_only_the_disks_own_loop_device() {
+    fn safety_check_accepts_only_a_path_on_the_disks_own_loop_device() {
         let mounts = PrivateMounts::enter();
         let [own, other] =
             ["own", "other"].map(|name| mounts.disk(FileSystem::Ext4, &mounts.scratch().join(name)));

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_of_low_priority_is_room_and_a_wait_for_the_disk_is_none() {
+    fn low_priority_cpu_time_counts_as_spare_but_io_wait_does_not() {
         let since_boot = |stat| had_room(Ticks::default(), parse(stat).unwrap_or_default());
         assert!(since_boot("cpu  50 30 10 10 0 0 0 0 0 0\ncpu0 1 2 3"));
         assert!(!since_boot("cpu  50 0 10 10 30 0 0 0 0 0"));

@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_need_does_not_hide_a_failure() {
+    fn failed_test_is_not_reported_as_skipped_because_a_prerequisite_is_missing() {
         let needs_java = format!("running 1 test\n{SKIPPED}Java\n");
         assert_eq!(outcome(Some(UNWOUND), &needs_java), Outcome::Skipped(Need::Java));
         let panicked = format!("thread 'main' panicked at a.rs:1:1\n{needs_java}");

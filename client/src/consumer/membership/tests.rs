@@ -84,7 +84,7 @@ fn member_leaves_after_max_poll_interval_and_rejoins_on_the_next_poll() {
 }
 
 #[test]
-fn unknown_member_id_or_illegal_generation_loses_the_partitions() {
+fn member_loses_its_partitions_on_unknown_member_id_or_illegal_generation() {
     let now = Instant::now();
     for code in [ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::ILLEGAL_GENERATION] {
         let mut member = stable(Assignor::CooperativeSticky, now);
@@ -121,7 +121,7 @@ fn group_leader_rejoins_when_partitions_are_added() {
 }
 
 #[test]
-fn empty_subscription_leaves_the_group() {
+fn member_leaves_the_group_when_its_subscription_becomes_empty() {
     let now = Instant::now();
     let mut member = stable(Assignor::CooperativeSticky, now);
     member.subscribe(to(&[]));
@@ -182,7 +182,7 @@ fn group_leader_checks_for_missing_topics_at_every_heartbeat() {
 }
 
 #[test]
-fn single_poll_rejoins_after_max_poll_interval() {
+fn one_poll_is_enough_to_rejoin_after_max_poll_interval_was_exceeded() {
     let now = Instant::now();
     let mut member = stable(Assignor::Range, now);
     let late = now + Duration::from_secs(300);

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_that_curl_accepts_are_built() {
+    fn unusual_urls_and_headers_that_curl_accepts_are_accepted() {
         let url = Url::parse("host/`a`").unwrap();
         let headers = vec!["\"Accept: a/b\"".to_owned(), "A: b\r\nC: d".to_owned()];
         let request = Request { method: "GET", url: &url, headers, body: None }.build().unwrap();
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_head_includes_the_final_response_after_an_interim_one() {
+    fn response_head_includes_both_100_continue_and_the_final_response() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (mut server, _) = listener.accept().unwrap();

@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn each_variable_takes_effect_or_is_reported() {
+    fn each_zookeeper_variable_takes_effect_or_is_reported_as_ignored() {
         let text = "ZOOKEEPER_CLIENT_PORT=1|ZOOKEEPER_SERVER_ID=1|ZOOKEEPER_SERVERS=z:2888:3888|ZOOKEEPER_DATA_DIR=/x|\
                     KAFKA_OPTS=-Xmx1g -Dzookeeper.4lw.commands.whitelist=ruok";
         let Translation { properties, without_effect } = translated(text, &[], &[]).unwrap();

@@ -55,7 +55,7 @@ fn number_of_runs_does_not_grow_with_the_number_of_tests() {
 }
 
 #[test]
-fn a_flaky_test_gives_no_finding() {
+fn failure_of_a_flaky_test_is_not_blamed_on_a_fault() {
     let (flaky, unrepeated) = (format!("a: {FLAKY}"), "a LostResponse NotRepeatable");
     for (failing, expected) in
         [(2..=2, &*flaky), (3..=3, unrepeated), (3..=4, unrepeated), (3..=5, "a LostResponse NotTried")]
@@ -74,7 +74,7 @@ fn a_flaky_test_gives_no_finding() {
 }
 
 #[test]
-fn a_runner_that_stops_at_the_first_failure_still_gets_all_faults() {
+fn all_faults_are_explored_even_if_the_test_runner_stops_at_the_first_failure() {
     let (_, found) = explore(&[], |plan| match loses_response(plan, "a") {
         true => vec![log(plan, "a", false)],
         false => vec![log(plan, "a", true), log(plan, "b", !loses_response(plan, "b"))],
@@ -83,7 +83,7 @@ fn a_runner_that_stops_at_the_first_failure_still_gets_all_faults() {
 }
 
 #[test]
-fn a_crash_is_blamed_only_on_the_fault_that_causes_it() {
+fn crash_of_the_test_process_is_blamed_only_on_the_fault_that_caused_it() {
     let (_, found) = explore(&[], |plan| {
         let mut logs = ["a", "b", "c"].map(|name| log(plan, name, true));
         if loses_response(plan, "b") {
@@ -95,7 +95,7 @@ fn a_crash_is_blamed_only_on_the_fault_that_causes_it() {
 }
 
 #[test]
-fn a_broken_shared_application_is_blamed_on_the_fault_that_broke_it() {
+fn fault_that_breaks_an_application_shared_by_tests_is_blamed_for_the_later_failure() {
     let (_, found) = explore(&[], |plan| match loses_response(plan, "a") {
         true => vec![[log(plan, "a", true), log(&Plan::new(), "b", false)].concat()],
         false => vec![[log(plan, "a", true), log(plan, "b", true)].concat()],
@@ -104,7 +104,7 @@ fn a_broken_shared_application_is_blamed_on_the_fault_that_broke_it() {
 }
 
 #[test]
-fn recovery_from_a_produce_fault_does_not_depend_on_offset_commits() {
+fn recovery_check_after_a_produce_fault_does_not_wait_for_offset_commits() {
     let (runs, _) = explore(&[], |plan| {
         assert!(plan.values().all(|injection| injection.baseline.committed == 0));
         let (mut log, mut seen) = (log(plan, "a", true), orders(1, 0));
@@ -116,7 +116,7 @@ fn recovery_from_a_produce_fault_does_not_depend_on_offset_commits() {
 }
 
 #[test]
-fn whole_command_gets_rejected_after_commit_only_when_requested() {
+fn rejected_after_commit_is_injected_into_a_whole_command_only_on_request() {
     let rejects = |flags: &[&str], name: &str| {
         let mut log = log(&Plan::new(), name, true);
         log[1].1 = Event::Observed(observation(&[commit("in", 1), produce("out")]));
@@ -127,7 +127,7 @@ fn whole_command_gets_rejected_after_commit_only_when_requested() {
 }
 
 #[test]
-fn writes_to_an_input_topic_get_no_faults() {
+fn no_faults_are_injected_into_writes_to_an_input_topic() {
     for (topic, runs) in [("ord*", 0), ("invoices", FAULTS)] {
         assert_eq!(explore(&["--input-topic", topic], |plan| vec![log(plan, "a", true)]).0, runs);
     }
@@ -140,7 +140,7 @@ fn fault_that_never_fires_is_reported_as_not_tried() {
 }
 
 #[test]
-fn duplicates_and_slow_recoveries_are_findings_only_with_strict() {
+fn duplicates_and_slow_recoveries_count_as_failures_only_in_strict_mode() {
     let suite = |plan: &Plan| {
         let (mut lax, mut slow) = (log(plan, "lax", true), log(plan, "slow", !loses_response(plan, "slow")));
         if loses_response(plan, "lax") {

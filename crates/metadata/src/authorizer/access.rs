@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn authorizer_follows_the_acls_of_the_metadata_image() {
+    fn authorizer_applies_acl_changes_in_the_metadata_image() {
         let node = NodeAuthorizer::new(AuthorizerSettings {
             allow_everyone_if_no_acl_found: true,
             ..AuthorizerSettings::default()

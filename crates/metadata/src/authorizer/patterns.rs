@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_every_prefix_of_a_name() {
+    fn every_prefixed_pattern_that_matches_a_resource_name_is_found() {
         let mut patterns = Patterns::<&str>::default();
         for prefix in ["a", "ab", "abc", "abd", "b", "ac", "aa", "é"] {
             *patterns.entry(PatternType::Prefixed, prefix) = prefix;

@@ -35,7 +35,7 @@ fn acl(
 }
 
 #[test]
-fn decides_like_apache_kafka() {
+fn authorization_decisions_match_those_recorded_from_apache_kafka() {
     let mut asked = 0;
     for line in include_str!("../../testdata/authorizer-4.1.2.jsonl").lines() {
         let case: Case = serde_json::from_str(line).unwrap();

@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn authorizer_class_must_match_the_metadata_mode() {
+    fn authorizer_class_must_match_kraft_or_zookeeper_mode() {
         let (class, mode) = ("authorizer.class.name", ("zookeeper.connect", "z:1"));
         assert_eq!(settings(&[]), Ok(None));
         assert_eq!(settings(&[(class, STANDARD)]), Ok(Some(AuthorizerSettings::default())));

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn each_resource_gets_its_own_result() {
+    fn describe_configs_returns_a_separate_result_for_each_resource() {
         let text = |text: &str| StrBytes::from_string(text.to_owned());
         let resource = |kind: i8, name: &str| {
             DescribeConfigsResource::default().with_resource_type(kind).with_resource_name(text(name))

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn auto_offset_reset_is_parsed_as_in_kafka() {
+    fn share_auto_offset_reset_is_parsed_as_in_kafka() {
         let ago = |text| ShareStart::parse(&format!("by_duration:{text}"));
         for (text, ms) in [
             ("PT1S", 1_000),

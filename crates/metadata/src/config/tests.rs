@@ -248,7 +248,7 @@ fn property_definitions_have_valid_defaults_and_fallbacks() {
 }
 
 #[test]
-fn precedence_is_topic_then_broker_then_cluster_then_static() {
+fn config_precedence_is_topic_then_broker_then_cluster_default_then_static() {
     let fixed =
         StaticConfig::new(map(&[("log.retention.hours", "2"), ("log.roll.jitter.hours", "1")])).unwrap();
     let none = NoOverrides;
@@ -271,7 +271,7 @@ fn precedence_is_topic_then_broker_then_cluster_then_static() {
 }
 
 #[test]
-fn invalid_values_get_kafkas_error_messages() {
+fn invalid_values_are_rejected_with_kafkas_error_messages() {
     let message = |key: &'static ConfigDef, text| parse(key, text).unwrap_err().to_string();
     let broker = |name| broker_key(name).unwrap();
     let topic = |name| topic_key(name).unwrap();
@@ -321,7 +321,7 @@ fn invalid_values_get_kafkas_error_messages() {
 }
 
 #[test]
-fn alterations_produce_only_effective_changes_and_reject_invalid_operations() {
+fn altering_configs_omits_unchanged_values_and_rejects_invalid_operations() {
     let current = map(&[("cleanup.policy", "delete"), ("retention.ms", "5")]);
     let set = |name, operation, value| Alteration { name, operation, value };
     let changes = alter::incremental(
@@ -356,7 +356,7 @@ fn alterations_produce_only_effective_changes_and_reject_invalid_operations() {
 }
 
 #[test]
-fn topic_group_and_broker_changes_are_validated() {
+fn topic_group_and_broker_config_changes_are_validated() {
     let fixed = golden_fixed();
     let layers = Layers::of(&fixed);
     let topic = |pairs| alter::validate(ResourceType::Topic, "t", &map(pairs), &layers);

@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_kraft_rejects_are_raised_or_dropped() {
+    fn migration_raises_or_drops_config_values_that_kraft_rejects() {
         let mut tree = tree();
         let mut put = |path: &str, keys: &[(&str, &str)]| {
             let keys = keys.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn every_controller_gets_the_same_records() {
+    fn migrating_the_same_znodes_always_produces_the_same_records() {
         let records = to_kraft(&tree()).unwrap().records();
         assert_eq!(records[0], level(METADATA_VERSION, LEVEL.0));
         assert_eq!(records, to_kraft(&tree()).unwrap().records());

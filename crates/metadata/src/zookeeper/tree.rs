@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_multi_changes_nothing() {
+    fn failed_multi_operation_leaves_the_tree_unchanged() {
         let mut tree = Tree::default();
         tree.apply(&[create("/a"), create("/a/b"), create("/a-c")]).unwrap();
         assert_eq!(tree.children("/a"), ["b"]);
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn sequential_znodes_are_numbered() {
+    fn sequential_znodes_are_numbered_consecutively() {
         let mut tree = Tree::default();
         let next = Op::CreateSequential { path: "/a/n_".to_owned(), data: Bytes::new() };
         tree.apply(&[create("/a"), next.clone(), next]).unwrap();

@@ -90,7 +90,7 @@ fn kafkas_snapshots_and_logs_load_to_the_same_image() {
 }
 
 #[test]
-fn our_snapshots_of_kafkas_logs_load_to_the_same_image() {
+fn images_of_kafkas_logs_round_trip_through_snapshot_records() {
     for name in LOGS {
         let image = image_of_log(&folder(name), i64::MAX);
         let mut delta = MetadataDelta::new(MetadataImage::empty());
@@ -100,7 +100,7 @@ fn our_snapshots_of_kafkas_logs_load_to_the_same_image() {
 }
 
 #[test]
-fn log_of_a_cleanly_stopped_kafka_node_loads_as_its_dump_shows() {
+fn metadata_log_of_a_cleanly_stopped_kafka_node_loads_with_the_expected_contents() {
     let image = image_of_log(&folder("4.1.2-kraft-clean"), i64::MAX);
     assert_eq!(image.features.metadata_version().0, 27);
     let names: Vec<&str> = image.topics.iter().map(|topic| topic.name.as_str()).collect();

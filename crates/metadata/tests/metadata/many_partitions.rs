@@ -32,7 +32,7 @@ fn states_in_memory(image: &MetadataImage) -> usize {
 }
 
 #[test]
-fn equal_partitions_share_their_state() {
+fn partitions_with_equal_state_share_one_allocation() {
     let mut delta = MetadataDelta::new(MetadataImage::empty());
     delta.replay_all(&[topic(1, 900), topic(2, 3)].concat()).unwrap();
     assert_eq!(states_in_memory(delta.after()), 3);
@@ -42,7 +42,7 @@ fn equal_partitions_share_their_state() {
 }
 
 #[test]
-fn partition_counts_follow_every_change() {
+fn partition_counts_stay_correct_after_partition_changes_and_topic_deletion() {
     let mut delta = MetadataDelta::new(MetadataImage::empty());
     let moved = PartitionChangeRecord {
         replicas: Some(vec![1, 2, 7]),
@@ -74,7 +74,7 @@ fn replay_error_reports_the_offset_of_the_invalid_record() {
 
 /// Two images share most nodes of their maps. A comparison must not pass over the entry after such a node.
 #[test]
-fn a_change_of_one_entry_among_many_is_found() {
+fn comparing_images_detects_one_changed_quota_among_many() {
     let quota = |at: u8, value| -> Record {
         let entity =
             vec![QuotaEntity { entity_type: "ip".into(), entity_name: Some(format!("10.0.0.{at}")) }];

@@ -51,7 +51,7 @@ fn again(path: &str, data: &[u8]) -> Result<Option<Bytes>, ZnodeError> {
 }
 
 #[test]
-fn every_znode_is_written_as_kafka_wrote_it() {
+fn every_znode_recorded_from_kafka_round_trips_byte_for_byte() {
     let mut compared = 0;
     for (path, data) in written() {
         let again = again(&path, &data).unwrap_or_else(|error| panic!("{path}: {error}"));
@@ -130,7 +130,7 @@ fn content(tree: &Tree) -> BTreeMap<&str, (Value, Option<i32>)> {
 }
 
 #[test]
-fn the_image_of_each_step_is_written_as_kafka_wrote_it() {
+fn image_loaded_from_kafkas_znodes_is_written_back_as_the_same_znodes() {
     for (step, theirs) in trees() {
         let loaded = load::load(&theirs, &mut |name| panic!("{name} has an id"));
         assert_eq!(loaded.unreadable, [], "{step}");
@@ -200,7 +200,7 @@ fn image_of(tree: &Tree) -> MetadataImage {
 }
 
 #[test]
-fn kafkas_control_requests_give_the_same_image_as_its_znodes() {
+fn replaying_kafkas_update_metadata_requests_builds_the_same_image_as_loading_its_znodes() {
     let mut view = MetadataImage::empty();
     for (step, tree) in trees() {
         for request in requests(&step) {

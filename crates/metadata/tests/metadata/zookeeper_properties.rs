@@ -451,7 +451,7 @@ fn action() -> impl Strategy<Value = Action> {
 }
 
 #[test]
-fn reassignment_survives_an_interruption_at_any_write() {
+fn reassignment_completes_after_an_interruption_at_any_zookeeper_write() {
     let [create, reassign] = [0, 2].map(|kind| Action { kind, a: 0, b: 2, c: 0 });
     for cut in 0..8 {
         let mut world = World::new();
@@ -464,7 +464,7 @@ fn reassignment_survives_an_interruption_at_any_write() {
 }
 
 #[test]
-fn a_topic_can_be_deleted_and_created_again_at_once() {
+fn topic_can_be_deleted_and_recreated_in_one_metadata_update() {
     let mut world = World::new();
     let [create, delete] = [0, 1].map(|kind| Action { kind, a: 0, b: 0, c: 0 });
     // Broker 1 has replicas, broker 0 has none.
@@ -479,7 +479,7 @@ fn a_topic_can_be_deleted_and_created_again_at_once() {
 
 proptest! {
     #[test]
-    fn image_and_tree_always_agree(
+    fn metadata_image_matches_the_znodes_after_random_changes(
         steps in proptest::collection::vec((any::<bool>(), proptest::collection::vec(action(), 1..4), 0..8usize), 1..14)
     ) {
         let mut world = World::new();

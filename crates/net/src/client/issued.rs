@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn old_token_is_used_while_the_token_endpoint_hangs() {
+    async fn cached_token_is_used_while_the_token_endpoint_hangs() {
         let (issuer, _server) = silent().await;
         *issuer.supply.current.lock() =
             Some(Token { text: "old".to_owned(), renewed_ms: 0, ends_ms: i64::MAX });
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn late_token_is_used_for_the_next_connection() {
+    async fn token_that_arrives_after_a_login_timeout_is_used_for_the_next_connection() {
         let (issuer, server) = silent().await;
         assert!(timeout(Duration::ZERO, issuer.login()).await.is_err(), "a connection gives up");
         let (mut socket, _) = server.accept().await.unwrap();

@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn request_pieces_are_sent_in_order() {
+    fn buffers_of_a_request_are_sent_in_the_order_they_were_added() {
         let mut request = Outgoing::new(0, 9, "me");
         request.out().put_slice(b"before");
         request.push(Bytes::from_static(b"records"));

@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn redirects_are_relative_to_the_request() {
+    fn redirect_location_is_resolved_against_the_request_url() {
         let base = Location::parse("https://ann:secret@a/b/c/d?q").unwrap();
         for (reference, expected, is_same_origin) in [
             ("e?x=a:b", "a/b/c/e?x=a:b", true),

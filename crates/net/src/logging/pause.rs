@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn suppressed_log_lines_do_not_extend_the_pause() {
+    fn suppressed_log_lines_do_not_extend_the_suppression_interval() {
         let (pause, start) = (LogPause::new(), Instant::now());
         let written = (0..25).filter(|second| pause.is_over(start + Duration::from_secs(*second)));
         assert_eq!(written.collect::<Vec<_>>(), [0, 10, 20]);

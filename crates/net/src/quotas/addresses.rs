@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn address_uses_its_own_rate_limit_or_the_default() {
+    fn connection_rate_of_an_ip_address_is_limited_by_its_override_or_the_default() {
         let mut rates = AddressRates::new(Window::default());
         let [strict, other] = [[10, 0, 0, 1], [10, 0, 0, 2]].map(IpAddr::from);
         assert!((0..1000).all(|_| rates.record(strict, 0) == 0), "there is no limit yet");
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn old_rates_are_forgotten() {
+    fn connection_rates_of_idle_addresses_are_evicted_to_bound_memory() {
         let mut rates = AddressRates::new(Window::default());
         rates.limits.of_others = Some(1);
         for number in 0..3 * MANY_RATES as u32 {

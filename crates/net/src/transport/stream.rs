@@ -246,7 +246,7 @@ mod tests {
     use crate::tls::tests::pair;
 
     #[tokio::test]
-    async fn tls_key_is_updated_at_its_byte_limit() {
+    async fn tls_traffic_key_is_updated_when_its_byte_limit_is_reached() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (client, server) = pair(TLS13_AES_128_GCM_SHA256);

@@ -216,7 +216,7 @@ async fn lowering_the_limit_closes_the_longest_idle_connection() {
 }
 
 #[tokio::test]
-async fn connection_to_the_exempt_listener_evicts_the_oldest_other_one() {
+async fn at_the_limit_a_connection_to_the_exempt_listener_evicts_the_oldest_other_connection() {
     let settings = QuotaSettings { exempt: Some("B".to_owned()), ..quotas(2) };
     let server = serve(2, ConnectionLimits::default(), settings, PLENTY).await;
     let mut oldest = server.served(0).await;
@@ -366,7 +366,7 @@ async fn slow_large_frames_do_not_delay_smaller_ones() {
 }
 
 #[tokio::test]
-async fn stalled_frames_are_evicted_for_others_of_the_same_size() {
+async fn stalled_request_is_evicted_when_another_of_the_same_size_needs_its_memory() {
     let server = serve(1, impatient(Duration::from_secs(10)), quotas(100), 8 << 20).await;
     let mut huge = stalled(&server, 20 << 20).await;
     server.wait_for_memory(|used| used >= 20 << 20).await;
@@ -394,7 +394,7 @@ async fn blocked_requests_are_evicted_only_when_others_need_their_memory() {
 }
 
 #[tokio::test]
-async fn frames_that_wait_for_their_turn_are_not_closed_as_slow() {
+async fn request_queued_behind_a_parked_request_does_not_time_out_as_slow() {
     let server = serve(1, impatient(Duration::from_millis(300)), quotas(100), 8 << 20).await;
     let mut held = server.connect(0).await;
     held.write_all(&[frame(b"w"), frame(&[b'x'; 30_000])].concat()).await.unwrap();

@@ -132,7 +132,7 @@ async fn concurrent_callers_each_get_their_own_response() {
 }
 
 #[tokio::test]
-async fn api_versions_is_retried_for_an_old_peer() {
+async fn api_versions_is_retried_with_a_lower_version_for_an_old_peer() {
     let port = peer(Peer::Old).await;
     let connection = Connection::open("127.0.0.1", port, limits()).await.unwrap();
     assert_eq!(connection.versions().best(KEY, 0..=5), Some(1));

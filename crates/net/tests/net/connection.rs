@@ -259,7 +259,7 @@ async fn unlimited_idle_timeout_is_accepted() {
 }
 
 #[tokio::test]
-async fn half_closed_peer_still_gets_its_responses() {
+async fn peer_that_half_closes_the_connection_still_receives_its_responses() {
     let (mut stream, _tasks) = start(ConnectionLimits::default()).await;
     stream.write_all(&[frame(b"s1"), frame(b"e2")].concat()).await.unwrap();
     stream.shutdown().await.unwrap();
@@ -269,7 +269,7 @@ async fn half_closed_peer_still_gets_its_responses() {
 }
 
 #[tokio::test]
-async fn nothing_overtakes_an_exclusive_request() {
+async fn exclusive_request_finishes_before_later_requests_are_handled() {
     let (mut stream, _tasks) = start(ConnectionLimits::default()).await;
     stream
         .write_all(&[frame(b"c"), frame(b"s"), frame(b"c"), frame(b"X"), frame(b"c")].concat())

@@ -210,7 +210,7 @@ fn old(certificate: &str, protocol: &str, key: &str) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn certificates_without_extensions_are_checked_as_in_java() {
+async fn certificates_without_extensions_are_validated_as_in_java() {
     for protocol in ["TLSv1.2", "TLSv1.3"] {
         let meet = async |of_server: &str, of_client: &str| {
             let settings = TlsSettings::read(&|key| old(of_server, protocol, key)).unwrap();
@@ -272,7 +272,7 @@ async fn serve_with_large_curve() -> Server {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn files_are_sent_across_key_updates_with_every_cipher_suite() {
+async fn file_transfer_survives_tls_key_updates_with_every_cipher_suite() {
     let server = serve_with_large_curve().await;
     let fitting = aws_lc_rs::ALL_CIPHER_SUITES.iter().filter(|suite| !format!("{suite:?}").contains("_RSA_"));
     fitting.for_each(|suite| ask_with_new_keys(&server, *suite));

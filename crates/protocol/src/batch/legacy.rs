@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn every_changed_byte_after_the_offset_is_noticed() {
+    fn crc_check_detects_a_change_to_any_byte_after_the_offset() {
         for batch in all() {
             for at in 0..batch.bytes.len() {
                 for bits in [1, 2, 0x80, 0xff] {

@@ -44,7 +44,7 @@ fn rebuild(batch: &RawBatch<'_>, codec: Codec) -> BytesMut {
 }
 
 #[test]
-fn golden_logs_round_trip() {
+fn batches_recorded_from_kafka_round_trip() {
     for (name, log) in GOLDEN {
         let mut walk = batches(log);
         let mut next_offset = 0;
@@ -68,7 +68,7 @@ fn golden_logs_round_trip() {
 }
 
 #[test]
-fn golden_codecs_hold_the_same_records() {
+fn kafkas_batches_decode_to_the_same_records_with_every_codec() {
     let (_, first) = GOLDEN[0];
     let plain = |log| rebuild(&batches(log).next().unwrap().unwrap(), Codec::None);
     let records = plain(first).to_vec();
@@ -124,7 +124,7 @@ fn patching_header_fields_keeps_the_crc_valid() {
 }
 
 #[test]
-fn sequences_wrap() {
+fn sequence_numbers_wrap_around_at_the_maximum() {
     assert_eq!(increment_sequence(i32::MAX, 1), 0);
     assert_eq!(increment_sequence(i32::MAX - 2, 5), 2);
     assert_eq!(decrement_sequence(2, 5), i32::MAX - 2);
@@ -145,7 +145,7 @@ fn both_ways(count: i32, body: &[u8]) -> (Result<usize, RecordFormatError>, bool
 }
 
 #[test]
-fn both_readers_reject_malformed_records() {
+fn in_memory_and_streaming_readers_reject_malformed_records() {
     // size, attributes, timestamp, offset, key null, value null, no headers
     let good = [12u8, 0, 0, 0, 1, 1, 0];
     assert_eq!(both_ways(1, &good), (Ok(1), true));
@@ -238,7 +238,11 @@ proptest! {
     }
 
     #[test]
-    fn one_flipped_bit_is_refused(codec in any_codec(), records in vec(any_record(), 1..5), at in any::<prop::sample::Index>()) {
+    fn batch_with_one_flipped_bit_fails_the_crc_check(
+        codec in any_codec(),
+        records in vec(any_record(), 1..5),
+        at in any::<prop::sample::Index>(),
+    ) {
         let mut bytes = build(codec, &records);
         let bit = AT_MAGIC * 8 + at.index((bytes.len() - AT_MAGIC) * 8);
         bytes[bit / 8] ^= 1 << (bit % 8);
@@ -246,7 +250,7 @@ proptest! {
     }
 
     #[test]
-    fn damage_never_panics(
+    fn reading_a_corrupt_batch_never_panics(
         codec in any_codec(),
         records in vec(any_record(), 1..5),
         flips in vec((any::<prop::sample::Index>(), any::<u8>()), 1..6),
@@ -273,7 +277,7 @@ proptest! {
     }
 
     #[test]
-    fn both_readers_agree(count in 0..4, body in vec(any::<u8>(), 0..40)) {
+    fn in_memory_and_streaming_readers_accept_the_same_input(count in 0..4, body in vec(any::<u8>(), 0..40)) {
         let (walked, streamed) = both_ways(count, &body);
         prop_assert_eq!(walked.is_ok(), streamed);
     }
@@ -309,7 +313,7 @@ fn streaming_reader_handles_records_that_span_chunks() {
 
 /// Zstandard can reach a ratio that readers refuse. The builder must avoid it.
 #[test]
-fn built_batch_stays_within_the_readers_compression_ratio_limit() {
+fn builder_never_compresses_beyond_the_ratio_that_readers_accept() {
     let mut builder = BatchBuilder::new(0).codec(Codec::Zstd, None);
     let value = vec![0; 1 << 20];
     for _ in 0..40 {

@@ -50,7 +50,7 @@ fn every_codec_round_trips_at_any_level() {
 }
 
 #[test]
-fn the_limit_holds_and_the_decompressor_can_be_used_again() {
+fn output_over_the_size_limit_is_an_error_and_the_decompressor_stays_usable() {
     let input = vec![7; 1 << 20];
     for codec in Codec::ALL {
         let packed = compress(codec, None, &input);
@@ -61,7 +61,7 @@ fn the_limit_holds_and_the_decompressor_can_be_used_again() {
 }
 
 #[test]
-fn truncated_data_is_an_error() {
+fn decompressing_truncated_data_is_an_error() {
     let input = sample();
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let packed = compress(codec, None, &input);
@@ -141,7 +141,7 @@ fn snappy_block_with_a_false_length_is_rejected() {
 
 proptest! {
     #[test]
-    fn damage_never_panics(
+    fn decompressing_corrupt_data_never_panics(
         codec in proptest::sample::select(&Codec::ALL[..]),
         input in vec(0u8..4, 0..2000),
         flips in vec((any::<prop::sample::Index>(), any::<u8>()), 0..5),
@@ -159,7 +159,10 @@ proptest! {
     }
 
     #[test]
-    fn garbage_never_panics(codec in proptest::sample::select(&Codec::ALL[..]), bytes in vec(any::<u8>(), 0..200)) {
+    fn decompressing_random_bytes_never_panics(
+        codec in proptest::sample::select(&Codec::ALL[..]),
+        bytes in vec(any::<u8>(), 0..200),
+    ) {
         let _ = decompress(codec, &bytes, 100_000);
     }
 }

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn repeats_are_limited_but_new_entries_are_always_allowed() {
+    fn repeated_names_in_a_request_are_limited_but_new_names_are_always_allowed() {
         let mut repeats = Repeats::new();
         assert!(repeats.allow(0));
         assert_eq!((0..1000).filter(|_| repeats.allow(0)).count(), MAX_REPEATS);

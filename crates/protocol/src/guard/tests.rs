@@ -265,7 +265,7 @@ fn assert_never_amplified(key: i16, fields: &[Field], form: Form) {
 }
 
 #[test]
-fn without_unknown_tags_no_request_is_refused_for_its_memory() {
+fn request_without_unknown_tagged_fields_never_exceeds_the_memory_bound() {
     for (request, version) in every_request() {
         let form = Form { version, flexible: is_flexible(request.key, version) };
         assert_never_amplified(request.key, request.fields, form);
@@ -290,7 +290,7 @@ fn memory_estimate_is_within_twice_the_actual_allocation() {
 }
 
 #[test]
-fn default_requests_pass() {
+fn requests_with_default_values_are_accepted() {
     let mut passed = 0;
     for (request, version) in every_request() {
         let Some(body) = default_request(request.key, version) else { continue };
@@ -301,7 +301,7 @@ fn default_requests_pass() {
 }
 
 #[test]
-fn recorded_requests_pass() {
+fn recorded_requests_are_accepted_and_round_trip() {
     for line in include_str!("../../testdata/requests.txt").lines() {
         let frame: Bytes =
             (0..line.len()).step_by(2).map(|at| u8::from_str_radix(&line[at..at + 2], 16).unwrap()).collect();
@@ -334,7 +334,7 @@ fn counts_larger_than_the_body_are_rejected() {
 }
 
 #[test]
-fn strings_have_at_most_32767_bytes() {
+fn string_longer_than_32767_bytes_is_rejected() {
     use crate::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
     let checked = |len| {
         let value = StrBytes::from_string("x".repeat(len));
@@ -356,7 +356,7 @@ fn strings_have_at_most_32767_bytes() {
 }
 
 #[test]
-fn lists_and_tags_have_the_limits_of_kafka() {
+fn array_lengths_and_tagged_field_counts_over_kafkas_limits_are_rejected() {
     let partitions = |count: u32| {
         let mut body = BytesMut::from(&[2, 1][..]);
         put_uvarint(count + 1, &mut body);
@@ -381,7 +381,7 @@ fn requests_decode_from_slices_and_buffers() {
 }
 
 #[test]
-fn a_response_may_be_larger_than_a_request() {
+fn memory_bound_for_requests_does_not_apply_to_responses() {
     // No error, no message, the type of a topic, its name, no keys and no tags.
     let result = [0, 0, 0, 2, 2, b't', 1, 0];
     let (mut body, count) = (BytesMut::new(), 200_000);
@@ -394,7 +394,7 @@ fn a_response_may_be_larger_than_a_request() {
 }
 
 #[test]
-fn unknown_tags_in_every_element_are_rejected_as_amplification() {
+fn request_with_unknown_tagged_fields_in_every_element_exceeds_the_memory_bound() {
     let element = [1, 1, 200, 1, 0];
     let mut body = BytesMut::new();
     let count = 10_000;
@@ -406,7 +406,7 @@ fn unknown_tags_in_every_element_are_rejected_as_amplification() {
 }
 
 #[test]
-fn embedded_messages_pass() {
+fn consumer_subscriptions_and_assignments_are_accepted_in_every_version() {
     let topic = StrBytes::from_static_str("plain");
     let partition =
         consumer_protocol_subscription::TopicPartition::default().with_topic(TopicName(topic.clone()));
@@ -458,7 +458,7 @@ where
 }
 
 #[test]
-fn replacements_behave_like_the_structs_they_replace() {
+fn own_message_structs_behave_like_those_of_the_kafka_protocol_crate() {
     fn compare<Own, Upstream>()
     where
         Own: Default + KafkaRequest<Response: Default>,
@@ -483,7 +483,10 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn random_requests_pass_and_are_read_to_the_same_end(seed in any::<u64>(), tags in any::<bool>()) {
+    fn guard_and_decoder_consume_the_same_bytes_of_random_requests(
+        seed in any::<u64>(),
+        tags in any::<bool>(),
+    ) {
         for (request, version) in every_request() {
             let body = random_request(request, version, seed, false, tags);
             let checked = check(request.key, version, &body);
@@ -499,7 +502,10 @@ proptest! {
     }
 
     #[test]
-    fn random_responses_pass_and_are_read_to_the_same_end(seed in any::<u64>(), tags in any::<bool>()) {
+    fn guard_and_decoder_consume_the_same_bytes_of_random_responses(
+        seed in any::<u64>(),
+        tags in any::<bool>(),
+    ) {
         for (response, version) in every_version(|api| api.response) {
             let (key, body) = (response.key, random_request(response, version, seed, false, tags));
             let checked = check_response(key, version, &body);
@@ -542,7 +548,7 @@ proptest! {
 }
 
 #[test]
-fn offsets_of_very_many_topics_can_be_fetched_by_their_ids() {
+fn offset_fetch_with_50000_topic_ids_is_accepted() {
     // The group "g" without a member, and then 50,000 topics, each with the partition 0.
     let mut body = vec![2, 2, b'g', 0, 0xff, 0xff, 0xff, 0xff, 0xd1, 0x86, 0x03];
     for id in 1..=50_000_u128 {

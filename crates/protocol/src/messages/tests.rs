@@ -18,7 +18,7 @@ fn encoded(message: &impl Encodable, version: i16) -> Vec<u8> {
 }
 
 #[test]
-fn a_topic_id_replaces_the_name() {
+fn offset_commit_v10_encodes_the_topic_id_instead_of_the_name() {
     let id = Uuid::from_u128(7);
     let request = OffsetCommitRequest::default()
         .with_topics(vec![OffsetCommitRequestTopic::default().with_topic_id(id)]);
@@ -28,7 +28,7 @@ fn a_topic_id_replaces_the_name() {
 }
 
 #[test]
-fn a_field_that_is_not_set_gets_the_default_of_its_schema() {
+fn unset_field_is_encoded_with_its_schema_default() {
     assert_eq!(encoded(&ApiVersionsRequest::default(), 5), [1, 1, 0, 0xff, 0xff, 0xff, 0xff, 0]);
     for version in [0, 1] {
         let body = encoded(&AddRaftVoterRequest::default(), version);

@@ -22,7 +22,7 @@ fn translated<Q: Request>(version: i16, body: &[u8]) -> Result<(Translation, Q),
 }
 
 #[test]
-fn brokers_serve_clients_from_version_0_on() {
+fn brokers_advertise_client_apis_from_version_0() {
     for listener in [Listener::Broker, Listener::ZooKeeperBroker] {
         for api in APIS.iter().filter(|api| api.key <= ApiKey::DESCRIBE_TOPIC_PARTITIONS) {
             let needs_topic_ids = (ApiKey::LEADER_AND_ISR..=ApiKey::UPDATE_METADATA).contains(&api.key);
@@ -37,7 +37,7 @@ fn brokers_serve_clients_from_version_0_on() {
 }
 
 #[test]
-fn translation_adds_missing_fields_and_drops_removed_ones() {
+fn translating_an_old_request_version_adds_new_fields_and_drops_removed_ones() {
     let head = b"\0\x01g\0\0\0\x07\0\x01m\0\0\0\x01\0\x01t\0\0\0\x01\0\0\0\x03";
     let body = [&head[..], &42i64.to_be_bytes(), &99i64.to_be_bytes(), b"\0\x02hi"].concat();
     let (_, request) = translated::<OffsetCommitRequest>(1, &body).unwrap();

@@ -53,7 +53,7 @@ fn recorded_control_requests_round_trip() {
 }
 
 #[test]
-fn the_oldest_controlled_shutdown_has_no_client_id() {
+fn controlled_shutdown_v0_header_has_no_client_id() {
     let mut frame = BytesMut::new();
     RequestHeader::put(ApiKey::CONTROLLED_SHUTDOWN, 0, 7, Some("1"), &mut frame);
     assert_eq!(frame.len(), 8);

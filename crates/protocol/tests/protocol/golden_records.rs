@@ -139,7 +139,7 @@ fn kafkas_control_records_round_trip() {
 }
 
 #[test]
-fn a_version_that_cannot_carry_a_field_is_refused() {
+fn encoding_fails_if_the_record_version_lacks_a_field_that_is_set() {
     let mut out = BytesMut::new();
     let elr = Record::from(PartitionRecord { eligible_leader_replicas: Some(vec![]), ..Default::default() });
     let error = EncodeError::FieldNotInVersion { field: "eligible_leader_replicas", version: 1 };
@@ -153,7 +153,7 @@ fn a_version_that_cannot_carry_a_field_is_refused() {
 }
 
 #[test]
-fn unknown_frames_and_records_are_refused() {
+fn unknown_frame_versions_and_record_types_are_rejected() {
     assert_eq!(Record::decode(&[0, 20, 0, 0]), Err(RecordError::FrameVersion(0)));
     assert_eq!(Record::decode(&[1, 6, 0, 0]), Err(RecordError::UnknownRecord(6)));
     assert_eq!(Record::decode(&[1, 20, 0, 0]).unwrap().0.name(), "NoOpRecord");

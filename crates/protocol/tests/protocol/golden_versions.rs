@@ -93,7 +93,7 @@ const ZOOKEEPER: &str = "0:11 1:17 2:9 3:12 4:7 5:4 6:8 7:3 8:9 9:9 10:6 11:9 12
     69:0";
 
 #[test]
-fn versions_in_zookeeper_mode_are_those_of_kafka_3_9() {
+fn api_versions_in_zookeeper_mode_match_those_of_kafka_3_9() {
     let theirs = |key: i16| {
         let mut all = ZOOKEEPER.split(' ').map(|api| api.split_once(':').unwrap());
         all.find(|(theirs, _)| *theirs == key.to_string()).map(|(_, max)| max.parse::<i16>().unwrap())
@@ -124,7 +124,7 @@ fn only_served_apis_are_advertised() {
 }
 
 #[test]
-fn software_names_are_checked() {
+fn invalid_client_software_names_are_rejected() {
     assert!(["apache-kafka-java", "4.1.2", "a"].into_iter().all(is_software_name));
     assert!(["", "-a", "a.", "a b", "ä"].into_iter().all(|name| !is_software_name(name)));
 }

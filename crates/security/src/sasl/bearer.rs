@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn rejected_token_has_a_reason_for_the_log() {
+    fn token_rejection_states_its_reason_for_the_log() {
         let rules = BearerRules::of(&crate::jaas::parse_entry("a.B required;").unwrap()).unwrap();
         let reason = |token: &str| read(&rules, token, 100_000).unwrap_err();
         assert_eq!(reason("opaque"), "it is not a JSON Web Token");

@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_does_not_know_the_password_is_refused() {
+    fn scram_client_rejects_a_server_that_cannot_prove_it_knows_the_password() {
         let mechanism = ScramMechanism::Sha256;
         let (mut client, first) = ClientExchange::begin(mechanism, ("a=b", false), "nonce");
         assert_eq!(first, b"n,,n=a=3Db,r=nonce");

@@ -52,7 +52,7 @@ fn a_trust_store_needs_a_password_only_if_it_is_encrypted() {
 }
 
 #[test]
-fn each_form_of_pem_gives_the_key() {
+fn private_key_loads_from_every_supported_pem_format() {
     for name in ["pkcs8-aes.pem", "pkcs8-3des.pem", "pkcs8-v2-3des.pem", "pkcs8-md5-des.pem"] {
         assert_is_the_key(key_of_pem(&file(name), &file("trusted.pem"), BOTH.key), name);
         assert_eq!(

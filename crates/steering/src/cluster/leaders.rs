@@ -552,7 +552,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leader_move_blocks_only_calls_for_its_own_topic() {
+    fn leader_move_blocks_only_control_api_calls_for_the_same_topic() {
         let locks = MoveLocks::default();
         let (written, moved) = (Uuid::from_u128(1), Uuid::from_u128(2));
         let prevent = |topic: Uuid| locks.prevent(BTreeSet::from([topic])).now_or_never();

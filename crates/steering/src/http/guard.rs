@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn access_depends_on_the_steer_option_security_and_client_address() {
+    fn control_api_access_depends_on_the_steer_option_security_and_client_address() {
         // For this machine: look, steer. Then the same for another machine.
         for (steer, is_protected, allowed) in [
             (None, false, [true, true, true, false]),

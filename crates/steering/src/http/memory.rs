@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_client_times_out_early_only_if_others_wait() {
+    fn slow_client_times_out_early_only_if_others_wait_for_memory() {
         let periods = |bytes, is_contended| {
             let mut pace = Pace { bytes, ..Pace::default() };
             (1..100).find(|_| pace.end_period(is_contended))
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn an_oversized_response_holds_the_whole_budget_until_it_is_dropped() {
+    fn oversized_response_holds_the_whole_memory_budget_until_it_is_dropped() {
         let budget = Budget::new(1 << 20);
         let take = |bytes| budget.try_resize(Lease::default(), bytes);
         let response = take(5 << 20).unwrap().attach(Bytes::from_static(b"x"));

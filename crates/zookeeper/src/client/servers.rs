@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_address_of_a_name_is_tried() {
+    async fn client_tries_every_address_of_a_host_name_until_one_responds() {
         let bind = async || TcpListener::bind("127.0.0.1:0").await.unwrap();
         let listeners = [bind().await, bind().await, bind().await, bind().await];
         let addresses = listeners.each_ref().map(|listener| listener.local_addr().unwrap());

@@ -33,7 +33,7 @@ async fn expect(event: impl Future<Output = Option<WatchedEvent>>, kind: EventKi
 }
 
 #[tokio::test]
-async fn a_failed_multi_names_its_operation_and_changes_nothing() {
+async fn failed_multi_reports_the_failing_operation_and_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let server = server(&dir, 0).await;
     let client = client(&server).await;
@@ -53,7 +53,7 @@ async fn a_failed_multi_names_its_operation_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn watches_survive_a_restart_and_report_what_was_missed() {
+async fn watches_survive_a_server_restart_and_fire_for_missed_changes() {
     let dir = tempfile::tempdir().unwrap();
     let first = server(&dir, 0).await;
     let port = first.address().port();
@@ -92,7 +92,7 @@ async fn watches_survive_a_restart_and_report_what_was_missed() {
 }
 
 #[tokio::test]
-async fn a_closed_session_loses_its_znodes_and_cannot_be_resumed() {
+async fn closed_session_loses_its_ephemeral_znodes_and_cannot_be_resumed() {
     let dir = tempfile::tempdir().unwrap();
     let server = server(&dir, 0).await;
     let owner = client(&server).await;

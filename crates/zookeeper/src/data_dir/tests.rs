@@ -78,7 +78,7 @@ fn data_directory_of_apache_zookeeper_is_loaded() {
 }
 
 #[test]
-fn torn_write_is_truncated() {
+fn torn_write_at_the_end_of_the_log_is_truncated_at_startup() {
     let dir = TempDir::new().unwrap();
     let before = write_two(dir.path());
     let log = dir.path().join("version-2/log.1");
@@ -104,7 +104,7 @@ fn torn_write_is_truncated() {
 
 /// The log was copied before the server appended to it and wrote a snapshot.
 #[test]
-fn a_copy_whose_snapshot_is_ahead_of_its_log_starts() {
+fn copied_data_directory_loads_even_if_its_snapshot_is_ahead_of_its_log() {
     for kept in [0, log_file::START.len(), 40, 120] {
         let dir = TempDir::new().unwrap();
         let before = write_two(dir.path());
@@ -119,7 +119,7 @@ fn a_copy_whose_snapshot_is_ahead_of_its_log_starts() {
 }
 
 #[test]
-fn damage_to_required_files_fails_at_startup() {
+fn startup_fails_if_a_required_log_or_snapshot_is_damaged() {
     let dir = TempDir::new().unwrap();
     write_two(dir.path());
     let all = write_two(dir.path());

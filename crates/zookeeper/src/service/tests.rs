@@ -96,7 +96,7 @@ async fn four_letter_words_are_served_if_whitelisted() {
 
 /// The client asks for answers of 100 KiB for ever, and reads none.
 #[tokio::test]
-async fn a_client_that_does_not_read_delays_nobody() {
+async fn client_that_reads_no_responses_does_not_delay_other_clients() {
     let service = started(&[]).await;
     let (mut lazy, mut other) = (Client::start(&service).await, Client::start(&service).await);
     other.send(create("/large", &[7; 100 << 10])).await;
@@ -120,7 +120,7 @@ async fn a_client_that_does_not_read_delays_nobody() {
 
 /// All these events come in one round of the server, before the connection can write any.
 #[tokio::test]
-async fn a_client_gets_all_events_of_one_request() {
+async fn client_receives_every_watch_event_when_one_request_triggers_thousands() {
     const NODES: usize = 20_000;
     let service = started(&[]).await;
     let mut client = Client::start(&service).await;
@@ -168,7 +168,7 @@ async fn acknowledged_writes_are_on_disk() {
 }
 
 #[tokio::test]
-async fn restored_znodes_outlive_a_restart_and_the_zxid_only_rises() {
+async fn restored_znodes_survive_a_restart_and_the_zxid_never_decreases() {
     let dir = tempfile::tempdir().unwrap();
     let keys = [("dataDir", dir.path().to_str().unwrap())];
     let service = started(&keys).await;

@@ -79,7 +79,7 @@ async fn records_call_fails_instead_of_returning_a_partial_result() -> Result<()
 }
 
 #[tokio::test]
-async fn a_rule_keeps_its_hits_and_its_id_after_a_reset() -> Result<()> {
+async fn rule_handle_keeps_its_hit_count_after_a_reset_and_its_id_is_not_reused() -> Result<()> {
     let kafka = one_broker().await?;
     let old = kafka.when("*").times(1).delay(std::time::Duration::from_millis(1)).await?;
     round_trip(kafka.settings()).await;
@@ -107,7 +107,7 @@ async fn dropping_an_attached_handle_deletes_only_its_own_rules() -> Result<()> 
 }
 
 #[tokio::test]
-async fn attach_refuses_another_version_and_a_wrong_url() {
+async fn attach_rejects_a_cluster_of_another_version_and_a_malformed_url() {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = server.local_addr().unwrap();
     thread::spawn(move || {

@@ -41,7 +41,7 @@ async fn with_an_unfired_rule() -> Result<Cluster> {
 }
 
 #[tokio::test]
-async fn panic_shows_the_report_without_a_second_panic_for_unfired_rules() -> Result<()> {
+async fn panicking_test_prints_the_report_and_does_not_panic_again_for_unfired_rules() -> Result<()> {
     if is_child() {
         let kafka = with_an_unfired_rule().await?;
         let client = crate::client_of(kafka.settings()).client_id("red\u{1b}[31m").build().unwrap();
@@ -55,7 +55,7 @@ async fn panic_shows_the_report_without_a_second_panic_for_unfired_rules() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_returned_error_shows_the_report() -> Result<()> {
+async fn test_that_returns_an_error_prints_the_cluster_report() -> Result<()> {
     if is_child() {
         let kafka = with_an_unfired_rule().await?;
         return kafka.expect(topic("orders").records(1)).await;
@@ -67,7 +67,7 @@ async fn a_returned_error_shows_the_report() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_unfired_rule_fails_the_test_also_after_an_error_that_was_handled() -> Result<()> {
+async fn unfired_rule_fails_the_test_even_after_a_handled_error() -> Result<()> {
     if is_child() {
         let kafka = with_an_unfired_rule().await?;
         let handled = kafka.records("unknown").await;
@@ -80,7 +80,7 @@ async fn an_unfired_rule_fails_the_test_also_after_an_error_that_was_handled() -
 }
 
 #[tokio::test]
-async fn with_minikafka_url_a_test_resets_that_cluster_and_takes_no_options() -> Result<()> {
+async fn with_minikafka_url_the_builder_resets_the_existing_cluster_and_rejects_options() -> Result<()> {
     if is_child() {
         let refused = Cluster::builder().brokers(1).start().await.unwrap_err();
         assert!(refused.to_string().contains("MINIKAFKA_URL"), "{refused}");
@@ -109,7 +109,7 @@ async fn kafka_and_proxy_environment_variables_are_ignored() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_killed_test_leaves_no_folder() -> Result<()> {
+async fn temporary_directory_is_removed_after_the_test_process_is_killed() -> Result<()> {
     if is_child() {
         let _kafka = Cluster::builder().brokers(1).start().await?;
         println!("ready");

@@ -6,7 +6,7 @@ use minikafka_kit::{Cluster, Result};
 
 #[tokio::test]
 #[ignore = "a measurement"]
-async fn a_cluster_for_each_test() -> Result<()> {
+async fn measure_the_cost_of_starting_a_cluster_for_each_test() -> Result<()> {
     let count: u32 = std::env::var("KIT_TESTS").map_or(200, |count| count.parse().unwrap());
     let (began, mut work) = (Instant::now(), Duration::ZERO);
     for _ in 0..count {

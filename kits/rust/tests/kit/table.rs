@@ -13,12 +13,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 #[tokio::test]
-async fn even_shared_cases_pass_on_a_single_threaded_runtime() {
+async fn even_numbered_shared_test_cases_pass_on_a_single_threaded_runtime() {
     run_half(0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn odd_shared_cases_pass_on_a_multi_threaded_runtime() {
+async fn odd_numbered_shared_test_cases_pass_on_a_multi_threaded_runtime() {
     run_half(1).await;
 }
 

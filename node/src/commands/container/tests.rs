@@ -45,7 +45,7 @@ fn environment(file: &str, service: &str) -> Pairs {
 }
 
 #[test]
-fn common_compose_files_give_valid_configurations() {
+fn common_compose_files_translate_to_valid_configurations() {
     type Expected = &'static [(&'static str, &'static str)];
     let files: [(&str, &str, Expected, &[&str]); 11] = [
         ("01-apache-single.yml", "broker", &[("log.dirs", "/tmp/kraft-combined-logs")], &[]),
@@ -104,7 +104,7 @@ fn starts(mut properties: Pairs, what: &str) {
 }
 
 #[test]
-fn compose_files_with_sasl_give_valid_configurations() {
+fn compose_files_with_sasl_translate_to_valid_configurations() {
     starts(in_container(&environment("10-apache-sasl.yml", "broker")).properties, "SASL");
     let bitnami = in_container(&environment("13-bitnami-sasl.yml", "kafka"));
     assert!(bitnami.without_effect.is_empty(), "{:?}", bitnami.without_effect);
@@ -174,7 +174,7 @@ fn image_variants_apply_their_defaults_and_the_default_image_suggests_a_variant(
 }
 
 #[test]
-fn bitnami_variables_take_effect_or_are_reported() {
+fn bitnami_variables_take_effect_or_are_reported_as_ignored() {
     let cluster = of_line(
         "MINIKAFKA_IMAGE=bitnami KAFKA_CFG_NODE_ID=0 KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@a:9093,1@b:9093 \
          KAFKA_EXTRA_FLAGS=--override=num.partitions=7 KAFKA_DATA_DIR=/other KAFKA_ENABLE_KRAFT=no",
@@ -223,7 +223,7 @@ fn variables_override_a_mounted_properties_file() {
 }
 
 #[test]
-fn minimal_variables_give_valid_configurations() {
+fn minimal_variables_translate_to_valid_configurations() {
     let old = pairs(&[("KAFKA_ZOOKEEPER_CONNECT", "z:2181"), ("KAFKA_ADVERTISED_HOST_NAME", "localhost")]);
     assert_eq!(in_container(&old).properties["offsets.topic.replication.factor"], "1");
     starts(
@@ -276,7 +276,7 @@ fn variables_about_client_certificates_take_effect_or_are_reported() {
 }
 
 #[test]
-fn mixed_or_mistaken_variables_disable_the_default_password() {
+fn misspelled_or_non_bitnami_variables_disable_bitnamis_default_password() {
     let listeners = "LISTENERS=PLAINTEXT://:9092,SASL_PLAINTEXT://:9094";
     let with = |lines: String, file| judged(&format!("KAFKA_ZOOKEEPER_CONNECT=z:1 {lines}"), file);
     let has_default = |properties: Pairs| properties.values().any(|text| text.contains("bitnami"));
@@ -369,7 +369,7 @@ fn mounted_certificates_are_ignored_without_tls() {
 }
 
 #[test]
-fn a_value_is_read_as_in_a_properties_file() {
+fn variable_values_are_unescaped_as_in_a_properties_file() {
     let read = |tag: &str, value: &str| {
         let variables = pairs(&[("MINIKAFKA_IMAGE", tag), ("KAFKA_SASL_JAAS_CONFIG", value)]);
         in_container(&variables).properties["sasl.jaas.config"].clone()

@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_leftovers_of_dev_are_deleted() {
+    fn cleanup_deletes_only_abandoned_temporary_directories_of_dev() {
         let parent = tempfile::tempdir().unwrap();
         let generated = |id: u8, end: &str| parent.path().join(format!("{PREFIX}{id:032x}{end}"));
         let [leftover, live, unmarked] = [1, 2, 3].map(|id| generated(id, ""));

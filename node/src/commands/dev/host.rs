@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_listener_on_all_interfaces_gets_the_notice() {
+    fn remote_access_notice_is_shown_only_for_a_listener_on_all_interfaces() {
         for host in ["", "0.0.0.0", "[::]"] {
             assert!(notice(host, None).unwrap().contains("--host"), "{host}");
         }

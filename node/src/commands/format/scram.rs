@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_arguments_get_kafkas_error_messages() {
+    fn invalid_add_scram_arguments_are_rejected_with_kafkas_error_messages() {
         for (text, why) in [
             ("x", "Failed to find equals sign in SCRAM argument"),
             (

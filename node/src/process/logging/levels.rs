@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn no_log_level_disables_errors() {
+    fn errors_are_logged_at_every_configured_log_level() {
         for (text, expected, ignored) in [
             ("", Level::INFO, ""),
             (" Warning ", Level::WARN, ""),

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn world_time_is_the_earliest_at_which_a_skewed_clock_reaches_a_deadline() {
+    fn deadline_on_a_skewed_clock_converts_to_the_earliest_simulation_time_that_reaches_it() {
         for rate in [900, 999, 1000, 1001, 1100] {
             let clock = Clock::new(77, rate);
             for steady in 1000..1100 {

@@ -104,7 +104,7 @@ fn isolated_follower_does_not_disrupt_the_leader() {
 }
 
 #[test]
-fn a_new_replica_starts_from_a_snapshot() {
+fn replica_behind_the_log_start_offset_catches_up_from_a_snapshot() {
     let mut cluster = Cluster::new(15, 3, 1, false);
     let leader = elect(&mut cluster);
     cluster.crash(101);
@@ -136,7 +136,7 @@ fn graceful_shutdown_hands_over_leadership() {
 }
 
 #[test]
-fn static_voters_become_dynamic() {
+fn static_quorum_becomes_dynamic_after_a_kraft_version_upgrade() {
     let mut cluster = Cluster::new(17, 3, 1, false);
     let leader = elect(&mut cluster);
     commit(&mut cluster, leader);
@@ -207,7 +207,7 @@ fn settle(cluster: &mut Cluster) {
 }
 
 #[test]
-fn the_first_election_waits_for_no_timeout() {
+fn first_leader_is_elected_without_waiting_for_an_election_timeout() {
     for voters in 1..=5 {
         for dynamic in [false, true] {
             let mut cluster = Cluster::new(40 + voters as u64, voters, 0, dynamic);

@@ -153,13 +153,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_is_one_whatever_it_begins_with() {
+    fn ids_are_masked_regardless_of_their_first_character() {
         let line = "1 _D9aT1bYQ2yXcVfWq0mNzA 0 [AbCdEfGhIjKlMnOpQrStU-], -5 7";
         assert_eq!(measured(line, &["0", "1"]), "1 <id> 0 [<id>], -<n> <n>");
     }
 
     #[test]
-    fn a_port_is_replaced_only_after_its_host() {
+    fn port_is_masked_only_where_it_follows_its_host() {
         let normal = Normal::new(&[("{broker}", "127.0.0.1:29201".to_owned())]);
         let line = "1  127.0.0.1   29201  at 127.0.0.1:29201";
         assert_eq!(normal.line("cluster", line), "1 127.0.0.1 {broker-port} at {broker}");

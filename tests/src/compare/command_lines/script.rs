@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_script_is_written_as_it_was_read() {
+    fn script_round_trips_through_parsing_and_printing() {
         let text = "# remark\n\n@file a: b\n< input\n$ ~topics --list\n  one\n   two\n= 1\n$ topics\n";
         let script = Script::parse(text);
         assert_eq!(script.to_text(), text);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn quotes_hold_words_together() {
+    fn quoted_text_is_parsed_as_one_word() {
         assert_eq!(words("a 'b c'  d='e f' ''"), ["a", "b c", "d=e f", ""]);
     }
 }

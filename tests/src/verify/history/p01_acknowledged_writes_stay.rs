@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_a_lost_write() {
+    fn finds_an_acknowledged_write_that_a_consumer_skipped() {
         let (a, b, c) = (value(1, 0), value(1, 1), value(1, 2));
         let mut events = [written(0, a, 0), written(20, b, 1), written(40, c, 2)].concat();
         events.push(polled(60, 0, &[(0, a), (1, b), (2, c)]));
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_may_skip_only_removed_offsets() {
+    fn consumers_may_skip_only_offsets_that_were_deleted() {
         let (a, b, c) = (value(1, 0), value(1, 1), value(1, 2));
         let mut events = [written(0, a, 0), written(20, b, 1), written(40, c, 2)].concat();
         events.extend([removed(0, 0..1), polled(60, 2, &[(2, c)])]);
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_passed_may_come_yet() {
+    fn write_is_not_reported_lost_until_a_consumer_passes_its_offset() {
         let (a, b) = (value(1, 0), value(1, 1));
         let mut events = [written(0, a, 0), written(20, b, 1)].concat();
         events.push(polled(60, 0, &[(0, a)]));
@@ -104,13 +104,13 @@ mod tests {
     }
 
     #[test]
-    fn finds_a_producer_that_was_forgotten() {
+    fn finds_an_out_of_order_sequence_error_after_acknowledged_batches() {
         let a = value(1, 0);
         assert_broken(&RULE, &[sent(0, a), answered(5, a, BatchOutcome::Forgotten)], "misses");
     }
 
     #[test]
-    fn finds_an_acknowledgement_by_one_replica() {
+    fn finds_a_write_acknowledged_while_only_one_replica_was_running() {
         let fault = |down| Event::Faulted { at: 10, what: "kill".into(), down };
         let history = |down, sent| [vec![fault(down)], written(sent, value(1, 0), 0).to_vec()].concat();
         for (down, sent, end, broken) in

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_a_lost_tail() {
+    fn finds_an_acknowledged_write_missing_from_the_end_of_the_log() {
         let (a, b) = (value(1, 0), value(1, 1));
         let events = [written(0, a, 0), written(20, b, 1)].concat();
         assert_kept(&RULE, &[events.clone(), whole(40, &[(0, a), (1, b)]).to_vec()].concat());
@@ -82,14 +82,14 @@ mod tests {
     }
 
     #[test]
-    fn finds_a_record_that_moved() {
+    fn finds_a_record_at_another_offset_than_was_acknowledged() {
         let (a, b) = (value(1, 0), value(1, 1));
         let events = [written(0, a, 0), written(20, b, 1), whole(40, &[(0, b), (1, a)])].concat();
         assert_eq!(found(&RULE, &events).len(), 2);
     }
 
     #[test]
-    fn finds_a_record_that_was_read_before_it_was_committed() {
+    fn finds_a_consumed_record_that_is_missing_from_the_final_log() {
         let (a, b) = (value(1, 0), value(2, 0));
         let mut events = vec![sent(0, a), sent(0, b), polled(10, 0, &[(0, a)])];
         events.extend(whole(40, &[(0, b)]));
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removal_excuses_exactly_its_offsets_at_the_start_of_its_partition() {
+    fn records_may_be_missing_only_if_they_were_deleted_from_the_start_of_their_partition() {
         let (a, b, c) = (value(1, 0), value(1, 1), value(1, 2));
         let history = |removal, left: &[(i64, Value)]| {
             let mut events =
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unanswered_write_may_be_missing() {
+    fn write_without_a_response_may_be_missing_from_the_log() {
         assert_kept(&RULE, &[vec![sent(0, value(1, 0))], whole(40, &[]).to_vec()].concat());
     }
 }

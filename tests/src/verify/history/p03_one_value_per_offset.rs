@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn finds_an_offset_that_two_writes_were_given() {
+    fn finds_two_writes_acknowledged_with_the_same_offset() {
         let events = [written(0, value(1, 0), 7), written(0, value(2, 0), 7)].concat();
         assert_broken(&RULE, &events, "t-0 7");
     }

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_skips_and_returns() {
+    fn finds_a_consumer_that_skips_or_rereads_offsets() {
         let (a, b) = (value(1, 0), value(1, 1));
         let foreign = |mut event: Event| {
             if let Event::Polled { position, .. } = &mut event {
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn another_assignment_may_begin_elsewhere() {
+    fn consumer_may_resume_at_another_offset_after_a_rebalance() {
         let mut again = polled(20, 0, &[(0, value(1, 0))]);
         if let Event::Polled { position, generation, .. } = &mut again {
             (*position, *generation) = (None, 1);

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_a_producer_out_of_order() {
+    fn finds_records_of_one_producer_stored_out_of_order() {
         let (a, b) = (value(1, 0), value(1, 1));
         let events = [sent(0, a), sent(1, b)];
         assert_kept(&RULE, &[&events[..], &whole(40, &[(0, a), (1, b)])].concat());
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn finds_a_late_write_in_front() {
+    fn finds_a_later_write_with_a_lower_offset_than_an_acknowledged_one() {
         let (a, b) = (value(1, 0), value(2, 0));
         assert_kept(&RULE, &[written(0, a, 5), written(20, b, 6)].concat());
         // If the times overlap, either value may be first.

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_an_offset_of_an_earlier_topic() {
+    fn finds_a_committed_offset_carried_over_to_a_recreated_topic() {
         let resumed = |topic, found, committed| Event::Resumed {
             coordinator_epoch: None,
             group: "g".to_owned(),
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_without_an_id_may_survive_only_a_change_of_coordinator() {
+    fn offset_without_a_topic_id_may_outlive_its_topic_only_after_a_coordinator_change() {
         let visits = |epochs: [i32; 3]| {
             [(0, -1, Some(5)), (1, 5, None), (2, -1, None)].map(|(turn, found, committed)| Event::Resumed {
                 coordinator_epoch: Some(epochs[turn]),

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_deliveries_to_the_dead_and_records_that_nobody_gets() {
+    fn finds_share_records_delivered_to_dead_members_or_never_processed() {
         let queued = || Event::Queued { began: 100, offset: 7 };
         let got = |count, is_processed| Event::Shared { at: 200, records: vec![(7, count)], is_processed };
         let killed = |until| Event::ShareLost { began: 50, until };

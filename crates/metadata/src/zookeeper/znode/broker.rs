@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn registrations_that_kafka_rejects_are_rejected() {
+    fn broker_registrations_that_are_invalid_in_kafka_are_rejected() {
         for data in [
             r#"{"version":5,"jmx_port":"-1","endpoints":[]}"#,
             r#"{"version":0,"jmx_port":-1,"endpoints":[]}"#,

@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entities_have_kafkas_paths() {
+    fn config_entities_use_the_same_znode_paths_as_kafka() {
         for path in [
             "topics/T",
             "brokers/7",

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_encoded_like_in_kafka() {
+    fn entity_names_are_url_encoded_as_in_kafka() {
         assert_eq!(sanitize("b ob*+/ü"), "b%20ob%2A%2B%2F%C3%BC");
         assert_eq!(desanitize("b%20ob%2A%2B%2F%C3%BC").as_deref(), Some("b ob*+/ü"));
         assert_eq!((desanitize("%"), desanitize("%4"), desanitize("%zz")), (None, None, None));

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_topics_have_no_id_and_no_reassignment() {
+    fn version_1_topic_znode_decodes_without_a_topic_id_or_reassignment() {
         let topic = TopicZnode::decode(br#"{"version":1,"partitions":{"0":[1,2]}}"#).unwrap();
         assert_eq!(topic.topic_id, None);
         assert_eq!(topic.partitions[&0], Assignment { replicas: vec![1, 2], ..Default::default() });

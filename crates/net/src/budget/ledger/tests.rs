@@ -145,7 +145,7 @@ fn a_greedy_client_leaves_room_for_other_clients_and_for_its_own_smaller_request
 }
 
 #[test]
-fn pressure_applies_to_clients_above_their_share_and_to_large_requests_first() {
+fn large_requests_are_asked_to_release_memory_first_when_a_client_holds_too_much() {
     let mut world = World::new(0, 4, 2);
     let mut pressures = |held: [usize; 4]| {
         for (connection, bytes) in world.connections.iter_mut().zip(held) {

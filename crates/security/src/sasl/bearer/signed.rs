@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_signing_keys_are_used() {
+    fn jwks_keys_that_are_not_for_signing_are_ignored() {
         let counts = |name: &str, value: Value| {
             let mut key = json!({ "kty": "RSA", "n": "AQAB", "e": "AQAB" });
             key[name] = value;

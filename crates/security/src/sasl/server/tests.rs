@@ -127,7 +127,7 @@ fn replay(case: &Value) {
 }
 
 #[test]
-fn exchanges_match_those_recorded_from_kafka() {
+fn sasl_exchanges_match_those_recorded_from_kafka() {
     let mut replayed = 0;
     for line in include_str!("../../../testdata/sasl.jsonl").lines() {
         let case: Value = serde_json::from_str(line).unwrap();

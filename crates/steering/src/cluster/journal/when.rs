@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_conditions_must_hold() {
+    fn request_matches_a_rule_only_if_all_conditions_hold() {
         let subjects = [
             Subject::Group("billing"),
             Subject::Partition("orders", 0),

@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn only_regular_files_with_snapshot_paths_are_accepted() {
+    fn archive_entry_is_rejected_unless_it_is_a_regular_file_with_an_expected_path() {
         for path in
             ["../x", "/etc/x", "orders-0/../../x", "../orders-0/00000000000000000000.log", "orders-0/x"]
         {
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_or_truncated_archive_is_rejected() {
+    fn archive_that_is_truncated_or_not_a_snapshot_is_rejected() {
         let whole = archive_with("orders");
         for foreign in [&b""[..], &[7; 4096], &whole[1024..]] {
             assert!(refusal(foreign).contains("not a minikafka snapshot"));

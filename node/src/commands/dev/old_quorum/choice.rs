@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_that_would_win_an_election_is_chosen() {
+    fn metadata_log_with_the_highest_epoch_and_end_offset_is_chosen() {
         assert_eq!(best(&["1a 1b", "1a 1b", "1a"]), None);
         assert_eq!(best(&["1a", "1a 1b 1c", "1a 1b"]), Some((1, 3)));
         assert_eq!(best(&["1a 1b 1c", "1a 1b 1c 1d", "1a 2e"]), Some((2, 2)), "the epoch counts first");
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn divergence_is_detected_after_the_first_node_ran_alone() {
+    fn diverged_metadata_logs_are_detected_after_the_first_node_ran_alone() {
         assert_eq!(best(&["1a 1b 2A 2x", "1a 1b 2A", "1a"]), None);
         assert_eq!(best(&["1a 2e 3A 3x", "1a 1b 1c 1d 1f"]), None, "these were never committed");
         let mixed = [history("1a 2A 2x 2y 2F 3A"), history("1a 2e 2T 2y 2F")];
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_counts_as_the_records_that_it_replaces() {
+    fn comparing_metadata_logs_treats_a_snapshot_as_the_records_it_replaces() {
         let snapshot = |offset, epoch| History::new(Vec::new(), Some(OffsetAndEpoch { offset, epoch }), None);
         assert!(is_settled(&[history("1a 2A 2x"), snapshot(2, 2)]));
         assert!(is_settled(&[snapshot(9, 2), history("1a 2A 2x")]));
