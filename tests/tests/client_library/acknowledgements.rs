@@ -100,7 +100,7 @@ async fn a_rejected_acknowledgement_does_not_fail_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn acknowledgements_are_retried_in_a_new_session() {
+async fn acknowledgements_are_retried_after_share_session_errors() {
     let (scene, mut consumer) = Scene::new("1", &[]).await;
     for (api, error) in
         [("ShareAcknowledge", "INVALID_SHARE_SESSION_EPOCH"), ("ShareFetch", "SHARE_SESSION_LIMIT_REACHED")]
@@ -113,7 +113,7 @@ async fn acknowledgements_are_retried_in_a_new_session() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn acknowledgements_that_are_lost_with_the_connection_are_reported() {
+async fn close_fails_if_acknowledgements_are_lost_with_the_connection() {
     let (scene, mut consumer) = Scene::new("1", &[]).await;
     scene.kafka.post("rules", json!({"when": {"api": "ShareAcknowledge"}, "then": {"close": true}}));
     scene.accept_all(&mut consumer);
@@ -122,7 +122,7 @@ async fn acknowledgements_that_are_lost_with_the_connection_are_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_broker_that_hangs_delays_only_its_own_acknowledgements() {
+async fn a_hung_broker_does_not_delay_acknowledgements_to_other_brokers() {
     let (scene, mut consumer) = Scene::new("2", &[]).await;
     // A ShareFetch that the consumer has asked for, but not sent yet, carries acknowledgements too.
     for api in ["ShareAcknowledge", "ShareFetch"] {

@@ -212,7 +212,7 @@ async fn acls_quotas_and_scram_credentials_can_be_managed() {
 }
 
 #[tokio::test]
-async fn the_quorum_features_and_transactions_are_described() {
+async fn admin_client_manages_the_quorum_feature_levels_and_transactions() {
     let (_node, client) = node();
     let admin = client.admin();
     let quorum = admin.describe_quorum().await.unwrap();

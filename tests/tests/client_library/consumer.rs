@@ -240,7 +240,7 @@ async fn a_member_that_exceeds_max_poll_interval_loses_its_partitions_until_it_p
 }
 
 #[tokio::test]
-async fn an_out_of_range_position_follows_auto_offset_reset() {
+async fn auto_offset_reset_applies_to_an_out_of_range_position() {
     let (node, client) = node();
     client.admin().create_topics(&[NewTopic::new("orders", 1, 1)]).await.unwrap().all().unwrap();
     send(&client, "orders", 0..10).await;

@@ -246,7 +246,7 @@ async fn a_rebalance_listener_can_seek_and_is_notified_of_lost_partitions() {
 }
 
 #[tokio::test]
-async fn a_member_keeps_retrying_its_join_while_the_cluster_is_down() {
+async fn a_member_keeps_retrying_join_group_while_the_cluster_is_down() {
     let (mut node, client) = node();
     create(&client, "orders", 1).await;
     send(&client, "orders", 0..1).await;

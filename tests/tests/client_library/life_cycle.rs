@@ -65,7 +65,7 @@ impl RebalanceListener for Revoked {
 }
 
 #[tokio::test]
-async fn close_times_out_when_the_broker_is_down() {
+async fn closing_a_consumer_times_out_when_the_broker_is_down() {
     let mut node = Node::fresh(Target::from_env(), &QUICK_HEARTBEATS);
     let client = client_of(&node);
     create(&client, "orders", 1).await;

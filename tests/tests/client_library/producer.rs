@@ -34,7 +34,7 @@ async fn every_codec_preserves_keys_values_and_headers() {
 }
 
 #[tokio::test]
-async fn records_go_to_the_partition_of_their_key_in_order() {
+async fn records_are_partitioned_by_key_and_keep_their_order() {
     let (_node, client) = node();
     create(&client, "orders", 3).await;
     let producer = client.producer().unwrap();
@@ -179,7 +179,7 @@ async fn records_are_written_with_every_acks_setting() {
 }
 
 #[tokio::test]
-async fn added_partitions_found_by_one_producer_are_used_by_the_others() {
+async fn producers_of_one_client_share_metadata_about_added_partitions() {
     let (node, client) = node();
     create(&client, "orders", 1).await;
     let builder = Client::builder().bootstrap_servers(node.bootstrap()).partitioner(Partitioner::RoundRobin);

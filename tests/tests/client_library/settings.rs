@@ -64,7 +64,7 @@ async fn send_to_a_missing_topic_times_out_after_max_block() {
 }
 
 #[tokio::test]
-async fn describe_configs_keeps_the_order_of_many_resources() {
+async fn describe_configs_returns_many_resources_in_request_order() {
     let (node, client) = node();
     create(&client, "t-1500", 1).await;
     let resources: Vec<_> = (0..2100).map(|number| client::Resource::Topic(format!("t-{number}"))).collect();

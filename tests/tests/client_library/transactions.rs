@@ -180,7 +180,7 @@ async fn a_transaction_can_span_many_partitions_and_batches() {
 }
 
 #[tokio::test]
-async fn an_abort_waits_for_a_partition_that_is_being_added() {
+async fn an_abort_waits_for_a_pending_add_partitions_to_txn_request() {
     let node = Node::fresh(Target::from_env(), &[]);
     let admin = client(&node, "").admin();
     admin.update_features(&[("transaction.version", 1)], client::FeatureChange::SafeDowngrade).await.unwrap();

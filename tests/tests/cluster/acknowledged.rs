@@ -53,7 +53,7 @@ fn to_both(topic: &str, value: &str) -> ProduceRequest {
 /// While a request waits for another partition, the leadership of its first partition moves away and comes back. By
 /// then the record is gone, and another record has its offset.
 #[test]
-fn a_record_that_was_truncated_is_not_acknowledged() {
+fn a_waiting_produce_fails_if_a_leader_change_truncated_its_record() {
     let cluster = cluster(&[("replica.fetch.max.bytes", "1")]);
     cluster.create_assigned(2, "t", &[&[2, 4], &[3, 2]]);
     for partition in [0, 1] {
@@ -182,7 +182,7 @@ fn a_damaged_replica_refetches_its_lost_records() {
 
 /// All replicas lose their power at once, and each of them loses some records.
 #[test]
-fn the_last_copy_of_a_record_is_kept_when_all_replicas_are_damaged() {
+fn every_record_stays_on_some_disk_when_all_replicas_are_damaged() {
     // What is known to be committed decides who leads.
     let mut cluster = cluster(&[("replica.high.watermark.checkpoint.interval.ms", "100")]);
     write_thirty(&cluster, "t", &[2, 3, 4]);
@@ -298,7 +298,7 @@ fn died_after_the_others() -> (Cluster, Vec<u8>) {
 
 /// Log recovery removes the damaged batches, and the broker is killed again before it can contact the other replicas.
 #[test]
-fn a_replica_remembers_removed_damage_across_another_crash() {
+fn damaged_batches_removed_by_recovery_are_refetched_even_after_a_second_crash() {
     let (mut cluster, good) = died_after_the_others();
     zero(&cluster, 2, "t", &[10, 11, 20]);
     cluster.node_mut(2).start();
@@ -326,7 +326,7 @@ fn other_replicas_take_over_when_the_last_leader_loses_its_disk() {
 /// An unclean election may choose any live replica. If two replicas are behind, the one with the longer log ends up as
 /// the leader.
 #[test]
-fn after_an_unclean_election_the_longest_log_becomes_the_leader() {
+fn after_an_unclean_election_the_replica_with_the_longest_log_becomes_the_leader() {
     let cluster = cluster(&[
         ("unclean.leader.election.enable", "true"),
         ("broker.session.timeout.ms", "2000"),
@@ -414,7 +414,7 @@ fn a_lowered_log_start_offset_is_checkpointed_before_new_records_are_appended() 
 
 /// The high watermark checkpoint is the only evidence of the loss, and the broker overwrites it soon after startup.
 #[test]
-fn a_replica_remembers_a_lost_log_tail_across_another_crash() {
+fn a_lost_log_tail_is_refetched_even_after_a_second_crash() {
     let (mut cluster, good) = died_after_the_others();
     let data = cluster.node(2).data();
     fs::write(data.join("replication-offset-checkpoint"), "0\n1\nt 0 30\n")
@@ -431,7 +431,7 @@ fn a_replica_remembers_a_lost_log_tail_across_another_crash() {
 /// One log has a batch with a wrong leader epoch. In the other, a segment has lost its tail although the next segment
 /// exists.
 #[test]
-fn damage_that_checksums_cannot_detect_is_refetched() {
+fn a_follower_refetches_a_log_with_a_corrupt_leader_epoch_or_an_offset_gap() {
     let mut cluster = cluster(&[]);
     let [epoch, hole] = ["epoch", "hole"].map(|topic| write_thirty(&cluster, topic, &[2, 3]));
     cluster.node_mut(3).kill();
@@ -453,7 +453,7 @@ fn damage_that_checksums_cannot_detect_is_refetched() {
 
 /// Compaction also leaves gaps, so a gap does not prove that another replica has a better log.
 #[test]
-fn a_gap_in_its_log_does_not_make_the_last_leader_yield_to_a_shorter_log() {
+fn a_leader_with_an_offset_gap_is_not_replaced_by_a_replica_with_a_shorter_log() {
     let mut cluster = cluster(&[("replica.high.watermark.checkpoint.interval.ms", "600000")]);
     let size = write_thirty(&cluster, "t", &[2, 3]).len() / 30;
     cluster.node_mut(3).stop();

@@ -24,7 +24,7 @@ const LOST_BYTES: usize = 300_000;
 
 minikafka_tests::in_both_modes!(
     minikafka_and_apache_kafka_replicate_from_each_other,
-    minikafka_and_apache_kafka_truncate_to_the_log_of_the_other
+    a_former_leader_truncates_after_a_failover_between_minikafka_and_apache_kafka
 );
 
 fn cluster(mode: Mode) -> Cluster {
@@ -104,7 +104,7 @@ fn minikafka_and_apache_kafka_replicate_from_each_other(mode: Mode) {
     settled(&cluster);
 }
 
-fn minikafka_and_apache_kafka_truncate_to_the_log_of_the_other(mode: Mode) {
+fn a_former_leader_truncates_after_a_failover_between_minikafka_and_apache_kafka(mode: Mode) {
     let mut cluster = cluster(mode);
     cluster.create_assigned(2, "ours-first", &[&[2, APACHE]]);
     cluster.create_assigned(2, "apache-first", &[&[APACHE, 3]]);
@@ -214,7 +214,7 @@ fn administer(cluster: &mut Cluster, topic: &str) {
 }
 
 #[test]
-fn either_implementation_can_be_the_zookeeper_mode_controller() {
+fn minikafka_or_apache_kafka_can_be_the_controller_in_zookeeper_mode() {
     let mut cluster = prepared(Mode::ZOOKEEPER);
     // The first broker becomes the controller.
     cluster.node_mut(APACHE).start();

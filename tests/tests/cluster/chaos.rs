@@ -10,7 +10,7 @@ use minikafka_tests::cluster::Mode;
 minikafka_tests::in_both_modes!(
     faults_under_load_violate_no_invariant,
     process_faults_lose_no_records,
-    disk_accidents_lose_only_removed_records
+    disk_faults_lose_only_records_whose_segments_the_operator_removed
 );
 
 /// A mix of all faults. The default round uses separate controllers, and one broker loses all its data.
@@ -24,6 +24,6 @@ fn process_faults_lose_no_records(mode: Mode) {
 }
 
 /// In this round, all disks run full, and the operator removes segments on all brokers but the stale one.
-fn disk_accidents_lose_only_removed_records(mode: Mode) {
+fn disk_faults_lose_only_records_whose_segments_the_operator_removed(mode: Mode) {
     soak::run(mode, &[0], |_| Kind::Machines(Faults::Disk));
 }

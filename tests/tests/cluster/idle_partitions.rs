@@ -17,7 +17,7 @@ const ALL: &[usize] = &[1, 2, 3];
 const IDLE: usize = 20;
 
 #[test]
-fn idle_partitions_are_not_read_until_they_change() {
+fn follower_fetches_skip_idle_partitions_until_they_change() {
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &[Role::Combined; 3], Mode::KRAFT, &[]);
     let metrics = format!("127.0.0.1:{}", free_port());
     cluster.node(1).set("metrics.listener", Some(&format!("http://{metrics}")));

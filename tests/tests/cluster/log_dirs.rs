@@ -83,7 +83,7 @@ fn folders(cluster: &Cluster, id: usize, topic: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_move_between_log_directories_survives_a_kill() {
+fn a_replica_move_between_log_directories_resumes_after_the_broker_is_killed() {
     let mut cluster = cluster();
     let mut tools = Tools::start();
     cluster.create_assigned(1, "moved", &[&[1, 2]]);
@@ -189,7 +189,7 @@ fn partitions_in_a_failed_log_directory_get_new_leaders() {
 
 /// A move ends with syncs under the lock of the partition.
 #[test]
-fn describe_log_dirs_always_lists_a_replica_that_moves_on_a_slow_disk() {
+fn describe_log_dirs_lists_a_replica_throughout_its_move_on_a_slow_disk() {
     let cluster = cluster();
     cluster.create_assigned(1, "moved", &[&[1]]);
     assert_eq!(cluster.produce("moved", 0, "before"), 0);

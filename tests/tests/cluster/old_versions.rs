@@ -27,7 +27,7 @@ use protocol::versions::ApiKey;
 in_both_modes!(
     request_versions_that_kafka_4_removed_are_served,
     message_formats_0_and_1_are_converted_on_produce_and_fetch,
-    an_old_consumer_reads_past_transaction_markers
+    a_down_converted_fetch_skips_transaction_markers
 );
 
 /// The bytes of fields: integers and strings.
@@ -188,7 +188,7 @@ fn message_formats_0_and_1_are_converted_on_produce_and_fetch(mode: Mode) {
     }
 }
 
-fn an_old_consumer_reads_past_transaction_markers(mode: Mode) {
+fn a_down_converted_fetch_skips_transaction_markers(mode: Mode) {
     let (_cluster, mut wire) = start(mode);
     let id = TransactionalId(minikafka_tests::cluster::text("x"));
     let init = InitProducerIdRequest::default()
@@ -263,7 +263,7 @@ fn fetch_v4_can_read_a_zstd_topic_and_v3_cannot() {
 }
 
 #[test]
-fn an_old_fetch_does_not_starve_a_partition_with_a_large_batch() {
+fn fetch_v0_does_not_starve_a_partition_with_a_large_batch() {
     let (_node, mut wire) = node(2, &[]);
     wire.produce("t", 0, batch(&["small"])).expect("a response");
     wire.produce("t", 1, batch(&[[b'x'; 5000]])).expect("a response");
@@ -313,7 +313,7 @@ fn large_format_conversions_do_not_block_small_ones() {
 }
 
 #[test]
-fn an_oversized_message_is_rejected_before_decompression() {
+fn an_oversized_message_in_an_old_format_is_rejected_before_decompression() {
     let (_node, mut wire) = node(1, &[("message.max.bytes", "100")]);
     let mut records = produced(0, &dense(200_000));
     // To unpack it, the broker would first check it.
@@ -323,7 +323,7 @@ fn an_oversized_message_is_rejected_before_decompression() {
 }
 
 #[test]
-fn quotas_throttle_an_old_consumer() {
+fn quotas_throttle_a_consumer_that_uses_fetch_v0() {
     // A quota allows ten seconds of its rate at once: 10 bytes, or 5 ms.
     for (key, value, unpacked) in
         [("consumer_byte_rate", 1.0, 1000), ("request_percentage", 0.05, 15_000_000)]

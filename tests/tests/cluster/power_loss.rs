@@ -21,7 +21,7 @@ fn power_loss_under_load_violates_no_invariant(mode: Mode) {
 
 /// Each segment is copied before a topic is created, and all other files after it.
 #[test]
-fn controllers_start_from_copies_of_their_running_metadata_logs() {
+fn controllers_start_from_metadata_logs_that_were_copied_while_they_ran() {
     for (nodes, restored) in [(1, 1), (3, 1), (3, 3)] {
         let mut cluster = Cluster::start(
             Target::Ours,
@@ -49,7 +49,7 @@ fn controllers_start_from_copies_of_their_running_metadata_logs() {
 }
 
 #[test]
-fn dev_completes_an_interrupted_format() {
+fn dev_finishes_formatting_partly_formatted_log_directories() {
     let node = Node::prepared(Target::Ours, &[]);
     let dirs = format!("{0}/a,{0}/b", node.data().display());
     node.set("log.dirs", Some(&dirs));

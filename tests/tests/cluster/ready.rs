@@ -166,9 +166,9 @@ fn join(wire: &mut Wire, round: i64) -> Vec<(&'static str, ErrorCode)> {
 }
 
 // After one broker has acknowledged a new topic, clients can use it through any broker.
-minikafka_tests::in_both_modes!(every_live_broker_knows_a_topic_that_was_created);
+minikafka_tests::in_both_modes!(every_broker_lists_a_new_topic_as_soon_as_create_topics_returns);
 
-fn every_live_broker_knows_a_topic_that_was_created(mode: Mode) {
+fn every_broker_lists_a_new_topic_as_soon_as_create_topics_returns(mode: Mode) {
     // Apache Kafka propagates a new topic to the other brokers after it has responded.
     Need::Minikafka.require();
     let cluster = Cluster::start(Target::Ours, &[Role::Combined; 3], mode, &[]);

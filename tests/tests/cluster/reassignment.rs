@@ -25,7 +25,7 @@ const DATA: usize = 6 << 20;
 
 minikafka_tests::in_both_modes!(
     a_reassignment_copies_the_log_and_deletes_the_old_replica,
-    a_throttled_move_obeys_the_rate,
+    a_reassignment_obeys_the_replication_throttle,
     delete_records_waits_for_all_live_replicas,
 );
 
@@ -144,7 +144,7 @@ fn a_reassignment_copies_the_log_and_deletes_the_old_replica(mode: Mode) {
     }
 }
 
-fn a_throttled_move_obeys_the_rate(mode: Mode) {
+fn a_reassignment_obeys_the_replication_throttle(mode: Mode) {
     let cluster = cluster(mode);
     let topics = [
         ("by-leader", "leader.replication.throttled.replicas", "0:1"),

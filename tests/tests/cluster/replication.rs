@@ -26,11 +26,11 @@ const APART: [Role; 4] = [Role::Controller, Role::Broker, Role::Broker, Role::Br
 const PARTITIONS: i32 = 3;
 
 minikafka_tests::in_both_modes!(
-    killing_a_leader_under_load_loses_and_duplicates_no_records,
+    killing_a_leader_under_load_neither_loses_nor_duplicates_records,
     a_consumer_reads_from_the_replica_in_its_rack,
     the_isr_shrinks_and_expands_as_followers_fail_and_return,
     a_former_leader_truncates_its_unreplicated_records,
-    the_only_broker_reports_a_new_topic_before_its_next_heartbeat,
+    create_topics_does_not_wait_for_the_next_heartbeat_of_a_sole_broker,
 );
 
 /// The settings of all clusters in this file. `session_ms` is how long a dead broker stays in its ISRs.
@@ -158,7 +158,7 @@ fn follow_group(client: &mut Program, wanted: &BTreeSet<(i32, i64)>, next: &mut 
     }
 }
 
-fn killing_a_leader_under_load_loses_and_duplicates_no_records(mode: Mode) {
+fn killing_a_leader_under_load_neither_loses_nor_duplicates_records(mode: Mode) {
     let mut extra = settings("2000", "3000");
     extra.push(("controller.quorum.election.timeout.ms", "500"));
     let mut cluster = Cluster::start(Target::from_env(), &[Role::Combined; 3], mode, &extra);
@@ -389,7 +389,7 @@ fn a_former_leader_truncates_its_unreplicated_records(mode: Mode) {
 
 /// If the broker did not report the new topic, the controller would always delay the response by two seconds. So a
 /// single faster response proves that it does.
-fn the_only_broker_reports_a_new_topic_before_its_next_heartbeat(mode: Mode) {
+fn create_topics_does_not_wait_for_the_next_heartbeat_of_a_sole_broker(mode: Mode) {
     let rare = [
         ("broker.heartbeat.interval.ms", "60000"),
         ("broker.session.timeout.ms", "120000"),

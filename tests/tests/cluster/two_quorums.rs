@@ -39,7 +39,7 @@ fn ends(cluster: &mut Cluster, id: usize, from: usize) {
 
 /// The new quorum is in the same epoch as the old voter, or in a later one.
 #[test]
-fn the_old_voter_exits_and_keeps_its_log() {
+fn the_original_voter_exits_with_its_log_intact_if_new_voters_formed_a_second_quorum() {
     for new_restarts in 0..2 {
         let mut cluster = grown(0);
         let before = cluster.log_bytes(1, "__cluster_metadata", 0);
@@ -70,7 +70,7 @@ fn the_old_voter_exits_and_keeps_its_log() {
 
 /// The old voter has the higher epoch and forces an election. The nodes that lose it exit.
 #[test]
-fn a_node_exits_instead_of_following_the_other_quorum() {
+fn a_node_exits_instead_of_following_the_leader_of_a_diverged_quorum() {
     let mut cluster = grown(4);
     let before = cluster.log_bytes(1, "__cluster_metadata", 0);
     start(&mut cluster, &[2, 3]);
@@ -111,7 +111,7 @@ fn names_the_other(cluster: &Cluster, id: usize, other: usize, epoch: i32) {
 
 /// Node 1 is still configured as the only voter. Neither leader follows the other, so their logs are never compared.
 #[test]
-fn a_leader_logs_an_error_about_another_leader_in_its_epoch() {
+fn a_quorum_leader_logs_an_error_if_another_node_leads_the_same_epoch() {
     let timers =
         [("controller.quorum.election.timeout.ms", "300"), ("controller.quorum.fetch.timeout.ms", "4000")];
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &[Role::Combined; 3], Mode::KRAFT, &timers);
@@ -138,7 +138,7 @@ fn a_leader_logs_an_error_about_another_leader_in_its_epoch() {
 
 /// The leader rejects every Fetch with a later epoch, so the logs are never compared.
 #[test]
-fn a_broker_logs_an_error_about_a_leader_with_an_older_epoch() {
+fn a_broker_logs_an_error_if_the_quorum_leader_has_an_older_epoch() {
     let mut cluster =
         Cluster::prepared(&[Target::Ours; 2], &[Role::Controller, Role::Broker], Mode::KRAFT, &[]);
     cluster.format();

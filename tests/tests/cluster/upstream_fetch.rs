@@ -21,7 +21,7 @@ fn fetch(wire: &mut Wire, session: &mut FetchRequest, topics: Vec<FetchTopic>) -
 }
 
 #[test]
-fn a_fetch_session_remembers_the_name_of_a_deleted_topic() {
+fn a_fetch_session_reports_inconsistent_topic_id_after_its_topic_is_recreated() {
     const MISSING: ErrorCode = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
     let mut node = Node::prepared(Target::from_env(), &[]);
     node.format_as(&["--standalone"]);

@@ -227,7 +227,7 @@ fn the_recovery_point_is_lowered_before_the_metadata_log_is_truncated() {
 
 /// KIP-1186 and KIP-1312.
 #[test]
-fn a_controller_auto_joins_even_with_a_new_disk_and_can_be_unregistered() {
+fn a_controller_auto_joins_the_quorum_even_with_a_new_disk_and_can_be_unregistered() {
     let extra = [("controller.quorum.auto.join.enable", "true")];
     let mut cluster = Cluster::prepared(&[Target::Ours; 4], &QUORUM, Quorum::Dynamic(1), &extra);
     let format = |cluster: &Cluster, id: usize| {

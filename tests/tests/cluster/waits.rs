@@ -115,7 +115,7 @@ fn offset_fetch_responds_while_a_follower_hangs() {
 
 /// Loading 60 MB of offsets takes longer than all other steps of a failover.
 #[test]
-fn partitions_fail_over_before_groups_are_loaded() {
+fn a_new_leader_accepts_writes_while_its_group_coordinator_is_still_loading() {
     let mut cluster =
         start(2, &[("offsets.topic.replication.factor", "2"), ("broker.session.timeout.ms", "3000")]);
     let (leader, heir) = coordinator(&cluster);

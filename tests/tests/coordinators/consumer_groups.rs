@@ -165,7 +165,7 @@ fn a_running_group_migrates_between_the_classic_and_consumer_protocols() {
 /// If a Java consumer learns of a new leader after its last poll, it commits nothing for that partition when it closes.
 /// Apache Kafka's tests rely on a broker that stops without announcing the new leader.
 #[test]
-fn a_waiting_fetch_gets_no_leader_error_without_controlled_shutdown() {
+fn stopping_without_controlled_shutdown_returns_no_error_to_a_waiting_fetch() {
     let settings = [("controlled.shutdown.enable", "false")];
     let mut cluster = Cluster::start(Target::from_env(), &[Role::Combined; 3], Mode::KRAFT, &settings);
     cluster.create_assigned(1, "t", &[&[2, 3]]);

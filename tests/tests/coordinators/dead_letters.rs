@@ -98,7 +98,7 @@ fn letters(cluster: &Cluster, count: usize) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rejected_and_exhausted_records_reach_the_dead_letter_topic_on_any_broker() {
+async fn records_that_are_rejected_or_over_the_delivery_limit_reach_the_dead_letter_topic() {
     for queue_on in [Some(2), Some(3), None] {
         let cluster = cluster(queue_on);
         work(&cluster, &["accept", "reject", "release"], 4).await;
@@ -124,7 +124,7 @@ async fn a_pending_dead_letter_record_survives_a_broker_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_topic_that_is_not_enabled_for_dead_letters_gets_no_records() {
+async fn dead_letter_records_are_not_written_to_a_topic_that_has_not_enabled_them() {
     let cluster = cluster(Some(2));
     assert_eq!(
         cluster.wire(2).set_config((2, QUEUE), "errors.deadletterqueue.group.enable", None),
@@ -146,7 +146,7 @@ async fn a_dead_letter_topic_that_cannot_be_created_does_not_block_the_group() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rejected_dead_letter_record_does_not_fail_the_others() {
+async fn a_record_that_the_dead_letter_topic_refuses_does_not_fail_the_others() {
     let cluster = cluster(Some(2));
     assert_eq!(cluster.wire(2).set_config((2, QUEUE), "cleanup.policy", Some("compact")), ErrorCode::NONE);
     let mut batch = BatchBuilder::new(0);

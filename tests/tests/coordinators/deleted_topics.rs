@@ -79,7 +79,7 @@ fn offsets_are_removed_if_their_topic_was_deleted_while_the_coordinator_was_down
     until("the same offsets after a restart", || is_settled(&mut wire));
 }
 
-fn offsets_have_the_version_that_apache_kafka_writes_in_this_mode(mode: Mode) {
+fn offset_commit_records_use_the_same_schema_version_as_apache_kafka(mode: Mode) {
     let cluster = Cluster::start(Target::from_env(), &[Role::Combined], mode, &[]);
     cluster.create_assigned(1, OFFSETS, &[&[1]]);
     cluster.create_assigned(1, "t", &[&[1]]);
@@ -91,5 +91,5 @@ fn offsets_have_the_version_that_apache_kafka_writes_in_this_mode(mode: Mode) {
 
 in_both_modes!(
     offsets_are_removed_if_their_topic_was_deleted_while_the_coordinator_was_down,
-    offsets_have_the_version_that_apache_kafka_writes_in_this_mode,
+    offset_commit_records_use_the_same_schema_version_as_apache_kafka,
 );

@@ -24,7 +24,7 @@ fn node(extra: &[(&str, &str)]) -> (Node, Wire) {
 }
 
 #[test]
-fn a_fenced_member_joins_again_with_epoch_0() {
+fn a_fenced_member_can_rejoin_with_epoch_0() {
     let (_node, mut wire) = node(&[]);
     let mut beat = |member: &str, epoch: i32| {
         let response = wire.call(1, &joining("g", member, &["t".into()]).with_member_epoch(epoch));

@@ -263,7 +263,7 @@ async fn franz_go_processes_every_record_on_three_nodes() {
 
 /// A member asks for an exact number of records, and keeps them beyond the lock duration by renewing their locks.
 #[test]
-fn a_member_can_limit_its_records_and_renew_their_locks() {
+fn a_share_consumer_can_limit_records_per_fetch_and_renew_acquisition_locks() {
     // The locks last ten minutes, so only an advance of the clock can expire them, however slow the JVM is.
     let kafka = Steered::start(&[
         "--override=group.share.max.record.lock.duration.ms=600000",
@@ -330,7 +330,7 @@ fn join_and_fetch(wire: &mut Wire, member: &str, topic_id: Uuid, min_bytes: i32)
 /// A member that has left the group may still have a share session, which keeps the group's state in the leader's
 /// memory.
 #[test]
-fn a_deleted_group_loses_its_state_even_with_an_open_session() {
+fn deleting_a_share_group_clears_its_state_even_if_a_share_session_is_open() {
     let node = Node::fresh(Target::from_env(), &[]);
     prepare(&node.bootstrap());
     let mut wires = [(); 2].map(|()| Wire::connect(&node.bootstrap()).expect("a connection"));

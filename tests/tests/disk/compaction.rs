@@ -129,7 +129,7 @@ fn markers_and_tombstones_are_kept_while_a_replica_is_offline(mode: Mode) {
 }
 
 #[test]
-fn a_replica_that_has_lost_a_tombstone_drops_the_value_too() {
+fn a_replica_with_a_corrupt_tombstone_does_not_keep_the_deleted_value() {
     let mut cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], Mode::KRAFT, &EAGER);
     cluster.node_mut(2).set("log.cleaner.enable", Some("false"));
     cluster.node_mut(2).restart();
@@ -158,7 +158,7 @@ fn a_replica_that_has_lost_a_tombstone_drops_the_value_too() {
     write_until(&cluster, &[2], 2, &[]);
 }
 
-fn a_restarted_replica_fetches_only_what_it_missed(mode: Mode) {
+fn a_restarted_replica_of_a_compacted_topic_fetches_only_the_records_it_missed(mode: Mode) {
     let mut cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], mode, &EAGER);
     cluster.node_mut(2).set("log.cleaner.enable", Some("false"));
     cluster.node_mut(2).restart();
@@ -177,7 +177,7 @@ fn a_restarted_replica_fetches_only_what_it_missed(mode: Mode) {
 
 in_both_modes!(
     markers_and_tombstones_are_kept_while_a_replica_is_offline,
-    a_restarted_replica_fetches_only_what_it_missed
+    a_restarted_replica_of_a_compacted_topic_fetches_only_the_records_it_missed
 );
 
 #[test]

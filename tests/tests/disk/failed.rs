@@ -15,7 +15,7 @@ use minikafka_tests::wire::batch;
 use protocol::ErrorCode;
 use protocol::batch::{batches, verify_crc};
 
-fn the_replicas_of_a_failed_directory_stay_offline_until_it_is_removed(mode: Mode) {
+fn replicas_stay_offline_until_their_failed_directory_is_removed_from_log_dirs(mode: Mode) {
     let mut cluster = Cluster::prepared(&[Target::Ours; 2], &[Role::Combined, Role::Broker], mode, &[]);
     let healthy = cluster.node(2).data();
     let failing = healthy.with_file_name("failing");
@@ -51,7 +51,7 @@ fn the_replicas_of_a_failed_directory_stay_offline_until_it_is_removed(mode: Mod
     assert!(!cluster.wait_identical(&[1, 2], "lost", 0).is_empty());
 }
 
-in_both_modes!(the_replicas_of_a_failed_directory_stay_offline_until_it_is_removed);
+in_both_modes!(replicas_stay_offline_until_their_failed_directory_is_removed_from_log_dirs);
 
 fn sh(dir: &Path, script: &str) {
     assert!(Command::new("sh").args(["-c", script]).current_dir(dir).status().unwrap().success(), "{script}");

@@ -79,22 +79,22 @@ fn same_view(name: &str) {
 }
 
 #[test]
-fn a_directory_of_a_stopped_apache_kafka_shows_the_same_data() {
+fn minikafka_serves_the_same_data_as_apache_kafka_from_a_cleanly_stopped_directory() {
     same_view("4.1.2-kraft-clean");
 }
 
 #[test]
-fn a_directory_of_a_killed_apache_kafka_shows_the_same_data() {
+fn minikafka_serves_the_same_data_as_apache_kafka_from_a_killed_brokers_directory() {
     same_view("4.1.2-kraft-killed");
 }
 
 #[test]
-fn a_directory_moves_from_kafka_4_1_to_minikafka_and_back() {
+fn a_data_directory_can_be_used_by_kafka_4_1_then_minikafka_then_kafka_again() {
     goes_on_in_ours(minikafka_tests::setup::KAFKA);
 }
 
 #[test]
-fn a_directory_moves_from_kafka_4_4_to_minikafka_and_back() {
+fn a_data_directory_can_be_used_by_kafka_4_4_then_minikafka_then_kafka_again() {
     goes_on_in_ours(minikafka_tests::setup::NEW_KAFKA);
 }
 

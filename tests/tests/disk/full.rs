@@ -83,7 +83,7 @@ fn wait_for_the_remedy_in_the_log(cluster: &Cluster) {
     wait_for("the remedy", || cluster.node(2).output().text(0).contains("delete records or topics"));
 }
 
-fn a_leader_below_its_reserve_rejects_only_produce_until_space_is_freed(mode: Mode) {
+fn a_leader_low_on_disk_space_rejects_only_produce_until_space_is_freed(mode: Mode) {
     let (cluster, _disk) = with_a_reserve(mode);
     cluster.create_assigned(1, "t", &[&[2]]);
     cluster.produce("t", 0, "first");
@@ -108,7 +108,7 @@ fn a_leader_below_its_reserve_rejects_only_produce_until_space_is_freed(mode: Mo
     assert_eq!(cluster.produce("t", 0, "resumed"), 1 + accepted as i64);
 }
 
-fn a_follower_below_its_reserve_pauses_and_still_deletes_records(mode: Mode) {
+fn a_follower_low_on_disk_space_pauses_replication_but_still_deletes_records(mode: Mode) {
     let (cluster, _disk) = with_a_reserve(mode);
     cluster.create_assigned(1, "t", &[&[1, 2]]);
     cluster.produce("t", 0, "first");
@@ -123,7 +123,7 @@ fn a_follower_below_its_reserve_pauses_and_still_deletes_records(mode: Mode) {
     wait_for("the follower catches up", || cluster.log_bytes(2, "t", 0).ends_with(b"resumed\0"));
 }
 
-fn a_corrupt_batch_is_repaired_without_room_for_a_second_copy(mode: Mode) {
+fn a_corrupt_batch_is_repaired_on_a_disk_too_small_for_two_copies_of_the_log(mode: Mode) {
     let (mut cluster, _disk) = with_a_small_disk(mode, &[]);
     cluster.create_assigned(1, "t", &[&[1, 2]]);
     (0..60).for_each(|_| _ = cluster.produce("t", 0, &"x".repeat(RECORD_BYTES)));
@@ -144,9 +144,9 @@ fn a_corrupt_batch_is_repaired_without_room_for_a_second_copy(mode: Mode) {
 }
 
 in_both_modes!(
-    a_leader_below_its_reserve_rejects_only_produce_until_space_is_freed,
-    a_follower_below_its_reserve_pauses_and_still_deletes_records,
-    a_corrupt_batch_is_repaired_without_room_for_a_second_copy,
+    a_leader_low_on_disk_space_rejects_only_produce_until_space_is_freed,
+    a_follower_low_on_disk_space_pauses_replication_but_still_deletes_records,
+    a_corrupt_batch_is_repaired_on_a_disk_too_small_for_two_copies_of_the_log,
 );
 
 #[test]
@@ -165,7 +165,7 @@ fn deleting_all_records_frees_the_active_segment() {
 }
 
 #[test]
-fn compaction_frees_space_although_most_of_the_reserve_is_in_use() {
+fn compaction_frees_space_even_if_most_of_the_reserved_disk_space_is_used() {
     let (cluster, _disk) = with_a_reserve(Mode::KRAFT);
     cluster.create_assigned(1, "t", &[&[2]]);
     for _ in 0..35 {
@@ -181,6 +181,6 @@ fn compaction_frees_space_although_most_of_the_reserve_is_in_use() {
 }
 
 #[test]
-fn the_alert_rules_use_the_reserve_metric() {
+fn the_alert_rules_use_the_metric_for_reserved_disk_space() {
     assert!(fs::read_to_string(setup::root().join("docker/monitoring/alerts.yml")).unwrap().contains(METRIC));
 }

@@ -115,7 +115,7 @@ fn concurrent_produce_requests_share_their_syncs() {
 }
 
 #[test]
-fn a_log_is_synced_after_flush_messages_records() {
+fn a_log_is_synced_when_its_unsynced_records_reach_flush_messages() {
     let it = Synced::start("3");
     let syncs_after = |offset| {
         assert_eq!(it.produce(0), (ErrorCode::NONE, offset));
@@ -151,7 +151,7 @@ fn neither_a_batch_nor_its_duplicates_are_acknowledged_or_visible_before_the_syn
 }
 
 #[test]
-fn a_shutdown_answers_the_requests_that_wait_for_a_sync() {
+fn requests_that_wait_for_a_sync_are_completed_before_shutdown() {
     let mut it = Synced::start("1");
     let (mut wire, held) = (it.wire(), hold_syncs(&it.node, "t-0"));
     let ids = [1, -1].map(|acks| send(&mut wire, 0, acks));
@@ -218,7 +218,7 @@ fn a_sync_that_hangs_stalls_only_its_own_directory() {
 }
 
 #[test]
-fn a_sole_replica_serves_all_its_records_at_once_after_a_crash() {
+fn a_sole_replica_serves_all_its_records_immediately_after_a_crash_restart() {
     let mut it = Synced::start("1");
     it.node.kill();
     it.node.start();

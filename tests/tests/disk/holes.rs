@@ -120,22 +120,22 @@ fn a_follower_refetches_the_records_that_it_lost() {
 }
 
 #[test]
-fn a_stopped_leader_that_lost_records_yields_to_a_complete_replica() {
+fn a_stopped_leader_that_lost_records_is_replaced_by_an_intact_replica() {
     harm_a_replica(Mode::KRAFT, true, Node::stop);
 }
 
 #[test]
-fn a_killed_leader_that_lost_records_yields_to_a_complete_replica() {
+fn a_killed_leader_that_lost_records_is_replaced_by_an_intact_replica() {
     harm_a_replica(Mode::KRAFT, true, Node::kill);
 }
 
 #[test]
-fn a_leader_that_lost_records_yields_to_a_complete_replica_in_zookeeper_mode() {
+fn a_leader_that_lost_records_is_replaced_by_an_intact_replica_in_zookeeper_mode() {
     harm_a_replica(Mode::ZOOKEEPER, true, Node::stop);
 }
 
 #[test]
-fn a_sole_replica_serves_its_remaining_records_and_logs_the_loss_once() {
+fn a_damaged_sole_replica_serves_its_remaining_records_and_logs_the_loss_once() {
     let mut node = Node::fresh(Target::Ours, &[ROLL, ("log.retention.ms", "-1")]);
     let connect = |node: &Node| Wire::connect(&node.bootstrap()).expect("the node listens");
     for (topic, _) in HARMS {
@@ -179,7 +179,7 @@ fn recovery_logs_its_progress_and_truncations() {
 }
 
 #[test]
-fn a_replica_with_a_hole_keeps_its_other_records_if_the_leader_has_lost_all() {
+fn a_replica_with_a_missing_segment_keeps_the_rest_if_the_leader_lost_its_whole_log() {
     let mut cluster = Cluster::start(
         Target::Ours,
         &[Role::Combined, Role::Broker, Role::Broker],
@@ -208,7 +208,7 @@ fn a_replica_with_a_hole_keeps_its_other_records_if_the_leader_has_lost_all() {
 }
 
 #[test]
-fn a_segment_that_is_removed_under_a_running_broker_fails_only_its_own_reads() {
+fn deleting_a_segment_file_of_a_running_broker_fails_only_reads_of_that_segment() {
     let settings = [
         ROLL,
         ("log.retention.ms", "-1"),
@@ -257,7 +257,7 @@ fn two_replicas(mode: Mode) -> Cluster {
     cluster
 }
 
-fn a_stale_replica_gets_the_newest_records_before_it_replaces_a_leader_with_a_hole(mode: Mode) {
+fn a_stale_replica_catches_up_before_it_replaces_a_leader_with_a_missing_segment(mode: Mode) {
     let mut cluster = two_replicas(mode);
     cluster.node_mut(3).stop();
     cluster.node_mut(2).restart();
@@ -271,7 +271,7 @@ fn a_stale_replica_gets_the_newest_records_before_it_replaces_a_leader_with_a_ho
     assert_eq!(cluster.produce("t", 0, "next"), RECORDS + 1);
 }
 
-fn removed_oldest_segments_cause_one_warning_and_are_not_fetched_again(mode: Mode) {
+fn a_follower_whose_oldest_segment_was_removed_warns_once_and_does_not_refetch_it(mode: Mode) {
     let mut cluster = two_replicas(mode);
     cluster.node_mut(3).stop();
     remove(&cluster.node(3).data().join("t-0"), 0);
@@ -288,7 +288,7 @@ fn removed_oldest_segments_cause_one_warning_and_are_not_fetched_again(mode: Mod
     assert_eq!(said.matches("the log start offset moves from 0 to 3").count(), 1, "{said}");
 }
 
-fn a_follower_keeps_its_log_if_the_leader_has_the_same_hole(mode: Mode) {
+fn a_follower_keeps_its_log_if_the_leader_is_missing_the_same_segment(mode: Mode) {
     let mut cluster = two_replicas(mode);
     for id in [3, 2] {
         cluster.node_mut(id).stop();
@@ -303,7 +303,7 @@ fn a_follower_keeps_its_log_if_the_leader_has_the_same_hole(mode: Mode) {
 }
 
 in_both_modes!(
-    a_stale_replica_gets_the_newest_records_before_it_replaces_a_leader_with_a_hole,
-    removed_oldest_segments_cause_one_warning_and_are_not_fetched_again,
-    a_follower_keeps_its_log_if_the_leader_has_the_same_hole,
+    a_stale_replica_catches_up_before_it_replaces_a_leader_with_a_missing_segment,
+    a_follower_whose_oldest_segment_was_removed_warns_once_and_does_not_refetch_it,
+    a_follower_keeps_its_log_if_the_leader_is_missing_the_same_segment,
 );

@@ -155,7 +155,7 @@ fn an_offset_commit_waits_for_a_slow_disk_before_it_fails() {
 }
 
 #[test]
-fn a_hung_disk_delays_only_its_own_clients() {
+fn a_hung_disk_does_not_delay_clients_of_partitions_on_other_disks() {
     let it = Disks::start(&[]);
     let coordinator = FindCoordinatorRequest::default().with_key(StrBytes::from_static_str("group-0"));
     while it.wire().call(3, &coordinator).expect("an answer to FindCoordinator").error_code != 0 {}
@@ -432,7 +432,7 @@ fn write(wire: &mut Wire, topic: &str, partition: i32) -> i64 {
 }
 
 #[test]
-fn a_disk_that_hangs_while_logs_are_created_does_not_delay_the_other() {
+fn a_disk_that_hangs_during_log_creation_does_not_delay_the_other_disk() {
     let temporary = tempfile::Builder::new().prefix("minikafka-test-").tempdir().expect("a directory");
     let (node, other) = with_two_dirs(temporary.path());
     let mut wire = Wire::connect(&node.bootstrap()).expect("the node listens");
@@ -460,7 +460,7 @@ fn a_disk_that_hangs_while_logs_are_created_does_not_delay_the_other() {
 }
 
 #[test]
-fn a_disk_that_hangs_while_a_log_is_deleted_does_not_delay_the_other() {
+fn a_disk_that_hangs_during_log_deletion_does_not_delay_the_other_disk() {
     let temporary = tempfile::Builder::new().prefix("minikafka-test-").tempdir().expect("a directory");
     let (mut node, other) = with_two_dirs(temporary.path());
     let mut wire = Wire::connect(&node.bootstrap()).expect("the node listens");
@@ -509,7 +509,7 @@ fn a_replica_move_waits_for_a_pending_deletion_in_the_target_directory() {
 
 /// The blocked writer holds the lock of its partition.
 #[test]
-fn the_deletion_of_a_topic_whose_writer_hangs_does_not_delay_the_other_disk() {
+fn deleting_a_topic_during_a_hung_write_does_not_delay_the_other_disk() {
     let it = Disks::start(&[("replica.lag.time.max.ms", "600000")]);
     let (mut producer, mut wire) = (it.wire(), it.wire());
     assert_eq!(write(&mut producer, it.hanging, 0), 0);

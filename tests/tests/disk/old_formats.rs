@@ -64,7 +64,7 @@ fn lines(offsets: impl IntoIterator<Item = i64>) -> Vec<String> {
 }
 
 #[test]
-fn kcat_reads_old_messages_before_and_after_their_compaction() {
+fn kcat_reads_old_message_formats_before_and_after_compaction() {
     Need::Kcat.require();
     let mut node = stopped(&[("log.cleaner.backoff.ms", "20")]);
     fs::write(first_segment(&node, "t-0"), OLD).expect("the segment is written");

@@ -37,7 +37,7 @@ fn after_a_start_without_metadata(meanwhile: fn(&Cluster)) -> Cluster {
 }
 
 #[test]
-fn a_restored_stray_log_replaces_a_newer_topic_with_the_same_name() {
+fn restoring_metadata_brings_back_a_stray_log_in_place_of_a_newer_topic_of_that_name() {
     let mut cluster = after_a_start_without_metadata(|cluster| {
         cluster.create_assigned(1, "t", &[&[1]]);
         assert_eq!(cluster.produce("t", 0, "of another topic id"), 0);

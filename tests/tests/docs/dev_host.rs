@@ -37,7 +37,7 @@ fn listens(host: &str, address: &str) -> bool {
 }
 
 #[test]
-fn the_default_is_all_interfaces_and_the_start_says_so() {
+fn dev_listens_on_all_interfaces_by_default_and_prints_a_notice() {
     for options in ["", "--brokers 2", "--host 0.0.0.0"] {
         let mut terminal = Terminal::open();
         let (addresses, printed) = serve(&mut terminal, options);
@@ -50,7 +50,7 @@ fn the_default_is_all_interfaces_and_the_start_says_so() {
 }
 
 #[test]
-fn every_broker_listens_only_on_the_host_and_advertises_it() {
+fn the_host_option_sets_the_only_address_that_brokers_listen_on_and_advertise() {
     let mut cases = vec![("127.0.0.1", ""), ("localhost", "")];
     cases.extend(other_hosts().into_iter().zip(["--brokers 2 --zookeeper", "--brokers 2"]));
     for (host, more) in cases {
@@ -69,7 +69,7 @@ fn every_broker_listens_only_on_the_host_and_advertises_it() {
 }
 
 #[test]
-fn a_bad_host_is_refused_before_anything_is_written() {
+fn an_invalid_host_option_is_rejected_before_the_data_directory_is_created() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let cases: [(&[&str], &str); 4] = [
         (&["localhost:9092"], "--host localhost:9092: expected an IP address or a host name"),

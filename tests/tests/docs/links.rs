@@ -8,7 +8,7 @@ use minikafka_tests::setup;
 use crate::markdown::{self, Document};
 
 #[test]
-fn relative_links_lead_somewhere() {
+fn relative_links_point_to_existing_files_and_headings() {
     let mut broken = Vec::new();
     for path in markdown::below("") {
         for (number, line) in &Document::read(&path).prose {
@@ -41,7 +41,7 @@ fn anchor(line: &str) -> Option<String> {
 }
 
 #[test]
-fn a_wrong_file_or_heading_is_noticed() {
+fn the_link_check_detects_a_missing_file_or_heading() {
     let line =
         "[a](../CONTRIBUTING.md#style), `[b](code)`, [c](http://localhost/), [`d`](#nowhere), [e](none.md)";
     let found: Vec<_> = targets(line).map(|target| exists("tests/README.md", target)).collect();
@@ -49,7 +49,7 @@ fn a_wrong_file_or_heading_is_noticed() {
 }
 
 #[test]
-fn paths_in_backticks_lead_somewhere() {
+fn paths_in_backticks_exist_in_the_repository() {
     let entries = markdown::entries("");
     let mut broken = Vec::new();
     for path in markdown::below("") {
@@ -76,7 +76,7 @@ fn is_path(code: &str, entries: &[String]) -> bool {
 }
 
 #[test]
-fn a_wrong_path_is_noticed() {
+fn the_path_check_detects_a_path_that_does_not_exist() {
     let entries = markdown::entries("");
     let right =
         "`broker/src/api.rs`, `replica/leader.rs`, `crates/raft/src/`, [`README.md`](x), broker/src/x.rs";
@@ -90,7 +90,7 @@ fn a_wrong_path_is_noticed() {
 
 /// These pages name the test of each upstream fix, so a renamed test must be renamed there too.
 #[test]
-fn cited_tests_exist() {
+fn tests_named_in_the_lists_of_upstream_fixes_exist() {
     let is_source = |entry: &&String| entry.ends_with(".rs") && !entry.ends_with("docs/links.rs");
     let read = |entry: &String| std::fs::read_to_string(setup::root().join(entry)).unwrap();
     let sources: String = markdown::entries("").iter().filter(is_source).map(read).collect();

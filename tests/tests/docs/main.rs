@@ -1,7 +1,7 @@
 //! Runs the examples of the documents against the built program, and checks their links and paths. `tests/README.md` has the rules.
 //!
 //! Nothing has to be listed here to be run. A test has the part of a page from its heading to that of the next test, and
-//! [`other_pages`] has all pages without a test of their own.
+//! [`examples_succeed_on_pages_without_a_test_of_their_own`] runs the remaining pages.
 
 mod dev_host;
 mod links;
@@ -78,7 +78,7 @@ parts! {
 }
 
 #[test]
-fn other_pages() {
+fn examples_succeed_on_pages_without_a_test_of_their_own() {
     for page in markdown::pages().iter().filter(|page| !PARTS.contains(&(page.path.as_str(), TOP))) {
         run(page, &blocks_of(page, TOP));
     }
@@ -121,6 +121,6 @@ fn run(page: &Document, blocks: &[&Block]) -> String {
 }
 
 #[test]
-fn the_readme_fits_on_two_screens() {
+fn the_readme_has_at_most_120_lines() {
     assert!(Document::read("README.md").length <= 120);
 }

@@ -112,7 +112,7 @@ pub(crate) fn entries(folder: &str) -> Vec<String> {
 }
 
 #[test]
-fn only_a_mark_with_a_reason_spares_one_block() {
+fn a_not_run_comment_skips_only_the_next_code_block_and_needs_a_reason() {
     let text =
         "<!-- not run: why -->\n```sh\na\n```\n```sh\nb\n```\n<!-- not run: -->\n  ```rust\n  c\n  ```\n";
     let page = Document::parse("page", text);

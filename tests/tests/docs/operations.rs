@@ -124,7 +124,7 @@ impl Operator {
 }
 
 #[test]
-fn a_second_backup_leaves_the_first_alone_and_is_the_one_restored() {
+fn restore_uses_the_latest_backup_and_earlier_backups_stay_unchanged() {
     let mut operator = Operator::new();
     operator.follows(BACK_UP);
     operator.run("first=backups/$(readlink backups/latest)");
@@ -148,7 +148,7 @@ fn a_second_backup_leaves_the_first_alone_and_is_the_one_restored() {
 }
 
 #[test]
-fn a_failed_copy_never_looks_like_a_backup() {
+fn a_failed_backup_does_not_add_or_change_any_completed_backup() {
     let mut operator = Operator::new();
     operator.follows(BACK_UP);
     let backups = "backups/[0-9]* backups/latest/";
@@ -164,7 +164,7 @@ fn a_failed_copy_never_looks_like_a_backup() {
 }
 
 #[test]
-fn a_failed_restore_keeps_the_data() {
+fn a_failed_restore_keeps_the_current_data() {
     let mut operator = Operator::new();
     // There is no backup yet.
     operator.fails(RESTORE);
@@ -186,7 +186,7 @@ fn a_failed_restore_keeps_the_data() {
 }
 
 #[test]
-fn restoring_metadata_keeps_newer_records_and_the_offsets_of_its_topics() {
+fn restoring_only_metadata_keeps_newer_records_and_offsets_of_backed_up_topics() {
     let mut operator = Operator::new();
     operator.start();
     operator.commit_end("orders");
@@ -236,7 +236,7 @@ fn freeing_space_removes_only_the_records_before_the_chosen_offset() {
 }
 
 #[test]
-fn a_failed_removal_of_segments_leaves_no_hole() {
+fn a_failed_removal_of_old_segments_leaves_no_gap_in_the_log() {
     let mut operator = Operator::new();
     operator.start();
     let oldest_stays = r#"rm() { [[ $1 != *00.log ]] && command rm "$1"; }"#;
@@ -250,7 +250,7 @@ fn a_failed_removal_of_segments_leaves_no_hole() {
 }
 
 #[test]
-fn replacing_a_disk_keeps_the_other_disk_and_the_old_files() {
+fn replacing_a_failed_disk_sets_its_files_aside_and_keeps_topics_on_the_healthy_disk() {
     let mut operator = Operator::new();
     operator.start();
     operator.fails_and_keeps(REPLACE_DISK, &[NO_STOP, NO_FOLDER, NO_RENAME], "data/b/clicks-0/*.log");
@@ -291,7 +291,7 @@ fn a_broker_is_removed_only_when_it_has_no_replicas() {
 }
 
 #[test]
-fn the_checks_and_the_feature_upgrade_can_be_repeated() {
+fn the_diagnostic_and_feature_upgrade_commands_can_be_run_twice() {
     let mut operator = Operator::new();
     operator.start();
     for recipe in ["find-hanging", "--under-replicated-partitions", "features upgrade"] {

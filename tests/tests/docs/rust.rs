@@ -73,7 +73,7 @@ fn copy() -> String {
 }
 
 #[test]
-fn the_compiled_examples_are_those_of_the_documents() {
+fn the_compiled_rust_examples_match_the_documentation() {
     let copy = copy();
     if copy != include_str!("programs.rs") {
         fs::write(setup::root().join("tests/tests/docs/programs.rs"), copy).expect("the copy can be written");

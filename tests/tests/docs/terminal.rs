@@ -206,12 +206,12 @@ fn neighbours() -> [u16; 3] {
 
 #[test]
 #[should_panic(expected = "here fails")]
-fn a_command_that_fails_in_the_middle_of_a_block_is_noticed() {
+fn a_shell_example_fails_if_a_command_in_the_middle_fails() {
     Terminal::open().run("false | cat\ntrue\n", "here");
 }
 
 #[test]
-fn ports_are_replaced_and_other_numbers_are_not() {
+fn only_port_numbers_in_examples_are_replaced_with_free_ports() {
     let mut terminal = Terminal::open();
     let text = terminal.with_free_ports("f 19092; a:2181/b --port 9092 rsa:2048 SHA-512 User:1");
     let [first, second, third] = [19092, 2181, 9092].map(|port| terminal.ports[&port]);

@@ -161,7 +161,7 @@ fn put_uvarint(out: &mut BytesMut, mut value: u32) {
 }
 
 #[test]
-fn a_claimed_frame_size_is_not_allocated_up_front() {
+fn memory_for_a_declared_request_size_is_not_allocated_up_front() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[]);
     let claim = [&104_857_600i32.to_be_bytes()[..], &[0, 0, 0, 9]].concat();

@@ -77,7 +77,7 @@ fn each_listener_advertises_its_own_address() {
 }
 
 #[test]
-fn replicas_spread_over_the_log_directories() {
+fn replicas_are_spread_evenly_over_the_log_directories() {
     let mut node = Node::prepared(Target::from_env(), &[]);
     let (one, two) = (node.data(), node.data().with_file_name("second"));
     node.set("log.dirs", Some(&format!("{},{}", one.display(), two.display())));

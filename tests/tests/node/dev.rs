@@ -76,7 +76,7 @@ fn data_is_kept_when_the_number_of_brokers_changes() {
 
 /// The first broker shuts down last, so it has all acknowledged records of every topic with a replica on it.
 #[test]
-fn one_broker_can_start_from_the_data_of_three() {
+fn a_stopped_cluster_of_three_brokers_can_restart_with_one() {
     Need::Minikafka.require();
     for _ in 0..4 {
         let dir = tempfile::tempdir().expect("a temporary directory");
@@ -138,7 +138,7 @@ fn the_address_of_the_built_in_zookeeper_is_printed() {
 /// ZooKeeper's data still contains the sessions of the killed brokers. A restart on other ports must not wait for them
 /// to expire.
 #[test]
-fn zookeeper_mode_starts_at_once_after_a_kill() {
+fn a_restart_after_a_kill_does_not_wait_for_old_zookeeper_sessions() {
     Need::Minikafka.require();
     let dir = tempfile::tempdir().expect("a temporary directory");
     let data = dir.path().display().to_string();
@@ -181,7 +181,7 @@ fn three_brokers_are_ready_without_waiting_for_a_timeout() {
 
 /// The dashboard is served on the port that Kafka clients use. `steering/page.rs` tests it in a real browser.
 #[test]
-fn the_dashboard_rejects_foreign_hosts_and_writes() {
+fn the_dashboard_rejects_foreign_host_headers_and_post_requests() {
     Need::Minikafka.require();
     let dev = Steered::spawn(&[], &[]);
     let brokers = dev.wait_for_brokers();

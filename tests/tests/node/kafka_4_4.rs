@@ -36,7 +36,7 @@ fn wait_for_line(node: &Node, part: &str) {
 }
 
 #[test]
-fn the_levels_of_loggers_change_at_run_time() {
+fn logger_levels_can_be_changed_at_run_time() {
     const REQUESTS: &str = "kafka.request.logger";
     let node = Node::fresh(Target::Ours, &[]);
     let mut controller = Wire::connect(&format!("127.0.0.1:{}", node.controller_port())).expect("it listens");
@@ -71,7 +71,7 @@ fn ineffective_dynamic_configs_are_accepted_and_unsupported_ones_are_rejected() 
 }
 
 #[test]
-fn a_cordoned_directory_gets_no_new_replicas() {
+fn new_replicas_are_not_placed_in_a_cordoned_log_directory() {
     let mut node = Node::prepared(Target::Ours, &[]);
     let dirs = ["open", "cordoned"].map(|name| node.data().join(name).display().to_string());
     node.set("log.dirs", Some(&dirs.join(",")));
@@ -97,7 +97,7 @@ fn a_cordoned_directory_gets_no_new_replicas() {
 }
 
 #[test]
-fn a_cordon_right_after_the_start_applies_to_the_next_topic() {
+fn cordoning_log_directories_right_after_startup_applies_to_the_next_topic() {
     let node = Node::as_recorded(Target::Ours, NEW_KAFKA, &[]);
     let mut wire = wire(&node);
     assert_eq!(wire.set_config(BROKER, "cordoned.log.dirs", Some("*")), ErrorCode::NONE);
@@ -105,7 +105,7 @@ fn a_cordon_right_after_the_start_applies_to_the_next_topic() {
 }
 
 #[test]
-fn a_replication_throttle_is_not_read_only() {
+fn describe_configs_reports_a_replication_throttle_as_writable() {
     let (node, key) = (Node::fresh(Target::Ours, &[]), "leader.replication.throttled.rate");
     assert_eq!(wire(&node).set_config(BROKER, key, Some("1000")), ErrorCode::NONE);
     let resource = DescribeConfigsResource::default()
@@ -130,7 +130,7 @@ fn controllers_cannot_be_listed_before_metadata_version_3_7() {
 }
 
 #[test]
-fn the_host_of_an_acl_can_be_a_range() {
+fn the_host_of_an_acl_can_be_a_cidr_range() {
     let acls = [
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("allow.everyone.if.no.acl.found", "true"),
@@ -168,7 +168,7 @@ fn the_host_of_an_acl_can_be_a_range() {
 }
 
 #[test]
-fn a_record_may_be_too_large_after_its_decompression() {
+fn a_record_larger_than_max_decompressed_message_bytes_is_rejected() {
     let node = Node::fresh(Target::Ours, &[]);
     let mut wire = wire(&node);
     assert_eq!(wire.create_topic("packed", 1).expect("an answer"), ErrorCode::NONE);

@@ -19,7 +19,7 @@ use protocol::messages::{FetchRequest, MetadataRequest};
 
 in_both_modes!(
     the_caught_up_probe_passes_only_when_the_broker_is_back_in_the_isr,
-    leader_hints_name_the_listener_of_the_client
+    leader_hints_use_the_listener_that_the_client_connected_to
 );
 
 /// Returns the command's output, as an error if it fails.
@@ -60,7 +60,7 @@ fn the_caught_up_probe_passes_only_when_the_broker_is_back_in_the_isr(mode: Mode
     assert_eq!(cluster.log_bytes(2, "t", 0).len(), cluster.log_bytes(1, "t", 0).len());
 }
 
-fn leader_hints_name_the_listener_of_the_client(mode: Mode) {
+fn leader_hints_use_the_listener_that_the_client_connected_to(mode: Mode) {
     let protocols =
         ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,OUT:PLAINTEXT");
     let roles = [Role::Combined, Role::Broker];
@@ -87,7 +87,7 @@ fn leader_hints_name_the_listener_of_the_client(mode: Mode) {
 }
 
 #[test]
-fn metadata_lists_a_broker_when_all_are_fenced() {
+fn metadata_still_lists_one_broker_when_all_brokers_are_fenced() {
     let mut cluster =
         Cluster::prepared(&[Target::Ours; 2], &[Role::Controller, Role::Broker], Quorum::Static, &[]);
     // The session expires between two heartbeats.
@@ -169,7 +169,7 @@ async fn a_renewed_certificate_is_loaded_and_survives_a_configuration_change() {
 }
 
 #[test]
-fn the_jobs_provision_topics_and_users_and_detect_undrained_brokers() {
+fn kubernetes_jobs_provision_topics_and_users_and_detect_undrained_brokers() {
     let acls = [
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("allow.everyone.if.no.acl.found", "true"),

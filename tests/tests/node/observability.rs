@@ -508,7 +508,7 @@ const NEVER_FAIL: [&str; 4] =
     ["ListGroups", "DescribeLogDirs", "ListPartitionReassignments", "DescribeShareGroupOffsets"];
 
 #[test]
-fn every_supported_api_counts_its_errors() {
+fn error_metrics_are_recorded_for_every_supported_api() {
     let (node, address) = observed(&[]);
     let mut node = node.started();
     parity::answers(&node);

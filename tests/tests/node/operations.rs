@@ -130,7 +130,7 @@ fn logs_with_later_epochs_than_the_restored_metadata_keep_their_records(mode: Mo
     assert_continues(&cluster, "newer", &[2], &newer);
 }
 
-fn a_replica_that_left_the_isr_after_the_backup_does_not_truncate_the_others(mode: Mode) {
+fn a_stale_replica_in_the_isr_of_restored_metadata_does_not_truncate_the_others(mode: Mode) {
     let mut cluster = three_brokers(mode);
     let topics = [("led", [1, 2, 3]), ("followed", [2, 1, 3])].map(|(topic, replicas)| {
         cluster.create_assigned(1, topic, &[&replicas]);
@@ -206,7 +206,7 @@ fn start_without_broker_3(cluster: &mut Cluster) {
     [1, 2].into_iter().for_each(|id| cluster.node_mut(id).start());
 }
 
-fn a_late_broker_does_not_replace_records_written_since_the_restore(mode: Mode) {
+fn a_broker_that_starts_late_after_a_restore_does_not_overwrite_newer_records(mode: Mode) {
     let roles = [Role::Broker, Role::Broker, Role::Broker, Role::Controller];
     let settings = [("broker.heartbeat.interval.ms", "200"), ("unclean.leader.election.enable", "true")];
     let mut cluster = Cluster::start(Target::Ours, &roles, mode, &settings);
@@ -245,10 +245,10 @@ fn a_late_broker_does_not_replace_records_written_since_the_restore(mode: Mode) 
 }
 
 in_both_modes!(
-    a_late_broker_does_not_replace_records_written_since_the_restore,
+    a_broker_that_starts_late_after_a_restore_does_not_overwrite_newer_records,
     producer_ids_on_an_offline_broker_are_not_reused_after_a_restore,
     logs_with_later_epochs_than_the_restored_metadata_keep_their_records,
-    a_replica_that_left_the_isr_after_the_backup_does_not_truncate_the_others,
+    a_stale_replica_in_the_isr_of_restored_metadata_does_not_truncate_the_others,
     producer_ids_are_not_reused_after_a_restore,
 );
 
@@ -361,7 +361,7 @@ fn tool(cluster: &Cluster, tool: &str, options: &str) -> String {
 }
 
 #[test]
-fn only_a_requested_unclean_election_brings_back_a_partition_whose_disks_are_gone() {
+fn a_partition_that_lost_all_its_disks_needs_a_manual_unclean_election() {
     let roles = [Role::Broker, Role::Broker, Role::Controller];
     let settings = [("unclean.leader.election.enable", "true")];
     let mut cluster = Cluster::start(Target::Ours, &roles, Mode::KRAFT, &settings);

@@ -50,7 +50,7 @@ fn an_outdated_feature_upgrade_is_ignored_or_rejected_as_configured() {
 }
 
 #[test]
-fn a_non_ascii_group_id_from_a_file_uses_the_encoding_that_has_offsets() {
+fn a_utf8_group_id_in_a_file_is_read_as_latin1_if_only_that_group_has_offsets() {
     let script = "serve dev --host 127.0.0.1 --port 0
         consume() { tool console-consumer --from-beginning --max-messages $1 --topic ${@:2}; }
         for topic in old both; do
@@ -229,7 +229,7 @@ impl Drop for Session {
 }
 
 #[test]
-fn replay_accepts_extra_output_only_for_inventory_steps() {
+fn replayed_commands_may_print_extra_output_only_in_steps_with_a_question_mark() {
     let steps = parse("$ exact\n  a\n= 1\n? inventory\n  .id:number\n");
     for (step, code, output, is_same) in [
         (0, 1, "a\n", true),

@@ -170,12 +170,12 @@ fn all_open(format: u32, topics: &[&str]) {
 }
 
 #[test]
-fn folders_of_format_1_open() {
+fn data_directories_of_format_1_can_be_opened() {
     all_open(1, &["orders"]);
 }
 
 #[test]
-fn folders_of_format_2_open() {
+fn data_directories_of_format_2_can_be_opened() {
     all_open(2, &["orders", "payments"]);
     for name in ["zookeeper-3-stopped", "zookeeper-3-killed"] {
         Folder::of_format(2, name).opens(&["--zookeeper"], &["orders", "payments"]);
@@ -183,7 +183,7 @@ fn folders_of_format_2_open() {
 }
 
 #[test]
-fn folders_of_format_3_open() {
+fn data_directories_of_format_3_can_be_opened() {
     all_open(3, &["orders", "payments"]);
     for name in ["zookeeper-3-stopped", "zookeeper-3-killed"] {
         Folder::of_format(3, name).opens(&["--zookeeper"], &["orders", "payments"]);
@@ -192,14 +192,14 @@ fn folders_of_format_3_open() {
 
 /// Format 3 marks the gaps of compaction in file times, and has no manifest that lists them.
 #[test]
-fn compacted_logs_of_format_3_open() {
+fn compacted_logs_of_format_3_can_be_opened() {
     for name in ["compacted-3-stopped", "compacted-3-killed"] {
         Folder::of_format(3, name).opens(&[], &["orders", "payments", "prices"]);
     }
 }
 
 #[test]
-fn folders_of_format_4_open() {
+fn data_directories_of_format_4_can_be_opened() {
     all_open(4, &["orders", "payments"]);
     for name in ["zookeeper-3-stopped", "zookeeper-3-killed"] {
         Folder::of_format(4, name).opens(&["--zookeeper"], &["orders", "payments"]);
@@ -208,14 +208,14 @@ fn folders_of_format_4_open() {
 
 /// Format 4 lists the gaps of compaction in a manifest.
 #[test]
-fn compacted_logs_of_format_4_open() {
+fn compacted_logs_of_format_4_can_be_opened() {
     for name in ["compacted-3-stopped", "compacted-3-killed"] {
         Folder::of_format(4, name).opens(&[], &["orders", "payments", "prices"]);
     }
 }
 
 #[test]
-fn a_format_4_replica_that_was_killed_during_a_refetch_completes_it() {
+fn a_format_4_replica_killed_while_refetching_its_log_finishes_after_a_restart() {
     let folder = Folder::of_format(4, "refetching-3");
     let [leader, follower] = [1, 3].map(|node| folder.path.join(format!("{node}/events-0")));
     let whole = segments(&leader);
@@ -238,7 +238,7 @@ fn segments(partition: &Path) -> Vec<u8> {
 }
 
 #[test]
-fn quarantined_segments_of_format_4_stay_as_they_are() {
+fn quarantined_segments_of_format_4_are_not_modified() {
     let folder = Folder::of_format(4, "quarantined-3");
     let before = folder.files_with("replaced.1.quarantined");
     folder.opens(&[], &["orders", "payments", "holes"]);
@@ -246,7 +246,7 @@ fn quarantined_segments_of_format_4_stay_as_they_are() {
 }
 
 #[test]
-fn stray_folders_of_format_4_stay_until_the_metadata_has_their_topic_again() {
+fn stray_logs_of_format_4_are_kept_and_restored_when_their_topic_reappears() {
     let folder = Folder::of_format(4, "stray");
     let before = folder.files_with("-stray/");
     folder.starts(&["orders", "payments"], 0);
@@ -260,7 +260,7 @@ fn stray_folders_of_format_4_stay_until_the_metadata_has_their_topic_again() {
 }
 
 #[test]
-fn a_copy_of_a_running_node_of_format_4_opens() {
+fn a_format_4_directory_copied_from_a_running_node_can_be_opened() {
     let folder = Folder::of_format(4, "copied");
     for round in 0..2 {
         folder.starts(&["orders", "payments", "events"], round);
@@ -268,7 +268,7 @@ fn a_copy_of_a_running_node_of_format_4_opens() {
 }
 
 #[test]
-fn migration_loses_no_metadata_if_the_first_voter_is_behind() {
+fn upgrading_from_format_1_loses_no_metadata_if_the_first_voter_is_behind() {
     for name in ["behind-a-stop", "behind-a-stop-opened-1", "behind-a-restart-opened-2"] {
         Folder::of_format(1, name).opens(&[], &["orders"]);
     }
@@ -278,7 +278,7 @@ fn migration_loses_no_metadata_if_the_first_voter_is_behind() {
 }
 
 #[test]
-fn migration_needs_the_metadata_log_of_only_one_voter() {
+fn upgrading_from_format_1_needs_the_metadata_log_of_only_one_voter() {
     for (name, kept) in [("dev-3-killed", 1), ("dev-3-stopped", 2), ("dev-3-snapshots-killed", 3)] {
         let folder = Folder::of_format(1, name);
         for node in (1..=3).filter(|node| *node != kept) {
@@ -290,7 +290,7 @@ fn migration_needs_the_metadata_log_of_only_one_voter() {
 
 /// Each step of the migration is a rename. The test recreates the state of the directory after each step.
 #[test]
-fn an_interrupted_migration_resumes() {
+fn an_interrupted_upgrade_from_format_1_resumes() {
     for moved in 0..=4 {
         let folder = Folder::of_format(1, "behind-a-topic");
         let rename = |from: PathBuf, to: PathBuf| {
@@ -318,7 +318,7 @@ fn an_interrupted_migration_resumes() {
 
 /// One topic was created while all three voters ran, and another while only the first node ran.
 #[test]
-fn diverged_metadata_logs_fail_startup_until_the_user_keeps_one() {
+fn diverged_metadata_logs_fail_startup_until_the_user_deletes_all_but_one() {
     for (kept, topic) in [(1, "alone"), (2, "late")] {
         let folder = Folder::of_format(1, "two-histories");
         let before = files(&folder.path);
@@ -353,7 +353,7 @@ fn is_refused(dir: &Path, named: &str) {
 }
 
 #[test]
-fn a_folder_of_apache_kafka_4_4_opens() {
+fn a_data_directory_of_apache_kafka_4_4_can_be_opened() {
     let folder = Folder::of("4.4.0-kraft-clean", "data");
     let node = Node::at(Target::Ours, folder.path.parent().expect("a parent"), &[]);
     node.set("controller.quorum.bootstrap.servers", None);
@@ -366,7 +366,7 @@ fn a_folder_of_apache_kafka_4_4_opens() {
 }
 
 #[test]
-fn a_folder_of_a_newer_release_fails_startup_and_is_not_modified() {
+fn a_data_directory_of_a_newer_release_fails_startup_and_is_not_modified() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = Node::at(Target::Ours, dir.path(), &[]);
     node.format();

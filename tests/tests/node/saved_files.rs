@@ -63,7 +63,7 @@ fn utf16_byte_order_marks_and_crlf_are_accepted_in_input_files() {
 }
 
 #[test]
-fn a_log_directory_whose_utf8_name_java_decoded_as_latin1_is_still_used() {
+fn an_existing_log_directory_with_a_latin1_garbled_name_is_still_used() {
     let node = Node::prepared(Target::Ours, &[]);
     let folder = |name: &str| node.data().with_file_name(name);
     let (meant, made) = (folder("données"), folder("donnÃ©es"));

@@ -250,7 +250,7 @@ fn a_node_locks_its_directory_and_shuts_down_cleanly_on_signals() {
 }
 
 #[test]
-fn a_signal_that_was_ignored_stays_ignored() {
+fn sighup_stays_ignored_if_the_parent_process_ignored_it() {
     let place = WorkDir::new();
     let mut shell = Command::new("sh");
     shell
@@ -297,7 +297,7 @@ fn dev_runs_a_node_that_is_only_a_controller() {
 }
 
 #[test]
-fn dev_keeps_the_directory_given_with_data() {
+fn dev_does_not_remove_the_directory_given_by_the_data_option() {
     let place = WorkDir::new();
     for _ in 0..2 {
         let mut node = place.start("dev --port 0 --data data");
@@ -313,7 +313,7 @@ fn dev_keeps_the_directory_given_with_data() {
 }
 
 #[test]
-fn dev_rejects_a_data_directory_of_the_other_mode() {
+fn dev_rejects_kraft_data_in_zookeeper_mode_and_vice_versa() {
     let place = WorkDir::new();
     let refused = |version: i32, options: &str| {
         let text = format!("version={version}\ncluster.id={CLUSTER}\nnode.id=1\nbroker.id=1\n");

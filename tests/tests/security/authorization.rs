@@ -260,7 +260,7 @@ fn claiming_to_be_a_follower_does_not_bypass_quotas() {
 }
 
 #[test]
-fn deleting_an_acl_applies_to_a_waiting_fetch() {
+fn a_waiting_fetch_fails_authorization_after_its_acl_is_deleted() {
     let (node, mut admin) = guarded_node(&[]);
     assert_eq!(admin.create_topic("t", 1).expect("an answer").code(), 0);
     create(&mut admin, vec![acl("Topic t literal Read", CLIENT, Permission::Allow)]);
@@ -316,7 +316,7 @@ fn an_unsupported_authorizer_class_fails_startup() {
 
 /// Apache Kafka's tool and minikafka's print the same output, and their changes take effect.
 #[test]
-fn kafka_acls_adds_lists_and_removes() {
+fn the_kafka_acls_tool_adds_lists_and_removes_acls() {
     let (node, _admin) = guarded_node(&[]);
     // The tools come from 127.0.0.1 too. They may manage ACLs, and nothing else.
     let mut admin = Wire::connect_from(&node.bootstrap(), ADMIN).expect("a connection");

@@ -115,7 +115,7 @@ fn keystore_files_are_opened_only_for_authorized_clients(mode: Mode) {
 }
 
 #[test]
-fn unauthorized_clients_create_no_fetch_session_and_compile_no_pattern() {
+fn authorization_is_checked_before_creating_a_fetch_session_or_compiling_a_regex() {
     let (_cluster, mut admin, mut stranger) = guarded(Mode::KRAFT, &Authority::new());
     let topic = |topic: &str| {
         FetchTopic::default().with_topic(name(topic)).with_partitions(vec![FetchPartition::default()])

@@ -251,7 +251,7 @@ fn complaints(client: &str, secured: &Secured, strangers: &Authority) -> Vec<Str
 }
 
 #[test]
-fn clients_authenticate_with_every_protocol_and_get_clear_errors() {
+fn clients_authenticate_with_every_protocol_and_failed_logins_report_clear_errors() {
     let secured = secured();
     let strangers = Authority::new();
     let complaints: Vec<String> = std::thread::scope(|scope| {
@@ -284,7 +284,7 @@ fn with_password(secured: &Secured, password: &str) -> Client {
 }
 
 #[tokio::test]
-async fn our_library_and_tools_log_in() {
+async fn the_rust_client_and_tools_authenticate_only_with_the_right_password() {
     let secured = tokio::task::spawn_blocking(secured).await.expect("a node");
     let client = with_password(&secured, PASSWORD);
     let producer = client.producer().expect("a producer");
@@ -487,7 +487,7 @@ fn deleting_a_dynamic_truststore_stops_trusting_its_ca() {
 
 /// Some deployments have no CA. Their truststore contains the certificate of each client.
 #[test]
-fn a_trusted_certificate_cannot_sign_others() {
+fn a_certificate_signed_by_a_trusted_client_certificate_is_rejected() {
     let mut identities = None;
     let secured = secured_with(|node, authority| {
         let known = authority.issue("Bob");

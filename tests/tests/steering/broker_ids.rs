@@ -9,8 +9,8 @@ use crate::leaders::{produce, wire, with_orders};
 use crate::snapshots::{download, refusal};
 
 minikafka_tests::steered_in_both_modes!(
-    broker_zero_fails_over_and_is_restored,
-    a_data_directory_keeps_its_broker_ids,
+    a_broker_with_id_0_supports_failover_and_snapshots,
+    broker_ids_are_kept_when_dev_restarts_on_the_same_data_directory,
 );
 
 fn of_nodes(kafka: &Steered, field: &str) -> Value {
@@ -29,7 +29,7 @@ fn stop(mut kafka: Steered) {
     assert!(kafka.child.wait().unwrap().success());
 }
 
-fn broker_zero_fails_over_and_is_restored(mode: &[&str]) {
+fn a_broker_with_id_0_supports_failover_and_snapshots(mode: &[&str]) {
     let mode = if mode.is_empty() { &["--controllers", "3"] } else { mode };
     let kafka = with_orders(mode, &["--first-broker-id", "0", "--racks", "a,b"]);
     assert_eq!(
@@ -63,7 +63,7 @@ fn write_data(words: &[&str]) {
     stop(kafka);
 }
 
-fn a_data_directory_keeps_its_broker_ids(mode: &[&str]) {
+fn broker_ids_are_kept_when_dev_restarts_on_the_same_data_directory(mode: &[&str]) {
     let dir = tempfile::tempdir().unwrap();
     let words = [mode, &["--data", dir.path().to_str().unwrap()]].concat();
     let with = |option, value| [&words[..], &[option, value]].concat();
@@ -76,7 +76,7 @@ fn a_data_directory_keeps_its_broker_ids(mode: &[&str]) {
 }
 
 #[test]
-fn broker_zero_becomes_the_only_controller() {
+fn broker_zero_becomes_the_sole_controller_when_three_voters_are_reduced_to_one() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().to_str().unwrap();
     write_data(&["--data", data, "--controllers", "3", "--first-broker-id", "0"]);

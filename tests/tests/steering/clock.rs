@@ -20,14 +20,14 @@ use protocol::messages::*;
 use serde_json::{Value, json};
 
 minikafka_tests::steered_in_both_modes!(
-    advances_accumulate_and_do_not_age_later_records,
-    an_advance_applies_to_nodes_that_were_down_or_frozen,
-    a_single_node_applies_missed_advances_when_it_restarts,
-    an_advance_counts_toward_the_compaction_lag,
-    a_topic_is_compacted_on_request,
-    an_advance_expires_offsets_unless_the_group_has_members,
-    an_advance_aborts_open_transactions_but_idle_producers_keep_working,
-    an_advance_expires_delegation_tokens,
+    clock_advances_add_up_for_retention_but_do_not_affect_records_written_afterwards,
+    a_clock_advance_also_applies_to_nodes_that_were_down_or_frozen,
+    a_single_node_applies_missed_clock_advances_when_it_restarts,
+    a_clock_advance_counts_toward_the_min_compaction_lag,
+    the_compact_route_compacts_a_topic_immediately_on_all_replicas,
+    a_clock_advance_expires_committed_offsets_unless_the_group_has_members,
+    a_clock_advance_aborts_open_transactions_but_idle_producers_keep_working,
+    a_clock_advance_expires_delegation_tokens,
 );
 
 const TOPIC: &str = "orders";
@@ -88,7 +88,7 @@ fn files(dir: &Path, suffix: &str) -> usize {
     names.filter(|name| name.to_string_lossy().ends_with(suffix)).count()
 }
 
-fn advances_accumulate_and_do_not_age_later_records(mode: &[&str]) {
+fn clock_advances_add_up_for_retention_but_do_not_affect_records_written_afterwards(mode: &[&str]) {
     let data = tempfile::tempdir().unwrap();
     let kafka = start("3", &[mode, &["--data", data.path().to_str().unwrap()]].concat(), &[]);
     create(&kafka, NewTopic::new(TOPIC, 2, 3));
@@ -117,7 +117,7 @@ fn advances_accumulate_and_do_not_age_later_records(mode: &[&str]) {
     );
 }
 
-fn an_advance_applies_to_nodes_that_were_down_or_frozen(mode: &[&str]) {
+fn a_clock_advance_also_applies_to_nodes_that_were_down_or_frozen(mode: &[&str]) {
     let kafka = start("3", mode, &[]);
     create(&kafka, NewTopic::new(TOPIC, 3, 3).config("segment.ms", "3600000"));
     let partition = (0..3).find(|partition| leader(&kafka, *partition) == 2).unwrap();
@@ -138,7 +138,7 @@ fn an_advance_applies_to_nodes_that_were_down_or_frozen(mode: &[&str]) {
     assert_eq!(log_start(&kafka, partition), 1);
 }
 
-fn a_single_node_applies_missed_advances_when_it_restarts(mode: &[&str]) {
+fn a_single_node_applies_missed_clock_advances_when_it_restarts(mode: &[&str]) {
     let kafka = start("1", mode, &[]);
     create(&kafka, NewTopic::new(TOPIC, 1, 1));
     produce(&mut wire(&kafka, 1), 0, "old", Some(""));
@@ -154,7 +154,7 @@ fn a_single_node_applies_missed_advances_when_it_restarts(mode: &[&str]) {
     assert_eq!(advance(&kafka, "1d")["segmentsDeleted"], 1);
 }
 
-fn an_advance_counts_toward_the_compaction_lag(mode: &[&str]) {
+fn a_clock_advance_counts_toward_the_min_compaction_lag(mode: &[&str]) {
     let kafka = start("3", mode, &[]);
     let topic =
         NewTopic::new(TOPIC, 1, 3).config("cleanup.policy", "compact").config("segment.ms", "3600000");
@@ -187,7 +187,7 @@ fn offsets(wire: &mut Wire, topic: &str) -> Vec<i64> {
     }
 }
 
-fn a_topic_is_compacted_on_request(mode: &[&str]) {
+fn the_compact_route_compacts_a_topic_immediately_on_all_replicas(mode: &[&str]) {
     let kafka = start("3", mode, &[]);
     create(&kafka, NewTopic::new(TOPIC, 2, 3).config("cleanup.policy", "compact"));
     let compact = || kafka.post("topics/orders/compact", json!({}))["recordsRemoved"].clone();
@@ -266,7 +266,7 @@ fn join(wire: &mut Wire, group: &str, session_ms: i32) -> HeartbeatRequest {
     HeartbeatRequest::default().with_group_id(group).with_member_id(member).with_generation_id(generation)
 }
 
-fn an_advance_expires_offsets_unless_the_group_has_members(mode: &[&str]) {
+fn a_clock_advance_expires_committed_offsets_unless_the_group_has_members(mode: &[&str]) {
     let kafka = start("3", mode, &["offsets.topic.num.partitions=3"]);
     create(&kafka, NewTopic::new(TOPIC, 2, 3));
     // Node 1 stays, because KRaft has its only controller there.
@@ -293,7 +293,7 @@ fn an_advance_expires_offsets_unless_the_group_has_members(mode: &[&str]) {
 }
 
 #[test]
-fn a_member_that_is_cut_off_times_out_unless_sessions_are_held() {
+fn a_clock_advance_expires_an_unreachable_member_unless_session_timeouts_are_paused() {
     let kafka = start("1", &[], &[]);
     create(&kafka, NewTopic::new(TOPIC, 1, 1));
     let mut wire = coordinator(&kafka, "billing", 0).1;
@@ -372,7 +372,7 @@ impl Transactional {
     }
 }
 
-fn an_advance_aborts_open_transactions_but_idle_producers_keep_working(mode: &[&str]) {
+fn a_clock_advance_aborts_open_transactions_but_idle_producers_keep_working(mode: &[&str]) {
     let kafka = start("3", mode, &[]);
     create(&kafka, NewTopic::new(TOPIC, 1, 3));
     let mut leader = wire(&kafka, leader(&kafka, 0));
@@ -416,7 +416,7 @@ fn logged_in(bootstrap: &str) -> Client {
     keys.iter().fold(builder, |builder, (key, value)| builder.set(key, value).unwrap()).build().unwrap()
 }
 
-fn an_advance_expires_delegation_tokens(mode: &[&str]) {
+fn a_clock_advance_expires_delegation_tokens(mode: &[&str]) {
     let kafka = start(
         "3",
         &[mode, &["--steer", "loopback"]].concat(),
@@ -448,7 +448,7 @@ fn an_advance_expires_delegation_tokens(mode: &[&str]) {
 }
 
 #[test]
-fn members_stay_while_sessions_are_held() {
+fn group_members_do_not_expire_while_session_timeouts_are_paused() {
     let short = [
         "group.min.session.timeout.ms=100",
         "group.consumer.min.session.timeout.ms=100",

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::groups::coordinator;
 use crate::topics::{assert_refused, client, column, transaction};
 
-minikafka_tests::steered_in_both_modes!(a_wait_returns_as_soon_as_its_condition_holds);
+minikafka_tests::steered_in_both_modes!(an_expect_request_returns_as_soon_as_its_condition_holds);
 
 /// A wait that has missed its news would still succeed with its last look, so it must end before that.
 pub(crate) fn wait_for(kafka: &Steered, that: Value) -> Value {
@@ -39,7 +39,7 @@ fn wait_across(kafka: &Steered, that: Value, change: impl FnOnce()) {
     });
 }
 
-fn a_wait_returns_as_soon_as_its_condition_holds(mode: &[&str]) {
+fn an_expect_request_returns_as_soon_as_its_condition_holds(mode: &[&str]) {
     let kafka = Steered::three(mode);
     wait_across(&kafka, json!([{"topic": "orders", "records": 0, "isr": [3, 2, 1]}]), || {
         kafka.put("topics/orders", json!({"partitions": 3, "replicas": 3}));
@@ -90,7 +90,7 @@ fn a_failed_expectation_reports_the_actual_values() {
 }
 
 #[test]
-fn request_counts_and_rule_hits_can_be_expected() {
+fn an_expect_request_can_wait_for_request_counts_and_rule_hits() {
     let kafka = Steered::start(&[]);
     for topic in ["orders", "others"] {
         kafka.put(&format!("topics/{topic}"), json!({"partitions": 1}));
@@ -145,7 +145,7 @@ fn request_counts_and_rule_hits_can_be_expected() {
 }
 
 #[test]
-fn stays_fails_as_soon_as_the_condition_stops_holding() {
+fn an_expectation_with_the_stays_option_fails_as_soon_as_its_condition_turns_false() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let (address, that) = (kafka.address(1), json!([{"topic": "orders", "records": 1}]));
@@ -165,7 +165,7 @@ fn stays_fails_as_soon_as_the_condition_stops_holding() {
 }
 
 #[test]
-fn an_exact_request_count_is_refused_if_the_request_log_is_incomplete() {
+fn expecting_an_exact_request_count_fails_if_the_request_log_is_incomplete() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let mut wire = Wire::connect(kafka.address(1)).unwrap();
@@ -190,7 +190,7 @@ fn an_exact_request_count_is_refused_if_the_request_log_is_incomplete() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partition_without_a_commit_has_lag() {
+async fn lag_includes_all_records_of_a_partition_without_a_committed_offset() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 2}));
     kafka.post("topics/orders/records", json!([{}, {}, {}, {}]));
@@ -208,7 +208,7 @@ async fn a_partition_without_a_commit_has_lag() {
 }
 
 #[test]
-fn the_lag_is_not_zero_for_records_that_were_not_read() {
+fn expecting_zero_lag_fails_if_unread_records_expired_or_the_offset_is_past_the_end() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 2, "configs": {"retention.ms": "3600000"}}));
     kafka.post("topics/orders/records", json!([{}, {}, {}, {}]));
@@ -236,7 +236,7 @@ fn the_lag_is_not_zero_for_records_that_were_not_read() {
 }
 
 #[test]
-fn a_wait_returns_when_a_member_session_expires() {
+fn an_expect_request_for_an_empty_group_returns_when_the_last_session_expires() {
     let kafka = Steered::start(&["--override", "group.min.session.timeout.ms=100"]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     kafka.post("topics/orders/records", json!([{}]));
@@ -282,7 +282,7 @@ async fn markers_and_aborted_records_do_not_count_as_lag() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deleted_and_compacted_records_are_not_counted() {
+async fn the_record_count_of_a_topic_excludes_deleted_and_compacted_records() {
     let kafka = Steered::start(&["--override", "log.cleaner.backoff.ms=50"]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     kafka.post("topics/orders/records", json!(["a", "b", "c"].map(|value| json!({"value": value}))));
@@ -304,7 +304,7 @@ async fn deleted_and_compacted_records_are_not_counted() {
 }
 
 #[test]
-fn all_conditions_must_hold_at_the_same_time() {
+fn all_conditions_of_an_expect_request_must_hold_at_the_same_time() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let mut wire = Wire::connect(kafka.address(1)).unwrap();

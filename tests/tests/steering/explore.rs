@@ -58,7 +58,7 @@ impl Project {
 }
 
 #[test]
-fn a_duplicate_is_found_and_replayed() {
+fn explore_finds_a_fault_that_duplicates_a_record_and_can_replay_it() {
     let (project, script) = (Project::new(), "order false && is_there_once");
     let found = project.explore(&LOST_RESPONSE, script, 1)["faults"][0].take();
     assert_eq!(found["fault"], "the response to the first Produce request for topic \"orders-*\" is lost");
@@ -71,7 +71,7 @@ fn a_duplicate_is_found_and_replayed() {
 }
 
 #[test]
-fn a_correct_producer_survives_all_faults() {
+fn an_idempotent_producer_survives_all_explored_faults() {
     let report = Project::new().explore(&["--cluster", "", "--strict"], "order true && is_there_once", 0);
     let faults = report["faults"].as_array().unwrap();
     assert!(faults.iter().all(|fault| fault["verdict"] == "survived"), "{report:#}");
@@ -80,18 +80,18 @@ fn a_correct_producer_survives_all_faults() {
 }
 
 #[test]
-fn a_duplicate_that_the_test_misses_is_a_warning() {
+fn explore_warns_about_a_duplicate_record_that_the_users_test_does_not_detect() {
     assert_eq!(Project::new().explore(&LOST_RESPONSE, "order false", 0)["faults"][0]["verdict"], "warning");
 }
 
 #[test]
-fn a_topic_is_compared_even_if_the_test_deletes_it() {
+fn explore_detects_a_duplicate_record_even_if_the_users_test_deletes_the_topic() {
     let report = Project::new().explore(&LOST_RESPONSE, "order false; tool kafka-topics --delete", 0);
     assert_eq!(report["faults"][0]["verdict"], "warning");
 }
 
 #[test]
-fn a_producer_gets_only_the_faults_that_its_acks_allow() {
+fn explore_injects_only_faults_that_apply_to_the_producers_acks_setting() {
     let options = ["--cluster", "--brokers 1", "--faults", "lost-response,not-enough-replicas"];
     let faults = Project::new().explore(&options, "order false 1", 0)["faults"].take();
     assert_eq!(json!([faults[0]["kind"], faults[0]["acks"], faults[1]]), json!(["lost-response", 1, null]));
@@ -117,7 +117,7 @@ fn an_incomplete_exploration_exits_with_an_error() {
 }
 
 #[test]
-fn a_failure_is_reported_even_if_its_fault_does_not_fire_again() {
+fn a_test_failure_that_cannot_be_reproduced_is_reported_as_not_repeatable() {
     let script = "[ $(run_number) -gt 3 ] || { order false; is_there_once || { echo 'panic: twice'; seq 99; false; }; }";
     let fault = Project::new().explore(&LOST_RESPONSE, script, 0)["faults"][0].take();
     assert_eq!(fault["verdict"], "notRepeatable");
@@ -126,7 +126,7 @@ fn a_failure_is_reported_even_if_its_fault_does_not_fire_again() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_command_can_wait_for_its_daemon_to_exit() {
+fn a_test_command_does_not_hang_when_it_waits_for_its_killed_daemon_to_exit() {
     let script =
         "(sleep 600 & echo $! >pids); kill $(cat pids); while kill -0 $(cat pids); do sleep 0.01; done";
     let report = Project::new().explore(&["--timeout", "30s"], script, 2);
@@ -150,7 +150,7 @@ fn exploration_fails_if_the_baseline_run_is_unusable() {
 }
 
 #[test]
-fn a_signal_ends_the_run_and_reports_what_was_not_tried() {
+fn sigterm_stops_the_exploration_and_untried_faults_are_reported() {
     let project = Project::new();
     let child = project
         .start(&LOST_RESPONSE, "order false; is_there_once || { sleep 600 & echo $$ $! >pids; wait; }");
@@ -168,7 +168,7 @@ fn a_signal_ends_the_run_and_reports_what_was_not_tried() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn daemons_of_the_command_are_killed_after_the_run() {
+fn daemons_started_by_the_test_command_are_killed_after_the_run() {
     let script = "setsid sh -c 'echo $$ >pids; exec sleep 600' & until [ -s pids ]; do sleep 0.01; done";
     Project::new().explore(&[], script, 2);
 }

@@ -24,8 +24,8 @@ use crate::topics::{assert_refused, client, column, transaction};
 
 minikafka_tests::steered_in_both_modes!(
     an_expired_member_rejoins_and_rereads_uncommitted_records,
-    a_group_can_have_its_offsets_set_be_rebalanced_and_be_deleted,
-    a_fenced_producer_cannot_commit
+    the_control_api_can_set_offsets_trigger_a_rebalance_and_delete_a_group,
+    a_producer_fenced_through_the_control_api_cannot_commit
 );
 
 /// A connection to the only broker, which coordinates groups.
@@ -87,7 +87,7 @@ fn event_kinds(kafka: &Steered, group: &str) -> Vec<Value> {
     column(&kafka.get(&format!("events?group={group}"))["events"], "kind")
 }
 
-fn a_group_can_have_its_offsets_set_be_rebalanced_and_be_deleted(mode: &[&str]) {
+fn the_control_api_can_set_offsets_trigger_a_rebalance_and_delete_a_group(mode: &[&str]) {
     let kafka = Steered::three(mode);
     kafka.put("topics/orders", json!({"partitions": 1}));
     kafka.post("topics/orders/records", json!([{}, {}, {}]));
@@ -138,7 +138,7 @@ fn a_group_can_have_its_offsets_set_be_rebalanced_and_be_deleted(mode: &[&str]) 
     assert_eq!(kinds, ["joined", "rebalance", "rebalance", "left", "joined", "rebalance", "left", "deleted"]);
 }
 
-fn a_fenced_producer_cannot_commit(mode: &[&str]) {
+fn a_producer_fenced_through_the_control_api_cannot_commit(mode: &[&str]) {
     let kafka = Steered::three(mode);
     kafka.put("topics/orders", json!({"partitions": 1, "replicas": 3}));
     let fence = json!({"transactionalId": "tx-1"});
@@ -260,7 +260,7 @@ async fn acknowledgements_reduce_the_lag_of_a_share_group() {
 
 /// aiokafka forgets its member id when it is removed, and then commits its old positions without one.
 #[test]
-fn a_removed_member_cannot_overwrite_new_offsets() {
+fn a_removed_member_cannot_overwrite_offsets_set_through_the_control_api() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let mut wire = coordinator(&kafka);

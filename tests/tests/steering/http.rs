@@ -42,7 +42,7 @@ fn wait_for_status(kafka: &Steered, (method, path, body): (&str, &str, Value), w
 }
 
 #[test]
-fn idle_and_incomplete_requests_are_evicted_but_waits_are_not() {
+fn the_connection_limit_evicts_idle_connections_but_not_pending_expect_requests() {
     let kafka = Steered::start(&[]);
     let wait = json!({"that": [{"topic": "orders", "end": 0}], "within": "1m"}).to_string();
     let wait = request("POST", "/v1/expect", &wait);
@@ -59,7 +59,7 @@ fn idle_and_incomplete_requests_are_evicted_but_waits_are_not() {
 }
 
 #[test]
-fn the_limit_on_waits_leaves_room_for_other_requests() {
+fn other_requests_are_served_when_pending_expect_requests_reach_their_limit() {
     let kafka = Steered::start(&[]);
     let wait = json!({"that": [{"node": 1, "state": "frozen"}], "within": "1m"}).to_string();
     let mut waiting: Vec<_> = (0..200).map(|_| send(&kafka, &request("POST", "/v1/expect", &wait))).collect();
@@ -82,7 +82,7 @@ fn an_oversized_body_is_rejected_early_with_a_reason() {
 }
 
 #[test]
-fn events_of_a_protected_cluster_are_shown_only_with_the_control_api_enabled() {
+fn a_cluster_with_an_authorizer_shows_events_only_if_the_control_api_is_enabled() {
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let protected = ["--override", authorizer, "--override", "allow.everyone.if.no.acl.found=true"];
     for (steer, has_events) in [("off", false), ("loopback", true)] {
@@ -95,7 +95,7 @@ fn events_of_a_protected_cluster_are_shown_only_with_the_control_api_enabled() {
 }
 
 #[test]
-fn a_remote_host_needs_steer_all_to_read_protected_records_or_inject_faults() {
+fn remote_hosts_need_the_steer_all_option_to_read_protected_records_or_inject_faults() {
     Need::Root.require();
     let network = Network::new(1).unwrap();
     let host = Network::address(network::CLIENTS);
@@ -132,7 +132,7 @@ fn a_remote_host_needs_steer_all_to_read_protected_records_or_inject_faults() {
 }
 
 #[test]
-fn waits_of_disconnected_clients_are_released() {
+fn pending_expect_requests_are_cancelled_when_their_clients_disconnect() {
     let kafka = Steered::start(&[]);
     let wait = json!({"that": [{"node": 1, "state": "frozen"}], "within": "10m"}).to_string();
     let waiting: Vec<_> = (0..200).map(|_| send(&kafka, &request("POST", "/v1/expect", &wait))).collect();
@@ -143,7 +143,7 @@ fn waits_of_disconnected_clients_are_released() {
 }
 
 #[test]
-fn hosts_methods_and_half_closed_connections_follow_the_rfcs() {
+fn host_headers_methods_and_half_closed_connections_are_handled_as_http_specifies() {
     let kafka = Steered::start(&[]);
     for (head, wanted) in [
         ("GET /cluster.json HTTP/1.1\r\nHost: Kafka.LOCALHOST", " 200 OK"),
@@ -189,7 +189,7 @@ fn unknown_parameters_and_fields_are_rejected() {
 }
 
 #[test]
-fn unusual_requests_with_a_clear_meaning_are_served() {
+fn unusual_but_unambiguous_http_requests_are_accepted() {
     let kafka = Steered::start(&[]);
     let status_of = |method: &str, path: &str, body| status(&mut send(&kafka, &request(method, path, body)));
     for (method, path, body) in [
@@ -233,7 +233,7 @@ fn an_unread_response_is_dropped_when_its_memory_is_needed() {
 }
 
 #[test]
-fn an_unsent_body_times_out_when_its_memory_is_needed() {
+fn a_request_whose_body_never_arrives_times_out_when_its_memory_is_needed() {
     let kafka = Steered::start(&[]);
     let head =
         request("POST", "/v1/rules", "").replace("Length: 0", "Length: 4194304\r\nExpect: 100-continue");
@@ -250,7 +250,7 @@ fn an_unsent_body_times_out_when_its_memory_is_needed() {
 }
 
 #[test]
-fn silent_connections_do_not_lock_out_another_address() {
+fn idle_connections_from_one_ip_address_do_not_lock_out_other_addresses() {
     let options =
         ["--security-protocol=SASL_PLAINTEXT", "--steer=loopback", "--override=max.connections.per.ip=20"];
     let kafka = Steered::with_open_files(512, &options);
@@ -261,7 +261,7 @@ fn silent_connections_do_not_lock_out_another_address() {
 }
 
 #[test]
-fn brokers_share_one_connection_limit_derived_from_open_files() {
+fn brokers_share_one_connection_limit_derived_from_the_open_file_limit() {
     let kafka = Steered::with_open_files(512, &["--brokers=2"]);
     let connect = |node| {
         let mut wire = Wire::connect(kafka.address(node)).unwrap();

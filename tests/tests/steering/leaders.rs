@@ -13,11 +13,11 @@ use protocol::{ErrorCode, StrBytes};
 use serde_json::{Value, json};
 
 minikafka_tests::steered_in_both_modes!(
-    a_new_leader_serves_at_once,
+    a_new_leader_accepts_writes_as_soon_as_the_leader_change_returns,
     produce_fails_below_min_isr_until_the_isr_is_restored,
-    a_replica_kept_out_of_the_isr_gets_no_records,
-    a_new_coordinator_has_the_offsets_at_once,
-    an_unclean_leader_loses_the_records_that_it_lacks,
+    a_replica_removed_from_the_isr_through_the_control_api_stops_replicating,
+    a_new_group_coordinator_serves_committed_offsets_as_soon_as_the_move_returns,
+    an_unclean_election_loses_the_records_that_the_new_leader_lacks,
     uncleanly_elected_leaders_accept_writes_as_soon_as_a_kill_or_stop_returns,
 );
 
@@ -58,7 +58,7 @@ fn assert_refused(kafka: &Steered, path: &str, body: Value, status: u16, detail:
     assert!(got == status && problem["detail"].as_str().unwrap().contains(detail), "{body}: {problem}");
 }
 
-fn a_new_leader_serves_at_once(mode: &[&str]) {
+fn a_new_leader_accepts_writes_as_soon_as_the_leader_change_returns(mode: &[&str]) {
     let moves: i64 = std::env::var("MINIKAFKA_MOVES").map_or(50, |moves| moves.parse().unwrap());
     let kafka = with_orders(mode, &[]);
     let mut wires = [1, 2, 3].map(|node| wire(&kafka, node));
@@ -92,7 +92,7 @@ fn produce_fails_below_min_isr_until_the_isr_is_restored(mode: &[&str]) {
     assert_eq!(produce(&mut wire(&kafka, 2)), (ErrorCode::NONE, 1));
 }
 
-fn a_replica_kept_out_of_the_isr_gets_no_records(mode: &[&str]) {
+fn a_replica_removed_from_the_isr_through_the_control_api_stops_replicating(mode: &[&str]) {
     // No commit may wait until the replica counts as lagging.
     let kafka = with_orders(mode, &["--override", "replica.lag.time.max.ms=600000"]);
     let mut first = wire(&kafka, 1);
@@ -112,7 +112,7 @@ fn a_replica_kept_out_of_the_isr_gets_no_records(mode: &[&str]) {
     assert_eq!(produce(&mut third), (ErrorCode::NONE, 20));
 }
 
-fn an_unclean_leader_loses_the_records_that_it_lacks(mode: &[&str]) {
+fn an_unclean_election_loses_the_records_that_the_new_leader_lacks(mode: &[&str]) {
     let kafka = with_orders(mode, &["--override", "replica.lag.time.max.ms=600000"]);
     let write = |value: &str| kafka.post("topics/orders/records", json!([{"value": value}]));
     kafka.put(ORDERS, json!({"leader": 2}));
@@ -147,7 +147,7 @@ fn uncleanly_elected_leaders_accept_writes_as_soon_as_a_kill_or_stop_returns(mod
 }
 
 #[test]
-fn a_kill_returns_a_warning_if_the_node_is_down_or_no_controller_remains() {
+fn killing_a_node_returns_a_warning_if_it_is_already_down_or_the_last_controller() {
     let kafka = with_orders(&[], &[]);
     kafka.put("nodes/3", json!({"state": "stopped"}));
     for (node, warning) in [("nodes/3", "already ended"), ("nodes/1", "without a controller")] {
@@ -156,7 +156,7 @@ fn a_kill_returns_a_warning_if_the_node_is_down_or_no_controller_remains() {
     }
 }
 
-fn a_new_coordinator_has_the_offsets_at_once(mode: &[&str]) {
+fn a_new_group_coordinator_serves_committed_offsets_as_soon_as_the_move_returns(mode: &[&str]) {
     let kafka = with_orders(mode, &["--override", "offsets.topic.num.partitions=2"]);
     let id = |group| GroupId(StrBytes::from_static_str(group));
     let commit = |node, group, offset| {

@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 
 minikafka_tests::steered_in_both_modes!(
     dropping_client_traffic_stalls_clients_but_not_replication,
-    refused_clients_lose_their_connections,
-    a_node_that_is_cut_off_loses_its_partitions,
-    requests_and_responses_are_cut_separately,
+    refusing_client_traffic_closes_both_existing_and_new_connections,
+    a_node_isolated_from_the_other_nodes_loses_partition_leadership,
+    dropping_traffic_in_either_direction_between_two_nodes_stalls_replication,
 );
 
 /// How long a test listens to make sure of a silence.
@@ -98,7 +98,7 @@ fn dropping_client_traffic_stalls_clients_but_not_replication(mode: &[&str]) {
     wait_for("node 3 is back in the ISR", || leader_and_isr(&kafka, 1) == (2, 3));
 }
 
-fn refused_clients_lose_their_connections(mode: &[&str]) {
+fn refusing_client_traffic_closes_both_existing_and_new_connections(mode: &[&str]) {
     let kafka = Steered::start(mode);
     let mut before = wire(&kafka, 1);
     before.all_topics().unwrap();
@@ -109,7 +109,7 @@ fn refused_clients_lose_their_connections(mode: &[&str]) {
     wire(&kafka, 1).all_topics().unwrap();
 }
 
-fn a_node_that_is_cut_off_loses_its_partitions(mode: &[&str]) {
+fn a_node_isolated_from_the_other_nodes_loses_partition_leadership(mode: &[&str]) {
     let kafka = Steered::three(&[mode, &["--override", "zookeeper.session.timeout.ms=1000"]].concat());
     let (witness, [first, second]) = (controller(&kafka), others(&kafka));
     create_orders(&kafka, &[first, second]);
@@ -125,7 +125,7 @@ fn a_node_that_is_cut_off_loses_its_partitions(mode: &[&str]) {
 }
 
 /// A follower receives a record in a fetch response, and acknowledges it with its next fetch request.
-fn requests_and_responses_are_cut_separately(mode: &[&str]) {
+fn dropping_traffic_in_either_direction_between_two_nodes_stalls_replication(mode: &[&str]) {
     let kafka = Steered::three(&[mode, &PATIENT].concat());
     let [leader, follower] = others(&kafka);
     create_orders(&kafka, &[leader, follower]);

@@ -69,7 +69,7 @@ fn only_a_persistent_data_directory_is_synced(mode: &[&str]) {
 
 /// If a follower's first fetch waited for records, it could not start to fetch another partition in the meantime.
 #[test]
-fn a_second_topic_does_not_wait_for_the_followers_of_the_first() {
+fn replication_of_a_new_topic_does_not_wait_for_the_long_poll_of_an_idle_topic() {
     let timers = ["replica.fetch.wait.max.ms", "replica.lag.time.max.ms", "replica.socket.timeout.ms"];
     let timers = timers.map(|key| format!("--override={key}=60000"));
     let timers = timers.each_ref().map(String::as_str);

@@ -20,9 +20,9 @@ use serde_json::{Value, json};
 
 minikafka_tests::steered_in_both_modes!(
     every_fault_can_be_injected_into_every_api,
-    error_rules_count_their_hits_and_the_first_match_wins,
-    a_rule_on_the_response_fires_after_replication,
-    a_lost_response_gives_one_copy_with_idempotence_and_two_without,
+    the_first_matching_error_rule_applies_and_each_rule_counts_its_hits,
+    a_rule_on_a_produce_response_fires_only_after_the_record_is_replicated,
+    a_lost_produce_response_duplicates_the_record_only_without_idempotence,
 );
 
 /// Long enough for a response that must not come.
@@ -97,7 +97,7 @@ fn every_fault_can_be_injected_into_every_api(mode: &[&str]) {
     every_api::answers_each_fault(mode);
 }
 
-fn error_rules_count_their_hits_and_the_first_match_wins(mode: &[&str]) {
+fn the_first_matching_error_rule_applies_and_each_rule_counts_its_hits(mode: &[&str]) {
     let kafka = with_orders(mode, 1);
     create(&kafka, "bills", 1);
     let when = json!({"api": "Produce", "topic": "orders", "client": "wi*", "node": 1});
@@ -127,7 +127,7 @@ fn error_rules_count_their_hits_and_the_first_match_wins(mode: &[&str]) {
     assert_eq!(results, [(ErrorCode::NONE, 3), (ErrorCode::KAFKA_STORAGE_ERROR, -1)]);
 }
 
-fn a_rule_on_the_response_fires_after_replication(mode: &[&str]) {
+fn a_rule_on_a_produce_response_fires_only_after_the_record_is_replicated(mode: &[&str]) {
     let kafka = with_orders(mode, 3);
     let mut wire = wire(&kafka, 1);
     produce(&mut wire, "orders");
@@ -146,7 +146,7 @@ fn a_rule_on_the_response_fires_after_replication(mode: &[&str]) {
 }
 
 /// `MINIKAFKA_LOST_RESPONSES` sets the number of rounds.
-fn a_lost_response_gives_one_copy_with_idempotence_and_two_without(mode: &[&str]) {
+fn a_lost_produce_response_duplicates_the_record_only_without_idempotence(mode: &[&str]) {
     let rounds = std::env::var("MINIKAFKA_LOST_RESPONSES").map_or(20, |rounds| rounds.parse().unwrap());
     let kafka = Steered::three(mode);
     let runtime = tokio::runtime::Runtime::new().unwrap();
@@ -171,7 +171,7 @@ fn a_lost_response_gives_one_copy_with_idempotence_and_two_without(mode: &[&str]
 }
 
 #[test]
-fn a_hold_preserves_request_order_and_counts_as_one_hit() {
+fn a_rule_that_holds_a_request_preserves_request_order_and_counts_one_hit() {
     let kafka = with_orders(&[], 1);
     let mut wire = wire(&kafka, 1);
     for (at, before, meanwhile) in [("arrival", 0, 0), ("answer", 3, 4)] {
@@ -211,7 +211,7 @@ fn a_delayed_request_is_dropped_on_disconnect_unless_it_has_acks_0() {
 }
 
 #[test]
-fn a_waiting_fetch_does_not_bypass_a_new_rule() {
+fn a_fetch_that_was_already_waiting_does_not_bypass_a_new_fault_rule() {
     let kafka = with_orders(&[], 1);
     let partition = FetchPartition::default().with_partition_max_bytes(1000);
     let topic = FetchTopic::default().with_topic(name("orders")).with_partitions(vec![partition]);
@@ -232,7 +232,7 @@ fn a_waiting_fetch_does_not_bypass_a_new_rule() {
 }
 
 #[test]
-fn a_throttle_rule_reports_the_time_and_delays_the_next_request() {
+fn a_throttle_rule_sets_throttle_time_ms_and_delays_the_next_request() {
     let kafka = Steered::start(&[]);
     let mut wire = wire(&kafka, 1);
     let rule = add(&kafka, json!({"when": {"api": "Metadata"}, "then": {"throttle": "1h"}, "times": 1}));

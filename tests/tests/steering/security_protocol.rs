@@ -33,14 +33,14 @@ fn the_printed_client_settings_work_for_each_protocol(mode: &[&str]) {
 }
 
 #[test]
-fn only_admin_is_a_super_user() {
+fn of_the_generated_users_only_admin_is_a_super_user() {
     let kafka = Steered::three(&["--security-protocol=SASL_PLAINTEXT", AUTHORIZER]);
     assert!(!creates_topic(&kafka.ready["client"]) && creates_topic(&kafka.ready["admin"]));
     assert!(!kafka.output.text(0).contains(kafka.ready["admin"]["password"].as_str().unwrap()));
 }
 
 #[test]
-fn a_cluster_that_nobody_could_use_is_refused() {
+fn dev_rejects_security_options_that_conflict_or_lock_out_all_clients() {
     let (tls, ready) = ("--security-protocol=SSL", "--ready-json");
     let cases: [(&[&str], &str); 5] = [
         (&[tls], "Add --ready-json or --steer loopback"),

@@ -8,15 +8,15 @@ use serde_json::{Value, json};
 use crate::leaders::{wire, with_orders};
 
 minikafka_tests::steered_in_both_modes!(
-    auto_creation_can_return_kafkas_errors,
-    a_frozen_leader_is_replaced_unless_the_cluster_waits_for_it,
+    auto_creation_returns_kafkas_retriable_errors_if_waiting_for_topics_is_disabled,
+    a_frozen_leader_is_replaced_unless_wait_for_slow_nodes_is_set,
 );
 
 fn settings(slow_nodes: bool, topics: bool) -> Value {
     json!({"waitForSlowNodes": slow_nodes, "waitForAutoCreatedTopics": topics})
 }
 
-fn auto_creation_can_return_kafkas_errors(mode: &[&str]) {
+fn auto_creation_returns_kafkas_retriable_errors_if_waiting_for_topics_is_disabled(mode: &[&str]) {
     let kafka = Steered::three(&[mode, &["--wait-for-auto-created-topics", "false"]].concat());
     let error =
         if mode.is_empty() { ErrorCode::UNKNOWN_TOPIC_OR_PARTITION } else { ErrorCode::LEADER_NOT_AVAILABLE };
@@ -33,7 +33,7 @@ fn auto_creation_can_return_kafkas_errors(mode: &[&str]) {
     assert_eq!(client.metadata("ready").unwrap(), [ErrorCode::NONE; 2]);
 }
 
-fn a_frozen_leader_is_replaced_unless_the_cluster_waits_for_it(mode: &[&str]) {
+fn a_frozen_leader_is_replaced_unless_wait_for_slow_nodes_is_set(mode: &[&str]) {
     let kafka = with_orders(mode, &["--override", "broker.session.timeout.ms=3000"]);
     let controller = kafka.get("cluster")["controller"].as_i64().unwrap();
     let slow = controller % 3 + 1;
@@ -49,7 +49,7 @@ fn a_frozen_leader_is_replaced_unless_the_cluster_waits_for_it(mode: &[&str]) {
 }
 
 #[test]
-fn a_reset_restores_the_settings_of_its_snapshot() {
+fn a_cluster_reset_restores_the_settings_saved_in_the_snapshot() {
     let kafka = Steered::three(&["--wait-for-auto-created-topics", "false"]);
     kafka.put("settings", settings(false, true));
     kafka.post("snapshots", json!({"name": "changed"}));

@@ -14,7 +14,7 @@ minikafka_tests::steered_in_both_modes!(
     librdkafka_handles_every_documented_scenario,
     franz_go_handles_every_documented_scenario,
     java_handles_every_documented_scenario,
-    a_fenced_producer_cannot_commit
+    a_transactional_kcat_producer_fails_after_the_control_api_fences_it
 );
 
 fn librdkafka_handles_every_documented_scenario(mode: &[&str]) {
@@ -263,7 +263,7 @@ fn expect(kafka: &Steered, that: Value) {
     kafka.post("expect", json!({"that": [that], "within": "50s"}));
 }
 
-fn a_fenced_producer_cannot_commit(mode: &[&str]) {
+fn a_transactional_kcat_producer_fails_after_the_control_api_fences_it(mode: &[&str]) {
     let (mut command, kafka) = (kcat(), Steered::three(mode));
     kafka.put("topics/orders", json!({"partitions": 1}));
     command.args(["-P", "-b", kafka.bootstrap(), "-t", "orders", "-X", "transactional.id=tx-1"]);

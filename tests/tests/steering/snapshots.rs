@@ -26,12 +26,12 @@ use protocol::{ErrorCode, StrBytes};
 use serde_json::{Value, json};
 
 minikafka_tests::steered_in_both_modes!(
-    a_reset_restores_the_data_but_raises_epochs_and_producer_ids,
-    a_reset_without_a_name_empties_the_cluster,
-    a_member_is_unknown_after_a_reset_and_its_commit_is_rejected,
-    a_consumer_without_a_member_id_cannot_commit_removed_records,
-    a_transactional_producer_keeps_working_after_a_reset,
-    a_cluster_starts_from_an_archive,
+    a_cluster_reset_restores_the_data_but_leader_epochs_and_producer_ids_keep_rising,
+    a_reset_without_a_snapshot_name_empties_the_cluster,
+    a_cluster_reset_removes_group_members_and_rejects_their_offset_commits,
+    an_offset_commit_with_a_leader_epoch_from_before_a_reset_is_capped_at_the_snapshot,
+    a_transactional_producer_keeps_working_after_a_cluster_reset,
+    a_new_cluster_can_start_from_a_downloaded_snapshot_archive,
 );
 
 fn wire(kafka: &Steered, node: i32) -> Wire {
@@ -76,7 +76,7 @@ fn end_of_epoch(wire: &mut Wire, partition: i32, epoch: i32) -> i64 {
     answer.topics[0].partitions[0].end_offset
 }
 
-fn a_reset_restores_the_data_but_raises_epochs_and_producer_ids(mode: &[&str]) {
+fn a_cluster_reset_restores_the_data_but_leader_epochs_and_producer_ids_keep_rising(mode: &[&str]) {
     let kafka = Steered::three(&[mode, &["--override", "num.partitions=3"]].concat());
     let (mut first, mut frozen) = (wire(&kafka, 1), wire(&kafka, 2));
     first.create_by_metadata("orders");
@@ -125,7 +125,7 @@ fn a_reset_restores_the_data_but_raises_epochs_and_producer_ids(mode: &[&str]) {
     assert_eq!(end(&mut first, own), 1);
 }
 
-fn a_reset_without_a_name_empties_the_cluster(mode: &[&str]) {
+fn a_reset_without_a_snapshot_name_empties_the_cluster(mode: &[&str]) {
     let kafka = Steered::start(mode);
     let mut wire = wire(&kafka, 1);
     let cluster_id = |wire: &mut Wire| wire.call(9, &MetadataRequest::default()).unwrap().cluster_id.unwrap();
@@ -154,7 +154,7 @@ fn a_reset_without_a_name_empties_the_cluster(mode: &[&str]) {
 }
 
 #[test]
-fn an_abandoned_write_to_a_frozen_node_is_discarded_by_a_reset() {
+fn a_cluster_reset_discards_a_disconnected_clients_write_to_a_frozen_node() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     kafka.post("snapshots", json!({"name": "empty"}));
@@ -208,7 +208,7 @@ fn commit(wire: &mut Wire, (member, generation): &(StrBytes, i32), offset: i64) 
     ErrorCode(wire.call(8, &request).unwrap().topics[0].partitions[0].error_code)
 }
 
-fn a_consumer_without_a_member_id_cannot_commit_removed_records(mode: &[&str]) {
+fn an_offset_commit_with_a_leader_epoch_from_before_a_reset_is_capped_at_the_snapshot(mode: &[&str]) {
     let kafka = Steered::start(mode);
     let mut wire = crate::groups::coordinator(&kafka);
     kafka.put("topics/orders", json!({"partitions": 1}));
@@ -231,7 +231,7 @@ fn a_consumer_without_a_member_id_cannot_commit_removed_records(mode: &[&str]) {
 }
 
 #[test]
-fn a_stale_commit_without_a_leader_epoch_is_lowered_until_the_client_fetches_again() {
+fn after_a_reset_offset_commits_without_an_epoch_are_capped_until_the_client_fetches() {
     let kafka = Steered::start(&[]);
     let mut wire = crate::groups::coordinator(&kafka);
     kafka.put("topics/orders", json!({"partitions": 1}));
@@ -269,7 +269,7 @@ fn warm_group(words: &[&str]) -> (Steered, Wire, (StrBytes, i32)) {
     (kafka, wire, member)
 }
 
-fn a_member_is_unknown_after_a_reset_and_its_commit_is_rejected(mode: &[&str]) {
+fn a_cluster_reset_removes_group_members_and_rejects_their_offset_commits(mode: &[&str]) {
     let (kafka, mut wire, member) = warm_group(mode);
     assert_eq!(commit(&mut wire, &member, 2), ErrorCode::NONE, "a snapshot leaves the live group alone");
     let nobody = (StrBytes::default(), -1);
@@ -290,7 +290,7 @@ fn a_member_is_unknown_after_a_reset_and_its_commit_is_rejected(mode: &[&str]) {
 }
 
 #[test]
-fn a_held_write_finishes_before_the_reset() {
+fn a_cluster_reset_first_completes_a_write_held_by_a_rule_and_then_discards_it() {
     let kafka = Steered::start(&[]);
     let mut wire = wire(&kafka, 1);
     wire.create_by_metadata("orders");
@@ -303,7 +303,7 @@ fn a_held_write_finishes_before_the_reset() {
     assert_eq!((response.responses[0].partition_responses[0].error_code, end(&mut wire, 0)), (0, 0));
 }
 
-fn a_transactional_producer_keeps_working_after_a_reset(mode: &[&str]) {
+fn a_transactional_producer_keeps_working_after_a_cluster_reset(mode: &[&str]) {
     let kafka = Steered::three(&[mode, &["--override", "transaction.state.log.num.partitions=2"]].concat());
     wire(&kafka, 1).create_by_metadata("orders");
     kafka.post("snapshots", json!({"name": "cold"}));
@@ -355,7 +355,7 @@ pub(crate) fn refusal(words: &[&str]) -> String {
     String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
 }
 
-fn a_cluster_starts_from_an_archive(mode: &[&str]) {
+fn a_new_cluster_can_start_from_a_downloaded_snapshot_archive(mode: &[&str]) {
     let dir = tempfile::tempdir().unwrap();
     let (data, file) = (dir.path().join("data"), dir.path().join("warm.tar"));
     let (data, file) = (data.to_str().unwrap(), file.to_str().unwrap());
@@ -389,7 +389,7 @@ fn a_cluster_starts_from_an_archive(mode: &[&str]) {
 }
 
 #[test]
-fn a_reset_works_while_a_majority_of_controllers_is_frozen() {
+fn a_cluster_reset_works_while_a_majority_of_controllers_is_frozen() {
     let kafka = Steered::three(&["--controllers", "3"]);
     let mut first = wire(&kafka, 1);
     first.create_by_metadata("orders");

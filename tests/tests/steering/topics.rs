@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 minikafka_tests::steered_in_both_modes!(
-    a_topic_is_created_changed_and_deleted,
+    the_control_api_creates_alters_and_deletes_a_topic,
     a_client_reads_the_records_that_the_control_api_wrote,
-    reads_return_partial_results_while_nodes_are_down,
+    the_control_api_returns_partial_results_while_nodes_are_down,
     the_control_api_bypasses_acls,
 );
 
@@ -73,7 +73,7 @@ fn walk(kafka: &Steered, query: &str, is_forward: bool) -> Vec<Value> {
     }
 }
 
-fn a_topic_is_created_changed_and_deleted(mode: &[&str]) {
+fn the_control_api_creates_alters_and_deletes_a_topic(mode: &[&str]) {
     let kafka = Steered::three(mode);
     let wish = json!({"partitions": 2, "replicas": 2, "configs": {"retention.ms": "86400000"}});
     let created = kafka.put("topics/orders", wish.clone());
@@ -173,7 +173,7 @@ fn a_client_reads_the_records_that_the_control_api_wrote(mode: &[&str]) {
     assert_eq!(values(&kafka, "").len(), 2, "a refused request writes nothing");
 }
 
-fn reads_return_partial_results_while_nodes_are_down(mode: &[&str]) {
+fn the_control_api_returns_partial_results_while_nodes_are_down(mode: &[&str]) {
     let kafka = Steered::three(mode);
     let leaders =
         column(&kafka.put("topics/orders", json!({"partitions": 3, "replicas": 1}))["partitions"], "leader");
@@ -269,7 +269,7 @@ fn a_search_in_a_large_topic_stops_early_and_can_be_continued() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn records_show_their_transaction_state_and_markers_are_hidden() {
+async fn listed_records_include_their_transaction_state_and_markers_are_omitted() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let _open = transaction(&kafka, "open", &["a"]).await;
@@ -284,7 +284,7 @@ async fn records_show_their_transaction_state_and_markers_are_hidden() {
 }
 
 #[test]
-fn a_failed_post_reports_the_outcome_of_each_record() {
+fn a_partly_failed_write_through_the_control_api_reports_the_outcome_of_each_record() {
     let kafka = Steered::three(&[]);
     let configs = json!({"max.message.bytes": "200", "message.timestamp.type": "LogAppendTime"});
     kafka.put("topics/orders", json!({"partitions": 3, "configs": configs}));

@@ -35,7 +35,7 @@ fn data_and_sessions_survive_a_zookeeper_outage() {
 }
 
 #[test]
-fn a_node_whose_session_expires_loses_its_roles_and_registers_again() {
+fn a_node_whose_zookeeper_session_expires_loses_leadership_and_registers_again() {
     let kafka = Steered::three(&LONG_SESSIONS);
     let [first, second] = others(&kafka);
     create_orders(&kafka, &[first, second]);
@@ -66,7 +66,7 @@ fn a_killed_node_restarts_without_waiting_for_its_old_session() {
 }
 
 #[test]
-fn a_frozen_node_loses_its_partitions_within_seconds() {
+fn a_frozen_node_loses_partition_leadership_within_seconds() {
     let kafka = Steered::three(&["--zookeeper"]);
     let [first, second] = others(&kafka);
     create_orders(&kafka, &[first, second]);

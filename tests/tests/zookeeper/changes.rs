@@ -193,7 +193,7 @@ fn create_slowly(cluster: &Cluster, topic: &str, silence: Duration, mend: impl F
 /// A broker reads a new topic's configuration before it serves the topic. It does so on the node's first ZooKeeper
 /// session, which the test cuts.
 #[test]
-fn create_topics_waits_until_the_responding_broker_knows_the_topic() {
+fn create_topics_responds_only_when_the_broker_can_serve_the_new_topic() {
     let mut cluster = prepared(1, &[LONG_SESSION]);
     let relay = behind_relay(&mut cluster, 1);
     cluster.start_all();
@@ -203,7 +203,7 @@ fn create_topics_waits_until_the_responding_broker_knows_the_topic() {
 }
 
 #[test]
-fn create_topics_waits_again_for_a_broker_that_was_slow_earlier() {
+fn create_topics_waits_for_a_previously_slow_broker_once_it_has_caught_up() {
     let mut cluster = prepared(2, &[LONG_SESSION]);
     let relay = behind_relay(&mut cluster, 2);
     (1..=2).for_each(|id| cluster.node_mut(id).start());

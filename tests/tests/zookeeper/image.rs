@@ -44,7 +44,7 @@ fn expect(line: &str, code: i32, part: &str) {
 }
 
 #[test]
-fn a_server_configured_by_variables_passes_the_usual_health_checks() {
+fn a_server_configured_by_environment_variables_passes_common_health_checks() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let [port, admin] = free_ports();
     let variables = [
@@ -115,7 +115,7 @@ fn bitnami_scram_users_are_written_to_zookeeper() {
 }
 
 #[test]
-fn an_ensemble_is_refused() {
+fn configuring_several_zookeeper_servers_fails_startup() {
     let variables = [("ZOOKEEPER_SERVERS", "a:2888:3888;b:2888:3888".to_owned())];
     let (code, text) = run_with("zkServer.sh start-foreground", &variables, "");
     assert!(code == 1 && text.contains("ZOOKEEPER_SERVERS names several servers"), "{text}");

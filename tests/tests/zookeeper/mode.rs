@@ -107,7 +107,7 @@ fn under_load(cluster: &mut Cluster, partitions: &[i32], meanwhile: impl FnOnce(
 }
 
 #[test]
-fn the_data_stays_available_without_zookeeper() {
+fn partitions_stay_available_while_zookeeper_is_down() {
     let mut cluster = prepared(Ensemble::BuiltIn);
     cluster.start_all();
     under_load(&mut cluster, &[0, 1, 2], |cluster| {
@@ -266,7 +266,7 @@ fn a_returning_broker_stops_leading_a_partition_that_was_reassigned() {
 }
 
 #[test]
-fn changes_that_znodes_cannot_store_get_a_response() {
+fn changes_that_cannot_be_stored_in_znodes_fail_instead_of_hanging() {
     let extra = [
         ("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer"),
         ("super.users", "User:ANONYMOUS"),

@@ -25,7 +25,7 @@ fn kazoo_and_its_recipes_work_with_the_built_in_server() {
 }
 
 #[test]
-fn apache_kafka_keeps_its_session_and_records_across_restarts() {
+fn apache_kafka_keeps_its_session_and_records_when_the_built_in_zookeeper_restarts() {
     let dir = TempDir::new().expect("a directory");
     let mut server = ZooKeeper::start();
     let (port, config) = (free_port(), dir.path().join("server.properties"));

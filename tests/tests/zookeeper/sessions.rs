@@ -196,7 +196,7 @@ fn liveness_probes_between_tls_brokers_cause_no_authentication_failures() {
 }
 
 #[test]
-fn the_controller_logs_a_broker_that_it_cannot_reach() {
+fn the_controller_logs_that_a_registered_broker_is_unreachable() {
     let mut cluster = prepared(1, &[]);
     cluster.start_all();
     let address = format!("{LOOPBACK}:{}", free_port());

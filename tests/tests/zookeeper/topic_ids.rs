@@ -42,7 +42,7 @@ fn assert_records_are_kept(cluster: &Cluster) {
 }
 
 #[test]
-fn the_controller_restores_a_removed_topic_id() {
+fn the_controller_restores_a_topic_id_that_an_old_tool_removed_from_the_znode() {
     let mut cluster = prepared(1, &[]);
     start(&mut cluster);
     let id = topic_id(&cluster);
@@ -52,7 +52,7 @@ fn the_controller_restores_a_removed_topic_id() {
 }
 
 #[test]
-fn a_reelected_controller_remembers_the_id() {
+fn a_reelected_controller_restores_a_topic_id_removed_while_it_was_disconnected() {
     let mut cluster = prepared(1, &SETTINGS);
     let relay = behind_relay(&mut cluster, 1);
     start(&mut cluster);
@@ -66,7 +66,7 @@ fn a_reelected_controller_remembers_the_id() {
 }
 
 #[test]
-fn logs_adopt_the_new_topic_id_at_startup() {
+fn logs_adopt_a_new_topic_id_if_the_old_one_was_removed_while_the_broker_was_down() {
     let mut cluster = prepared(1, &[]);
     start(&mut cluster);
     cluster.node_mut(1).stop();
@@ -91,7 +91,7 @@ fn a_topic_that_is_recreated_without_an_id_is_empty() {
 }
 
 #[test]
-fn a_running_broker_keeps_records_and_offsets_until_its_restart() {
+fn a_topic_id_change_under_a_running_broker_needs_a_restart_but_loses_no_data() {
     let mut cluster = prepared(2, &SETTINGS);
     let relay = behind_relay(&mut cluster, 1);
     start(&mut cluster);

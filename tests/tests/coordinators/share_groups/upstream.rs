@@ -220,7 +220,7 @@ fn a_final_delivery_does_not_hold_back_other_partitions(node: &Node) {
 }
 
 #[test]
-fn a_waiting_fetch_ends_with_the_leadership() {
+fn a_waiting_share_fetch_returns_when_the_broker_stops_leading_the_partition() {
     // A single node loses a leadership only with the topic, and Apache Kafka 4.4 keeps the fetch waiting in that case.
     Need::Minikafka.require();
     let node = start_node();

@@ -33,7 +33,7 @@ macro_rules! scenarios {
         }
 
         #[test]
-        fn the_scenarios_hold_in_real_time_on_apache_kafka() {
+        fn the_clock_advance_scenarios_also_pass_in_real_time_on_apache_kafka() {
             let broker = Broker::apache(&[]).with_topic();
             std::thread::scope(|scope| {
                 $(scope.spawn(|| $scenario(&broker));)+
@@ -52,7 +52,7 @@ scenarios!(
 );
 
 #[test]
-fn delegation_tokens_expire_with_advances() {
+fn delegation_tokens_expire_when_the_clock_is_advanced() {
     tokens(Broker::dev);
 }
 

@@ -75,17 +75,17 @@ fn misses_no_record(protocol: &str) {
 }
 
 #[test]
-fn a_reading_classic_group_misses_no_record() {
+fn a_classic_group_consumes_all_records_produced_after_it_is_reported_as_reading() {
     misses_no_record("classic");
 }
 
 #[test]
-fn a_reading_consumer_group_misses_no_record() {
+fn a_kip_848_group_consumes_all_records_produced_after_it_is_reported_as_reading() {
     misses_no_record("consumer");
 }
 
 #[test]
-fn a_reset_waits_for_all_groups_that_share_a_client_id() {
+fn a_cluster_reset_waits_for_every_group_to_resume_even_if_they_share_a_client_id() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     kafka.post("snapshots", json!({"name": "empty"}));
@@ -98,7 +98,7 @@ fn a_reset_waits_for_all_groups_that_share_a_client_id() {
 }
 
 #[test]
-fn a_group_that_has_lost_its_position_is_not_reading() {
+fn a_group_is_not_reported_as_reading_while_it_resets_an_out_of_range_position() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let _consumer = Consumer::start(&kafka, "billing", "classic");
@@ -111,7 +111,7 @@ fn a_group_that_has_lost_its_position_is_not_reading() {
 }
 
 #[test]
-fn a_reset_waits_for_a_member_that_must_find_its_coordinator() {
+fn a_cluster_reset_returns_only_after_a_kip_848_member_is_fetching_again() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 2}));
     kafka.post("snapshots", json!({"name": "empty"}));

@@ -12,7 +12,7 @@ use super::set;
 use crate::leaders::{produce, wire, with_orders};
 
 minikafka_tests::steered_in_both_modes!(
-    a_snapshot_ignores_a_disconnected_former_leader_which_rejoins_later,
+    a_snapshot_uses_the_current_leaders_log_while_the_former_leader_is_disconnected,
     concurrent_changes_to_one_partition_are_serialized,
 );
 
@@ -26,7 +26,7 @@ fn assert_conflict((status, problem): (u16, Value), detail: &str) {
     assert!(status == 409 && problem["detail"].as_str().unwrap().contains(detail), "{problem}");
 }
 
-fn a_snapshot_ignores_a_disconnected_former_leader_which_rejoins_later(mode: &[&str]) {
+fn a_snapshot_uses_the_current_leaders_log_while_the_former_leader_is_disconnected(mode: &[&str]) {
     let kafka = with_orders(mode, &[]);
     // In ZooKeeper mode, node 3 then has heard of more changes than the nodes that have started again.
     (0..12).for_each(|turn| drop(kafka.put(ORDERS, json!({"leader": turn % 3 + 1}))));
@@ -65,7 +65,7 @@ fn concurrent_changes_to_one_partition_are_serialized(mode: &[&str]) {
 }
 
 #[test]
-fn a_node_that_waits_for_zookeeper_can_be_stopped_and_reset() {
+fn stop_and_cluster_reset_work_on_a_node_that_waits_for_zookeeper_at_startup() {
     let kafka = with_orders(&["--zookeeper"], &[]);
     kafka.put("zookeeper", json!({"state": "down"}));
     assert_conflict(kafka.call("PUT", ORDERS, &json!({"leader": 1})), "ZooKeeper is down");

@@ -35,7 +35,7 @@ fn a_leader_loss_drops_writes_acknowledged_with_acks_1_but_not_with_acks_all(mod
 }
 
 #[test]
-fn leaders_and_coordinators_move_before_the_request() {
+fn a_rule_moves_the_leader_or_coordinator_before_the_matched_request_is_handled() {
     let kafka = with_orders(&[], 3);
     add(&kafka, once("Produce", "leaderMove"));
     assert_eq!(produce(&mut wire(&kafka, 1), "orders").0, ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -68,7 +68,7 @@ fn a_leader_move_does_not_fail_reads_and_writes_of_the_control_api() {
 }
 
 #[test]
-fn an_impossible_incident_does_not_fire() {
+fn leader_loss_and_coordinator_move_rules_do_not_fire_on_a_single_broker() {
     let kafka = with_orders(&[], 1);
     let rules = [once("Produce", "leaderLoss"), once("ConsumerGroupHeartbeat", "coordinatorMove")]
         .map(|rule| add(&kafka, rule));
@@ -81,7 +81,7 @@ fn an_impossible_incident_does_not_fire() {
 }
 
 #[test]
-fn a_bootstrap_outage_ends_when_the_client_has_asked_another_node() {
+fn an_injected_bootstrap_outage_ends_once_the_client_contacts_another_broker() {
     let kafka = with_orders(&[], 2);
     add(&kafka, json!({"when": {"node": 1}, "then": {"cause": "bootstrapOutage"}}));
     assert_eq!(wire(&kafka, 1).metadata("orders").unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
@@ -92,7 +92,7 @@ fn a_bootstrap_outage_ends_when_the_client_has_asked_another_node() {
 }
 
 #[test]
-fn a_frozen_broker_thaws_and_responds() {
+fn a_broker_frozen_by_a_rule_resumes_by_itself_and_responds() {
     let kafka = with_orders(&[], 1);
     add(&kafka, once("Produce", "brokerFreeze"));
     let mut wire = wire(&kafka, 1);
@@ -103,7 +103,7 @@ fn a_frozen_broker_thaws_and_responds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transaction_is_aborted_before_its_commit() {
+async fn fencing_and_timeout_rules_abort_a_transaction_before_it_can_commit() {
     let kafka = with_orders(&[], 1);
     for cause in ["producerFencing", "transactionTimeout"] {
         let rule = add(&kafka, once("EndTxn", cause));

@@ -10,7 +10,7 @@ use crate::journal::requests;
 use crate::topics::client;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_is_removed_before_its_commit_gets_the_record_again() {
+async fn a_member_removed_by_a_rule_before_its_offset_commit_consumes_the_record_again() {
     let kafka = with_orders(&[], 3);
     kafka.post("topics/orders/records", json!([{}]));
     let rule =
@@ -32,7 +32,7 @@ async fn a_member_that_is_removed_before_its_commit_gets_the_record_again() {
 }
 
 #[test]
-fn remove_member_works_for_consumer_share_and_streams_groups() {
+fn a_rule_can_remove_members_of_consumer_share_and_streams_groups() {
     let kafka = with_orders(&[], 1);
     let (mut wire, unknown) = (coordinator(&kafka), ErrorCode::UNKNOWN_MEMBER_ID.code());
     for kind in ["consumer", "share", "streams"] {
@@ -51,7 +51,7 @@ fn remove_member_works_for_consumer_share_and_streams_groups() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_share_consumer_is_removed_by_a_fetch_at_any_broker() {
+async fn a_share_fetch_rule_removes_the_member_even_if_another_broker_is_its_coordinator() {
     let beats = ["group.share.min.heartbeat.interval.ms=50", "group.share.heartbeat.interval.ms=50"];
     let kafka = with_orders(&["--override", beats[0], "--override", beats[1]], 3);
     let mut consumer = client(&kafka, &[("group.id", "workers")]).share_consumer(["orders"]).unwrap();

@@ -38,7 +38,7 @@ fn fetch(partition: i32, offset: i64) -> FetchRequest {
 }
 
 #[test]
-fn a_lost_response_rule_counts_only_successful_writes() {
+fn close_and_error_rules_on_produce_responses_count_only_successful_writes() {
     let kafka = with_orders(&[], 2);
     for then in [json!({"close": true}), json!({"error": "REQUEST_TIMED_OUT"})] {
         let when = json!({"api": "Produce", "topic": "orders"});
@@ -58,7 +58,7 @@ fn a_lost_response_rule_counts_only_successful_writes() {
 }
 
 #[test]
-fn close_applies_to_partial_writes_and_delays_also_apply_to_failed_writes() {
+fn close_rules_fire_on_partly_failed_writes_and_delay_rules_even_on_failed_writes() {
     let kafka = with_orders(&[], 1);
     for (then, partitions, wanted) in [
         (json!({"close": true}), [0, 7], 1),
@@ -74,7 +74,7 @@ fn close_applies_to_partial_writes_and_delays_also_apply_to_failed_writes() {
 }
 
 #[test]
-fn a_key_filter_matches_in_compressed_batches_of_any_size() {
+fn a_rule_matches_record_keys_in_compressed_batches_of_any_size() {
     let kafka = with_orders(&[], 1);
     for (key, error) in [("other", "CORRUPT_MESSAGE"), ("last", "REQUEST_TIMED_OUT")] {
         add(&kafka, json!({"when": {"key": key}, "then": {"error": error}}));
@@ -88,7 +88,7 @@ fn a_key_filter_matches_in_compressed_batches_of_any_size() {
 }
 
 #[test]
-fn a_response_rule_hits_the_request_that_completes_first() {
+fn a_one_time_response_rule_fires_on_the_request_that_completes_first() {
     let kafka = with_orders(&[], 1);
     add(&kafka, json!({"when": {"api": "Fetch"}, "then": {"close": true}, "at": "answer", "times": 1}));
     let mut waiting = wire(&kafka, 1);
@@ -100,7 +100,7 @@ fn a_response_rule_hits_the_request_that_completes_first() {
 }
 
 #[test]
-fn an_error_is_logged_for_its_own_topic_and_partition() {
+fn the_request_log_attributes_each_error_to_its_topic_and_partition() {
     let kafka = with_orders(&[], 1);
     create(&kafka, "bills", 1);
     let when = json!({"api": "Produce", "topic": "orders", "partition": 1});
@@ -145,7 +145,7 @@ fn an_error_is_logged_for_its_own_topic_and_partition() {
 }
 
 #[test]
-fn offsets_and_errors_are_logged_for_their_own_group() {
+fn the_request_log_attributes_offsets_and_errors_to_the_right_group() {
     let kafka = with_orders(&[], 1);
     let mut wire = coordinator(&kafka);
     let offsets = |query| -> Value {
@@ -185,7 +185,7 @@ fn offsets_and_errors_are_logged_for_their_own_group() {
 }
 
 #[test]
-fn a_key_selects_its_partition_with_every_codec() {
+fn a_rule_on_a_record_key_fails_only_the_partition_with_that_key_for_every_codec() {
     let kafka = with_orders(&[], 1);
     let mut wire = wire(&kafka, 1);
     for (key, at, written) in [("order-7", "arrival", 0), ("order-7*", "answer", 10)] {
@@ -212,7 +212,7 @@ fn a_key_selects_its_partition_with_every_codec() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transactional_id_selects_its_producer() {
+async fn a_transactional_id_filter_matches_only_the_requests_of_that_producer() {
     let kafka = with_orders(&[], 1);
     add(
         &kafka,

@@ -39,7 +39,7 @@ fn a_metadata_error_for_one_topic_does_not_affect_other_topics() {
 }
 
 #[test]
-fn an_error_in_the_response_does_not_affect_other_partitions() {
+fn an_error_injected_for_one_partition_does_not_affect_others_in_the_response() {
     let kafka = with_orders(&[], 1);
     create(&kafka, "bills", 1);
     let mut wire = coordinator(&kafka);
@@ -71,7 +71,7 @@ fn an_error_in_the_response_does_not_affect_other_partitions() {
 }
 
 #[test]
-fn a_fetch_matched_by_a_deleted_rule_does_not_bypass_a_new_rule() {
+fn a_waiting_fetch_does_not_bypass_a_new_rule_after_its_first_rule_is_deleted() {
     let kafka = with_orders(&[], 1);
     let partition = FetchPartition::default().with_partition_max_bytes(1000);
     let topic = FetchTopic::default().with_topic(name("orders")).with_partitions(vec![partition]);
@@ -90,7 +90,7 @@ fn a_fetch_matched_by_a_deleted_rule_does_not_bypass_a_new_rule() {
 }
 
 #[test]
-fn an_abandoned_request_is_served_late_if_the_rule_says_so() {
+fn the_serve_abandoned_option_executes_a_held_request_after_its_client_disconnects() {
     let kafka = with_orders(&[], 1);
     let rule =
         json!({"when": {"api": "Produce"}, "then": {"hold": true}, "times": 1, "serveAbandoned": true});

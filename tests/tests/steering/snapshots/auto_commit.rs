@@ -49,26 +49,26 @@ fn leaks_no_commit(client: &str) {
 }
 
 #[test]
-fn aiokafka_commits_no_stale_offset_after_a_reset() {
+fn aiokafka_commits_no_stale_offset_after_a_cluster_reset() {
     leaks_no_commit("aiokafka");
 }
 
 #[test]
-fn kafka_python_commits_no_stale_offset_after_a_reset() {
+fn kafka_python_commits_no_stale_offset_after_a_cluster_reset() {
     leaks_no_commit("kafka-python");
 }
 
 #[test]
-fn kafkajs_commits_no_stale_offset_after_a_reset() {
+fn kafkajs_commits_no_stale_offset_after_a_cluster_reset() {
     leaks_no_commit("kafkajs");
 }
 
 #[test]
-fn librdkafka_commits_no_stale_offset_after_a_reset() {
+fn librdkafka_commits_no_stale_offset_after_a_cluster_reset() {
     leaks_no_commit("confluent-kafka");
 }
 
 #[test]
-fn java_commits_no_stale_offset_after_a_reset() {
+fn java_commits_no_stale_offset_after_a_cluster_reset() {
     leaks_no_commit("java");
 }

@@ -16,9 +16,9 @@ use crate::topics::column;
 /// Its rounds include a write to a frozen node.
 const SEED: u64 = 1_798_545_452_442_955_937;
 
-minikafka_tests::steered_in_both_modes!(a_reset_undoes_any_sequence_of_operations);
+minikafka_tests::steered_in_both_modes!(a_cluster_reset_undoes_any_sequence_of_operations);
 
-fn a_reset_undoes_any_sequence_of_operations(mode: &[&str]) {
+fn a_cluster_reset_undoes_any_sequence_of_operations(mode: &[&str]) {
     let mut random = Random::new(std::env::var("MINIKAFKA_SEED").map_or(SEED, |seed| seed.parse().unwrap()));
     let topics = ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"];
     let sizes = topics.map(|topic| format!("--override={topic}.num.partitions=2"));

@@ -18,8 +18,8 @@ use serde_json::json;
 use super::{end, partitions, wire};
 
 minikafka_tests::steered_in_both_modes!(
-    our_client_keeps_working_across_resets,
-    librdkafka_keeps_working_across_resets
+    the_rust_client_keeps_working_across_cluster_resets,
+    librdkafka_keeps_working_across_cluster_resets
 );
 
 /// A reset waits for the next heartbeat of each member.
@@ -152,21 +152,21 @@ fn franz_go(bootstrap: &str) -> Resident {
     Resident::of_program(dying_with_the_test(program).args([bootstrap, "50ms"]))
 }
 
-fn our_client_keeps_working_across_resets(mode: &[&str]) {
+fn the_rust_client_keeps_working_across_cluster_resets(mode: &[&str]) {
     outlives_resets(mode, |bootstrap| Resident::of_our_client(bootstrap, CLASSIC));
 }
 
-fn librdkafka_keeps_working_across_resets(mode: &[&str]) {
+fn librdkafka_keeps_working_across_cluster_resets(mode: &[&str]) {
     outlives_resets(mode, |bootstrap| librdkafka(bootstrap, CLASSIC));
 }
 
 #[test]
-fn our_client_keeps_working_across_resets_with_the_consumer_protocol() {
+fn the_rust_client_keeps_working_across_cluster_resets_with_the_consumer_protocol() {
     outlives_resets(&[], |bootstrap| Resident::of_our_client(bootstrap, NEWER));
 }
 
 #[test]
-fn a_member_with_auto_offset_reset_latest_misses_nothing_after_a_reset() {
+fn a_member_with_auto_offset_reset_latest_misses_no_record_after_a_cluster_reset() {
     let kafka = Steered::three(&[]);
     kafka.put("topics/orders", json!({"partitions": 3}));
     let mut resident = librdkafka(kafka.bootstrap(), &format!("{CLASSIC} auto.offset.reset=latest"));
@@ -182,18 +182,18 @@ fn a_member_with_auto_offset_reset_latest_misses_nothing_after_a_reset() {
 }
 
 #[test]
-fn java_keeps_working_across_resets() {
+fn java_keeps_working_across_cluster_resets() {
     outlives_resets(&[], |bootstrap| java_client(bootstrap, CLASSIC));
 }
 
 #[test]
-fn franz_go_keeps_working_across_resets() {
+fn franz_go_keeps_working_across_cluster_resets() {
     outlives_resets(&[], franz_go);
 }
 
 #[test]
 #[ignore = "the other tests have each client, each mode and each protocol"]
-fn other_clients_modes_and_protocols_keep_working_across_resets() {
+fn third_party_clients_survive_cluster_resets_with_kip_848_or_in_zookeeper_mode() {
     outlives_resets(&[], |bootstrap| librdkafka(bootstrap, NEWER));
     outlives_resets(&[], |bootstrap| java_client(bootstrap, NEWER));
     outlives_resets(&["--zookeeper"], |bootstrap| java_client(bootstrap, CLASSIC));
