@@ -1,9 +1,14 @@
-//! Clock advances from the control API, which make data older than its timestamps say.
+//! The clock advances that tests request through the control API.
+//!
+//! An advance does not change any timestamp. Instead, data that existed before the advance is treated as older than its
+//! timestamps say.
 
 use std::sync::Arc;
 
-/// The clock advances so far, oldest first. Each entry has the time of the advance, and the sum of its duration and
-/// those of all later advances. Both are in ms.
+/// The clock advances so far, oldest first.
+///
+/// Each entry is a pair of values in milliseconds. The first is the time at which the advance was made. The second is
+/// the total amount of this advance and all later ones.
 #[derive(Clone, Debug, Default)]
 pub struct Advances(pub Arc<[(i64, i64)]>);
 

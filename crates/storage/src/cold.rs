@@ -1,7 +1,7 @@
-//! Finds the part of a log that is not in memory. A read of such a part waits for the disk.
+//! Finds the parts of a log that are "cold": they are not in the page cache, so reading them blocks on the disk.
 //!
-//! A thread that serves many clients must not wait. It asks first ([`crate::Log::cold_part`]), and another thread
-//! loads the missing part without the lock of the log.
+//! A thread that serves many clients must not block. Before it reads, it calls [`crate::Log::cold_part`]. If the data
+//! is cold, another thread loads it into the page cache without holding the log's lock.
 
 use std::fs::File;
 use std::ops::Range;
@@ -12,10 +12,10 @@ use std::sync::Arc;
 use crate::platform;
 use crate::segment_file::SegmentFile;
 
-/// Distance in bytes between two samples. Each one costs a system call. What was not read for a long time is missing in
-/// larger pieces than this.
+/// To find out whether a range is cached, one byte is tested in each interval of this size. Each test costs a system
+/// call. Sampling is enough, because data that has not been read for a long time is evicted in larger pieces than this.
 const SAMPLE_INTERVAL_BYTES: u64 = 512 * 1024;
-/// Bytes of one read while a part is loaded.
+/// The size of each read with which [`ColdPart::load`] loads records.
 const CHUNK_BYTES: usize = 256 * 1024;
 
 /// A part of a log that has to be read from the disk.
@@ -30,13 +30,13 @@ enum Part {
 }
 
 impl ColdPart {
-    /// A range of a segment; `None` if it is in memory.
+    /// Returns the range `bytes` of a segment as a cold part, or `None` if that range is already in the page cache.
     pub(crate) fn of_records(file: &Arc<SegmentFile>, bytes: Range<u64>) -> Option<Self> {
         let is_cold = file.with_file(|file| Ok(!is_in_memory(file, bytes.clone()))).unwrap_or(false);
         is_cold.then(|| Self(Part::Records(file.clone(), bytes)))
     }
 
-    /// Index files as a whole; `None` if all of them are in memory.
+    /// Returns these index files as a cold part, or `None` if all of them are already in the page cache.
     pub(crate) fn of_indexes(paths: Vec<PathBuf>) -> Option<Self> {
         let is_cold = |path: &PathBuf| {
             let Ok(file) = File::open(path) else { return false };
@@ -46,14 +46,14 @@ impl ColdPart {
         paths.iter().any(is_cold).then_some(Self(Part::Indexes(paths)))
     }
 
-    /// Reads the part from the disk, so that it is in memory afterwards. Errors are ignored here: the read that
-    /// needs the bytes reports them.
+    /// Reads this part from the disk, so that it is in the page cache afterwards. Errors are ignored here, because the
+    /// actual read that follows reports them.
     pub fn load(&self) {
         self.load_in_pieces(|| ());
     }
 
-    /// Does the same as [`ColdPart::load`], and calls `begin` before each piece. So the caller can notice a disk that
-    /// hangs: even a slow disk reads one piece in a short time.
+    /// Like [`ColdPart::load`], but calls `begin` before each read. Even a slow disk completes a single read quickly,
+    /// so the caller can use these calls to tell a hanging disk from a slow one.
     pub fn load_in_pieces(&self, mut begin: impl FnMut()) {
         match &self.0 {
             Part::Records(file, bytes) => {
@@ -76,8 +76,8 @@ impl ColdPart {
     }
 }
 
-/// Tells by samples whether a range of a file is in memory. If the file system cannot tell, the response is true: such
-/// a file system is taken for a fast one.
+/// Whether a range of a file is in the page cache, judged by testing a sample of its bytes. Returns true if the file
+/// system does not support this test, so reads from such a file system are assumed to be fast.
 fn is_in_memory(file: &impl AsFd, bytes: Range<u64>) -> bool {
     if bytes.is_empty() {
         return true;

@@ -1,8 +1,10 @@
 //! Log compaction keeps the last record of every key, at its original offset.
 //!
-//! A cleaning has two passes. The first reads the dirty part of the log into a map from key to last offset. The second
-//! copies the log up to the end of that map, leaving out superseded records. It copies one group of adjacent segments at
-//! a time, and swaps each copy in. Only the steps marked `lock` hold the log's lock:
+//! A cleaning is one run of compaction on one log, and has two passes. The first pass reads the dirty (not yet
+//! compacted) part of the log, and builds the offset map, which holds the last offset of each key. The second pass
+//! copies the log up to the last offset that the map covers, leaving out superseded records. It merges each group of
+//! adjacent segments into one cleaned segment, which then replaces the group. Only the steps marked `lock` hold the
+//! log's lock:
 //!
 //! ```text
 //!   lock    list the segments                                 Log::prepare_cleaning
@@ -13,10 +15,13 @@
 //!   lock    old files -> .deleted, .swap -> final names       Log::complete_swap
 //! ```
 //!
-//! Invariants: after a crash, each group is either entirely old or entirely cleaned. A segment is replaced only if it
-//! has not changed since it was read. A batch is rewritten only if its CRC is valid. A reader can keep using an old
-//! file that it has open, which is deleted after `file.delete.delay.ms`. No producer snapshot has an open transaction
-//! whose marker has been removed.
+//! Invariants:
+//!
+//! - After a crash, each group is either entirely old or entirely cleaned.
+//! - A segment is replaced only if it has not changed since it was read.
+//! - A batch is rewritten only if its CRC is valid.
+//! - A reader that has an old file open can keep using it. Old files are deleted after `file.delete.delay.ms`.
+//! - Once a transaction's marker has been removed, no producer snapshot lists that transaction as open.
 //!
 //! Source: Kafka's `LogCleaner`, `Cleaner`; KIP-534.
 
@@ -51,8 +56,9 @@ pub struct CleanArgs<'a> {
     pub load_factor: f64,
     /// Randomly seeded hashers for the offset map.
     pub hashers: [RandomState; 2],
-    /// Called between batches with the number of bytes read and written since the last call. It may block to throttle
-    /// the cleaner. If it returns true, the cleaning ends with [`CleanError::Stopped`].
+    /// A callback that the cleaner calls between batches, with the number of bytes read and written since the last
+    /// call. The callback may block to throttle the cleaner. If it returns true, the cleaning ends with
+    /// [`CleanError::Stopped`].
     pub stop: &'a dyn Fn(usize) -> bool,
 }
 
@@ -78,14 +84,14 @@ pub enum CleanError {
     /// A segment is damaged. Another attempt would fail too.
     #[error("segment {base_offset} cannot be cleaned, at position {position}: {reason}")]
     Corrupt {
-        /// The segment.
+        /// The base offset of the segment.
         base_offset: i64,
-        /// Byte position in its `.log` file.
+        /// The byte position of the damage in the segment's `.log` file.
         position: u64,
         /// What is wrong.
         reason: String,
     },
-    /// The log was truncated or lost segments during the cleaning. The caller may begin again.
+    /// The log was truncated, or segments were deleted, during the cleaning. The caller may start a new cleaning.
     #[error("the log was truncated or lost segments during the cleaning")]
     Stale,
     /// [`CleanArgs::stop`] returned true.

@@ -9,13 +9,16 @@ pub struct LogConfig {
     pub segment_bytes: u32,
     /// `segment.ms`: a non-empty segment older than this is rolled by the next append.
     pub segment_ms: i64,
-    /// `segment.jitter.ms`: each segment rolls early by its own amount, up to this limit.
+    /// `segment.jitter.ms`: each segment is rolled earlier than `segment.ms` by a pseudo-random time of up to this
+    /// much.
     pub segment_jitter_ms: i64,
-    /// `segment.index.bytes`: size limit of an offset or time index; a full one rolls the segment.
+    /// `segment.index.bytes`: the size limit of an offset index or time index. The segment is rolled when either is
+    /// full.
     pub segment_index_bytes: u32,
     /// `preallocate`: a new segment reserves `segment_bytes` of disk space up front.
     pub preallocate: bool,
-    /// `index.interval.bytes`: an index entry is added when more than this was appended since the last one.
+    /// `index.interval.bytes`: an index entry is added once more than this many bytes were appended since the previous
+    /// entry.
     pub index_interval_bytes: u32,
     /// `max.message.bytes`: limit of one batch, checked by validation.
     pub max_message_bytes: u32,

@@ -1,10 +1,12 @@
-//! A log directory: its lock, its identity, the files that all its logs share, and the replicas' directories.
+//! A log directory (an entry of `log.dirs`). It contains a lock file, `meta.properties`, the checkpoint files that all
+//! its logs share, and one subdirectory for each replica.
 //!
 //! Invariants: the lock is taken before anything else in the directory is opened or written, and is held until the
-//! [`LogDir`] is dropped. So a second process on the same directory does no harm. Small files are always replaced
-//! atomically ([`crate::durable`]).
+//! [`LogDir`] is dropped. So a second process that is started on the same directory cannot damage it. Small files are
+//! always replaced atomically ([`crate::durable`]).
 //!
-//! Each file is either synced with its directory before anything depends on it, or can be rebuilt:
+//! Each file is protected against a power loss in one of two ways. Either the file and its directory are synced before
+//! anything depends on the file, or the file can be rebuilt:
 //!
 //! | file | synced | if it is missing, empty or zero-filled |
 //! |---|---|---|
@@ -73,7 +75,8 @@ pub enum Checkpoint {
     RecoveryPoint,
     /// `replication-offset-checkpoint`: high watermarks.
     HighWatermark,
-    /// `log-start-offset-checkpoint`: only lists logs that start above the base offset of their first segment.
+    /// `log-start-offset-checkpoint`: log start offsets. A log is only listed if its start offset is above the base
+    /// offset of its first segment.
     LogStart,
     /// `cleaner-offset-checkpoint`: the offset where the next compaction begins.
     Cleaner,
@@ -150,8 +153,8 @@ impl LogDir {
     pub fn read_checkpoint(&self, kind: Checkpoint) -> Result<HashMap<TopicPartition, i64>, DirError> {
         let path = self.path.join(kind.file_name());
 
-        // Apache Kafka leaves this file empty until its first cleaning. Any other empty checkpoint may have lost its
-        // content.
+        // Apache Kafka leaves the cleaner checkpoint empty until the first compaction, so treat that as having no
+        // entries. Any other empty checkpoint may have lost its content, and is reported as malformed below.
         if kind == Checkpoint::Cleaner && fs::metadata(&path).is_ok_and(|file| file.len() == 0) {
             return Ok(HashMap::new());
         }
@@ -212,8 +215,10 @@ impl LogDir {
         self.path.join(partition.to_string())
     }
 
-    /// If this replica's path is taken by another topic whose name differs only in case, returns the name of that
-    /// directory. This can only happen if the log directory [`ignores_case`].
+    /// Detects a name collision on a case-insensitive file system (see [`ignores_case`]).
+    ///
+    /// There, the path for `partition` may lead to the directory of another topic whose name differs only in letter
+    /// case. If so, returns the name of that other directory.
     pub fn namesake(&self, partition: &TopicPartition) -> Result<Option<String>, StorageError> {
         let wanted = partition.to_string();
         if !self.path.join(&wanted).exists() {
@@ -229,9 +234,12 @@ impl LogDir {
         Ok(if alike.contains(&wanted) { None } else { alike.pop() })
     }
 
-    /// Renames a replica's directory to mark it as deleted (`delete`), stray (`stray`) or being moved (`future`). `id`
-    /// must be unique. The new name is durable after [`LogDir::sync`]. The caller later removes a deleted directory
-    /// with [`remove_dir`].
+    /// Renames a replica's directory to `<topic>-<partition>.<id>-<mark>`, and returns the new path. `id` must be
+    /// unique. `mark` is `delete` for a deleted replica, `stray` for a stray one, or `future` for one that is being
+    /// moved.
+    ///
+    /// The new name is durable after [`LogDir::sync`]. The caller later removes a deleted directory with
+    /// [`remove_dir`].
     pub fn mark_dir(
         &self,
         dir: &Path,
@@ -244,8 +252,8 @@ impl LogDir {
         Ok(to)
     }
 
-    /// Copies a replica's checkpointed log start offset into its own directory, before the replica is dropped from the
-    /// checkpoint.
+    /// Copies a replica's entry from `log-start-offset-checkpoint` to a file in the replica's own directory, `folder`.
+    /// This preserves the log start offset of a stray replica, which is about to be dropped from the shared checkpoint.
     pub fn save_log_start(&self, folder: &Path, partition: &TopicPartition) -> Result<(), DirError> {
         let log_starts = self.read_checkpoint(Checkpoint::LogStart).unwrap_or_default();
         let Some(&offset) = log_starts.get(partition) else { return Ok(()) };
@@ -300,8 +308,8 @@ impl VolumeSpace {
     }
 }
 
-/// Whether a log directory is on a case-insensitive file system, as is usual on macOS. This looks for the lock file, so
-/// the directory must have been locked before.
+/// Whether a log directory is on a case-insensitive file system, as is usual on macOS. The test looks for the lock file
+/// under an upper-case name, so it only works if the directory has been locked at least once.
 pub fn ignores_case(dir: &Path) -> bool {
     dir.join(LOCK_FILE.to_ascii_uppercase()).exists()
 }

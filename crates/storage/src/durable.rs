@@ -12,12 +12,14 @@ use std::sync::{PoisonError, RwLock};
 use crate::error::StorageError;
 use crate::platform;
 
-/// The kernel evicts only whole folios, so this is a multiple of their size.
+/// The size of the chunks that [`sync_and_verify`] evicts and compares. The kernel evicts only whole folios (groups of
+/// pages), so this is a multiple of the folio size.
 const VERIFY_CHUNK_BYTES: u64 = 4 << 20;
 
 static THROW_AWAY: RwLock<Vec<PathBuf>> = RwLock::new(Vec::new());
 
-/// Marks a temporary directory that does not outlive the process. Nothing in it is synced while this value exists.
+/// Marks a temporary directory that does not outlive the process. While this value exists, syncs of files in that
+/// directory are skipped.
 #[derive(Debug)]
 pub struct ThrowAway(PathBuf);
 
@@ -35,7 +37,8 @@ impl Drop for ThrowAway {
     }
 }
 
-/// Whether the file or directory at `path` must survive a machine crash.
+/// Whether the file or directory at `path` must survive a machine crash, that is, whether it is outside all
+/// [`ThrowAway`] directories.
 pub fn is_kept(path: &Path) -> bool {
     !THROW_AWAY.read().unwrap_or_else(PoisonError::into_inner).iter().any(|root| path.starts_with(root))
 }
@@ -52,16 +55,17 @@ pub fn sync_data(file: &File, path: &Path) -> io::Result<()> {
 
 /// Syncs a file written by an earlier process, and makes sure that the disk matches the page cache.
 ///
-/// After a failed sync, Linux marks the pages as clean but keeps them cached, so later syncs skip them. This function
-/// rereads each chunk from the disk, and rewrites it if it differs from the cache. Merely evicting the pages would lose
-/// their data.
+/// After a failed sync, Linux marks the unwritten pages as clean but keeps them in the page cache, so later syncs skip
+/// them. To find such pages, this function reads each chunk from the cache, evicts it, and reads it again from the
+/// disk. If the two differ, it writes the cached copy to the file again. Evicting the pages without this comparison
+/// would lose their data.
 pub fn sync_and_verify(path: &Path) -> io::Result<()> {
     if !is_kept(path) {
         return Ok(());
     }
 
-    // Sync first, because dirty pages cannot be evicted. An error may just be the delayed report of an old write
-    // failure, which the comparison will find anyway, so try twice.
+    // Sync first, because dirty pages cannot be evicted. Retry once after an error, because it may only be the delayed
+    // report of an earlier failed write. The comparison below finds and repairs such a write.
     let file = File::open(path)?;
     file.sync_data().or_else(|_| file.sync_data())?;
 
@@ -111,7 +115,8 @@ pub fn create_dir_all(path: &Path) -> io::Result<()> {
     let missing: Vec<&Path> = path.ancestors().take_while(|dir| !dir.is_dir()).collect();
     fs::create_dir_all(path)?;
 
-    // Joining with `.` handles a relative path of one component, whose parent is empty.
+    // The parent of a relative path like `data` is the empty path, which cannot be opened. Joining it to `.` fixes
+    // that.
     let mut parents = missing.iter().filter(|dir| is_kept(dir)).filter_map(|dir| dir.parent());
     parents.try_for_each(|parent| File::open(Path::new(".").join(parent))?.sync_all())
 }

@@ -9,8 +9,8 @@ use rustix::io::Errno;
 
 use crate::names::FileKind;
 
-/// An IO error with its operation and path. The caller takes the log directory offline,
-/// unless the error [`is_shortage`].
+/// An IO error, with the operation and the path that caused it. The caller takes the log directory offline, unless
+/// [`is_shortage`] returns true for the error.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {operation} {path}: {source}")]
 pub struct StorageError {
@@ -29,14 +29,14 @@ impl StorageError {
         move |source| StorageError { operation, path: path.into(), source }
     }
 
-    /// Makes [`is_shortage`] false for this error. Use it when an operation failed halfway and has already changed the
-    /// log, so that the caller cannot simply retry.
+    /// Converts the error so that [`is_shortage`] returns false for it, which tells the caller not to retry. Use this
+    /// when an operation failed halfway and has already changed the log.
     pub(crate) fn lasting(self) -> StorageError {
         let source = if is_shortage(&self) { io::Error::other(self.source.to_string()) } else { self.source };
         StorageError { source, ..self }
     }
 
-    /// The base offset of the segment, if the cause is that its `.log` file does not exist.
+    /// If this error says that a segment's `.log` file does not exist, returns the base offset of that segment.
     pub fn missing_segment(&self) -> Option<i64> {
         let (kind, base_offset) = FileKind::parse(self.path.file_name()?.to_str()?)?;
         (kind == FileKind::Log && self.source.kind() == io::ErrorKind::NotFound).then_some(base_offset)
@@ -85,9 +85,9 @@ pub enum ReadError {
     /// The bytes at this offset are not a valid batch (CORRUPT_MESSAGE).
     #[error("segment {base_offset} is corrupt at position {position}")]
     Corrupt {
-        /// The segment.
+        /// The base offset of the segment.
         base_offset: i64,
-        /// Byte position in its `.log` file.
+        /// The byte position of the damage in the segment's `.log` file.
         position: u64,
     },
 }

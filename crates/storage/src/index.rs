@@ -3,14 +3,21 @@
 //!   file:    │ block 0 │ block 1 │ … │ tail, as far as it is written │
 //!   memory:  │ first   │ first   │ … │ tail: all entries             │   and a block for each reader
 //!
-//! A 1 GB segment has 250,000 entries, so most of them stay on disk, and new entries are written one block at a time.
-//! An index only has to be complete on disk when its segment is synced, because unsynced segments are scanned after a
-//! crash.
+//! A 1 GB segment has 250,000 index entries, so most of them stay on disk. The entries are divided into blocks of a
+//! fixed size. Memory holds the first entry of each full block, a few recently read blocks, and the tail, which is the
+//! entries after the full blocks. New entries are written one block at a time.
 //!
-//! Invariants: entries are strictly increasing. All full blocks are in the file, and after [`Index::write`] the file
-//! holds exactly the entries. The tail is empty only if the index is. File contents are never trusted: if they are
-//! invalid, [`Index::load`] returns `None` and a lookup fails. Callers check each entry against the batch that it
-//! points to.
+//! The file only has to be complete when its segment is synced, because recovery rebuilds the indexes of unsynced
+//! segments.
+//!
+//! Invariants:
+//!
+//! - Entries are strictly increasing.
+//! - All full blocks are in the file. After [`Index::write`], the file holds all entries and nothing else.
+//! - The tail is empty only if the whole index is empty.
+//!
+//! The contents of the file are never trusted. If they are invalid, [`Index::load`] returns `None`, or a lookup fails.
+//! Callers also check each entry against the batch that it points to.
 
 use std::fs::{self, File};
 use std::io;
@@ -21,7 +28,8 @@ use crate::names::FilePath;
 
 /// Entries per block. An idle index keeps one block in memory, so 1,000 partitions cost a few megabytes.
 const BLOCK_ENTRIES: usize = 128;
-/// How many readers at different positions a segment keeps cached state for. Each holds 1 KiB of the index in memory.
+/// A segment caches lookup state for up to this many readers at different positions. For each of them, one block of the
+/// offset index (1 KiB) stays in memory.
 pub(crate) const MAX_TRACKED_READERS: usize = 128;
 
 /// An entry of fixed size.
@@ -34,7 +42,8 @@ pub(crate) trait Entry: Copy + PartialEq + std::fmt::Debug {
     fn encode(&self, out: &mut Vec<u8>);
     /// Reads an entry from exactly [`Entry::SIZE`] bytes.
     fn decode(bytes: &[u8]) -> Self;
-    /// Whether the entry may come after `previous` (`None`: whether it may be the first).
+    /// Whether this entry is valid after the entry `previous`. If `previous` is `None`, whether it is valid as the
+    /// first entry.
     fn follows(&self, previous: Option<&Self>) -> bool;
 }
 
@@ -116,7 +125,8 @@ pub(crate) struct Index<E> {
     tail: Vec<E>,
     /// How many entries of `tail` are in the file.
     written: usize,
-    /// The file may be longer than its entries, because Kafka preallocated it or entries were only removed in memory.
+    /// Whether the file may have extra bytes after the last entry, which the next write truncates. This happens if
+    /// Kafka preallocated the file, or if entries were removed in memory only.
     slack: bool,
 }
 
@@ -125,8 +135,8 @@ pub(crate) struct Index<E> {
 struct Blocks<E> {
     /// The first entry of each block.
     firsts: Vec<E>,
-    /// Recently used blocks, with their numbers. A sequential reader needs the same block many times, and then the next
-    /// one.
+    /// A cache of recently used blocks, as (block number, entries). A sequential reader looks up the same block many
+    /// times before it moves on to the next block.
     seen: Vec<(usize, Vec<E>)>,
 }
 
@@ -183,8 +193,10 @@ impl<E: Entry> Index<E> {
         Ok(Some(index))
     }
 
-    /// Reads only the last entry. The outer `None` means that the file is missing or was not trimmed to its entries.
-    /// The inner `None` means that it is empty.
+    /// Reads only the last entry of an index file.
+    ///
+    /// Returns `Some(None)` if the file is empty. Returns `None` if the file is missing or does not end with a valid
+    /// entry, for example because it still has preallocated space.
     pub(crate) fn last_on_disk(path: &Path) -> io::Result<Option<Option<E>>> {
         let file = match File::open(path) {
             Ok(file) => file,
@@ -226,7 +238,8 @@ impl<E: Entry> Index<E> {
         if self.tail.len() >= BLOCK_ENTRIES { self.write() } else { Ok(()) }
     }
 
-    /// Adds an entry to the tail, and drops blocks from the tail that are already in the file.
+    /// Adds an entry to the tail. Before that, any full blocks that have been written are removed from the tail, and
+    /// only their first entries stay in memory.
     fn add(&mut self, entry: E) {
         while self.written >= BLOCK_ENTRIES {
             let first = self.tail[0];
@@ -235,7 +248,8 @@ impl<E: Entry> Index<E> {
             self.written -= BLOCK_ENTRIES;
         }
 
-        // Allocate room for just one entry at first, since a small segment has only its final time index entry.
+        // Allocate room for just one entry at first. The time index of a small segment only ever has one entry, which
+        // is added when the segment is sealed.
         self.tail.reserve_exact(usize::from(self.tail.is_empty()));
         self.tail.push(entry);
     }
@@ -311,7 +325,8 @@ impl<E: Entry> Index<E> {
             }
         }
 
-        // Otherwise, it is the first entry of the next block, or in the tail.
+        // The entry is not inside that block. It is the first entry of the following block or, if there is none, in the
+        // tail.
         Ok(self.firsts().get(next).or_else(|| self.tail.get(self.tail.partition_point(below))).copied())
     }
 
@@ -324,8 +339,8 @@ impl<E: Entry> Index<E> {
         let entries = self.read_block(number)?;
         let seen = &mut self.blocks_mut().seen;
 
-        // Evict the preceding block, since its reader has probably moved on to this one. Otherwise, evict the oldest
-        // block if the cache is full.
+        // Make room in the cache. If the preceding block is cached, evict it, since its reader has probably just moved
+        // on to this block. Otherwise, evict the oldest block if the cache is full.
         let before = seen.iter().position(|(seen, _)| seen + 1 == number);
         if let Some(at) = before.or((seen.len() == E::CACHED_BLOCKS).then_some(0)) {
             seen.remove(at);
@@ -334,7 +349,8 @@ impl<E: Entry> Index<E> {
         Ok(&seen[seen.len() - 1].1)
     }
 
-    /// Reads a full block from the file, and checks that its entries increase and start with the expected one.
+    /// Reads a full block from the file. Fails unless its entries increase and its first entry equals the copy in
+    /// memory.
     fn read_block(&self, number: usize) -> io::Result<Vec<E>> {
         let mut bytes = vec![0; BLOCK_ENTRIES * E::SIZE];
         File::open(self.path())?.read_exact_at(&mut bytes, (number * BLOCK_ENTRIES * E::SIZE) as u64)?;

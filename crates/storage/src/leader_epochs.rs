@@ -1,8 +1,10 @@
 //! The start offset of each leader epoch, and the format of `leader-epoch-checkpoint`. This module does no IO.
 //!
-//! Invariants: epochs and start offsets both increase from entry to entry, and neither is negative. When
-//! [`LeaderEpochs::assign`] reports a change, the caller writes [`LeaderEpochs::encode`] to the file before it appends
-//! in the new epoch. After a truncation, the write may be deferred, since a truncation can be repeated.
+//! Invariants: epochs and start offsets both increase from entry to entry, and neither is negative.
+//!
+//! When [`LeaderEpochs::assign`] reports a change, the caller must write the checkpoint file before it appends records
+//! in the new epoch. After entries are truncated, the write may be deferred, because the next startup can repeat the
+//! truncation.
 //!
 //! Source: Kafka's `LeaderEpochFileCache`, `LeaderEpochCheckpointFile`; KIP-101, KIP-279.
 
@@ -42,7 +44,7 @@ pub enum EpochFileError {
     Count {
         /// The number in the second line.
         expected: usize,
-        /// Number of lines after it.
+        /// The number of entries that the file actually has.
         found: usize,
     },
 }
@@ -107,15 +109,19 @@ impl LeaderEpochs {
         true
     }
 
-    /// Corrects the entries that contradict a run of batches, and returns whether anything changed. All later entries
-    /// are dropped too, so the caller must pass every run up to the log end, in order.
+    /// Corrects the entries so that they agree with `run`, which was read from the log. Returns whether anything
+    /// changed.
+    ///
+    /// A correction also drops all later entries. To restore them, the caller must pass every run up to the log end, in
+    /// order.
     pub(crate) fn agree_with(&mut self, run: &EpochRun) -> bool {
-        // A later epoch cannot start within this run.
+        // If a higher epoch is recorded as starting within this run, that entry is stale. Drop it and all later
+        // entries.
         let later = self.entries.iter().find(|entry| entry.epoch > run.epoch).map(|entry| entry.start_offset);
         let was_stale =
             later.is_some_and(|start| run.offsets.contains(&start) && self.truncate_from_end(start));
 
-        // The run's own epoch may be missing.
+        // Add the run's epoch if the entries assign a lower epoch, or none, to the run's first offset.
         let known = self.epoch_for_offset(run.offsets.start).or(self.earliest().map(|entry| entry.epoch));
         let was_missing = known < Some(run.epoch) && self.assign(run.epoch, run.offsets.start);
 
@@ -151,8 +157,8 @@ impl LeaderEpochs {
         self.entries.len() != before
     }
 
-    /// Forgets epochs that end at or before `start_offset`. The epoch that contains `start_offset` begins there from
-    /// now on. Returns true if that changed anything.
+    /// Forgets the epochs that end at or before `start_offset`, and moves the start of the epoch that contains
+    /// `start_offset` up to that offset. Returns true if anything changed.
     pub fn truncate_from_start(&mut self, start_offset: i64) -> bool {
         let above = self.entries.partition_point(|entry| entry.start_offset <= start_offset);
         let Some(first) = above.checked_sub(1) else {

@@ -4,13 +4,16 @@
 //!      │  000.log  │  420.log  │      │  900.log (active)  │
 //!      └──────── consumers read ──────┘── followers read ──┘
 //!
-//! Invariants: base offsets increase; log start <= high watermark <= log end; a read only returns bytes that were
-//! appended since the log was opened, or that have been validated.
+//! Invariants:
+//!
+//! - The base offsets of the segments increase.
+//! - log start offset <= high watermark <= log end offset.
+//! - A read only returns batches that were appended since the log was opened, or that have been validated.
 //!
 //! All IO is blocking. As in Kafka, an append does not sync its records.
 //!
 //! After a failed write, the file is truncated to its last valid batch. After a failed sync, the log rejects writes
-//! until it is reopened, because the page cache may have dropped data that the log considers written.
+//! until it is reopened, because the kernel may have discarded data that never reached the disk.
 
 mod aborted;
 mod ages;
@@ -71,7 +74,7 @@ pub struct Log {
     recovery_point: i64,
     /// A flush has been started for everything below this offset.
     flushing_to: i64,
-    /// The log end offset when the indexes of the active segment were last synced, or -1.
+    /// The log end offset at the time the indexes of the active segment were last synced. -1 if they may be unsynced.
     indexes_synced_at: i64,
     epochs: epochs::Epochs,
     producers: producers::Producers,
@@ -79,32 +82,35 @@ pub struct Log {
     poisoned: Option<Box<str>>,
     /// Counts the changes to the log's directory, such as created or replaced files.
     dir_changes: u64,
-    /// The value of `dir_changes` that the last directory sync covered.
+    /// The value of `dir_changes` when the directory was last synced. If it is lower than `dir_changes`, the next flush
+    /// syncs the directory.
     dir_synced: u64,
-    /// The log's directory may be new, so the next flush must also sync its parent.
+    /// Whether the log's directory may be newly created. If so, the next flush also syncs the parent directory.
     unsynced_parent: bool,
-    /// Records were lost, and the replica has not recovered from the loss yet. See [`missing`].
+    /// Whether the log has lost records and has not recovered from that loss yet. See [`missing`].
     lacks_records: bool,
     manifest: Option<Arc<manifest::Manifest>>,
-    /// The manifest describes the segments below this offset.
+    /// The segments below this offset have been recorded in the [`manifest`] file.
     listed_to: i64,
-    /// A valid manifest existed when the log was opened.
+    /// Whether a valid manifest existed when the log was opened.
     had_manifest: bool,
-    /// The last retention check stopped at a timestamp in the future.
+    /// Whether the last retention check stopped at a segment with a timestamp in the future. Used to warn only once.
     is_retention_blocked: bool,
-    /// Incremented by each truncation, so that work done without the log's lock can detect that it is stale.
+    /// Incremented by each truncation. Flushes, cleanings and searches run without the log's lock, and compare this
+    /// value afterwards to detect that the log was truncated in the meantime.
     generation: u64,
     /// The log is compacted below this offset.
     clean_offset: i64,
     /// Time of the last append, or of the opening of the log.
     appended_ms: i64,
-    /// Base offset of the cleaned segment that is being swapped in.
+    /// The base offset of the cleaned segment that compaction is currently swapping into the log, if any.
     swapping: Option<i64>,
     /// Whether a read has opened a sealed segment since the last [`Log::release_idle`].
     opened_sealed: AtomicBool,
-    /// The log end offset at the last [`Log::release_idle`].
+    /// The log end offset at the last call of [`Log::release_idle`]. If it is the same at the next call, the log is
+    /// idle.
     idle_end: i64,
-    /// `None` unless a test has advanced the clock.
+    /// The clock advances that apply to this log. `None` unless a test has advanced the clock.
     ages: Option<Box<LogAges>>,
 }
 
@@ -185,7 +191,8 @@ impl Log {
         self.segments.get(at + 1).map_or(i64::MAX, Segment::base_offset)
     }
 
-    /// The end of the offset range of the segment at index `at`: the next base offset, or the log end offset.
+    /// The exclusive end of the offset range of the segment at index `at`. This is the base offset of the next segment,
+    /// or the log end offset for the active segment.
     fn segment_end_offset(&self, at: usize) -> i64 {
         self.segments.get(at + 1).map_or(self.log_end_offset, Segment::base_offset)
     }

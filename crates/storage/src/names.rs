@@ -97,8 +97,8 @@ fn parse_topic_partition(name: &str) -> Option<TopicPartition> {
     Some(TopicPartition::new(topic, partition.parse().ok()?))
 }
 
-/// The name of a replica's directory once it is marked as deleted (`delete`), stray (`stray`) or being moved
-/// (`future`). As in Kafka, the topic name is shortened if the result would be too long.
+/// The name of a replica's directory with the suffix `mark`: `delete` for a deleted replica, `stray` for a stray one,
+/// or `future` for one that is being moved. As in Kafka, the topic name is shortened if the result would be too long.
 pub fn marked_dir_name(partition: &TopicPartition, id: Uuid, mark: &str) -> String {
     let tail = format!("-{}.{}-{mark}", partition.partition, id.simple());
     let mut end = partition.topic.len().min(MAX_NAME.saturating_sub(tail.len()));
@@ -108,11 +108,14 @@ pub fn marked_dir_name(partition: &TopicPartition, id: Uuid, mark: &str) -> Stri
     format!("{}{tail}", &partition.topic[..end])
 }
 
-/// The name of a log's manifest, a file that Apache Kafka does not have. Its `.deleted` suffix makes Apache Kafka and
-/// earlier releases remove it when they open the log, so it cannot become stale through their changes.
+/// The name of a log's manifest, a file that Apache Kafka does not have.
+///
+/// Apache Kafka and earlier minikafka releases do not update the manifest when they change the log, so it would become
+/// stale. The `.deleted` suffix prevents that, because it makes them remove the file when they open the log.
 pub const MANIFEST_FILE: &str = "minikafka-manifest.may-be.deleted";
 
-/// Parses `<first missing offset>.missing`, the marker file in which data formats 2 and 3 recorded lost records.
+/// Parses a file name of the form `<offset>.missing`, and returns the offset. Older releases (data formats 2 and 3)
+/// created such a file to record that the records from this offset on were lost.
 pub(crate) fn missing_offset(name: &OsStr) -> Option<i64> {
     name.to_str()?.strip_suffix(".missing")?.parse().ok()
 }

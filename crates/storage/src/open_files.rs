@@ -36,7 +36,8 @@ pub fn limit_open_files(limit: usize) {
 pub(crate) struct OpenFiles {
     limit: AtomicUsize,
     count: AtomicUsize,
-    /// All open files in eviction order, and some that have since been dropped.
+    /// The queue of the clock algorithm: all open files, in the order in which they are considered for closing. It may
+    /// also hold dead references to files that have been dropped.
     clock: Mutex<VecDeque<Weak<CachedFile>>>,
 }
 
@@ -67,7 +68,8 @@ impl OpenFiles {
     fn add(&self, added: &Arc<CachedFile>) {
         let count = self.count.fetch_add(1, Ordering::Relaxed) + 1;
 
-        // Two rounds are enough: the first clears each file's used flag, and the second can close it.
+        // Go through the queue at most twice. The first pass clears the `is_used` flag of each file, so the second pass
+        // can close it.
         let rounds = 2 * self.clock.lock().len();
         for _ in 0..rounds {
             if self.count.load(Ordering::Relaxed) <= self.limit.load(Ordering::Relaxed) {
@@ -90,8 +92,8 @@ impl OpenFiles {
     }
 }
 
-/// Identifies a file by its inode and, if available, its creation time, because a new file often reuses a deleted
-/// file's inode.
+/// Identifies a file by its inode number and, if available, its creation time. The inode number alone is not enough,
+/// because a new file often reuses the inode of a deleted one.
 type Identity = (u64, Option<SystemTime>);
 
 fn open(path: &Path, create: bool) -> io::Result<(File, Identity)> {
@@ -107,7 +109,7 @@ pub(crate) struct CachedFile {
     path: FilePath,
     identity: Identity,
     file: RwLock<Option<File>>,
-    /// Whether the file has been used since the clock hand last passed it.
+    /// Whether the file has been used since it was last considered for closing.
     is_used: AtomicBool,
 }
 
@@ -131,12 +133,13 @@ impl CachedFile {
         let same = |path: &Path| match open(path, false) {
             Ok((file, identity)) if identity == self.identity => Ok(file),
             Err(error) if is_shortage(&error) => Err(error),
-            // Do not report a disk failure here. The log knows whether the file should still exist, and reports that
-            // itself.
+            // The file is gone, was replaced or cannot be opened. Report that as `Closed`, which does not count as a
+            // disk failure. Only the log knows whether the file should still exist, and it reports the error if so.
             _ => Err(io::Error::other(Closed)),
         };
 
-        // The segment may have been renamed for deletion in the meantime.
+        // Try the original name, and then the name with `.deleted`, since the segment may have been renamed for
+        // deletion.
         let path = self.path.to_path_buf();
         let file = same(&path).or_else(|error| same(&path.with_added_extension("deleted")).or(Err(error)))?;
 
@@ -150,7 +153,7 @@ impl CachedFile {
         Ok(open)
     }
 
-    /// Closes the file unless it was used recently or is in use. Returns whether it did.
+    /// Closes the file unless it was used recently or is in use. Returns true if it was closed.
     fn close_if_unused(&self) -> bool {
         if self.is_used.swap(false, Ordering::Relaxed) {
             return false;

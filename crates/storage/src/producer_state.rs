@@ -8,9 +8,12 @@
 //!
 //! Followers and recovery call [`ProducerStates::replay`] for each batch, which accepts whatever a leader has accepted.
 //!
-//! Invariants: the last 5 batches of each producer's current epoch are retained. `ongoing` holds exactly the open
-//! transactions of the entries. The first unstable offset is the lowest first offset of any transaction that is open,
-//! or whose marker is not yet below the high watermark.
+//! Invariants:
+//!
+//! - The last 5 batches of each producer's current epoch are retained.
+//! - A transaction is in `Transactions::ongoing` if and only if its producer's entry lists it as open.
+//! - A transaction is unstable while it is open, and until its marker is below the high watermark. The first unstable
+//!   offset is the lowest first offset of all unstable transactions.
 //!
 //! This module does no IO. A snapshot is just a byte buffer here, and the log reads and writes the files.
 //!
@@ -33,8 +36,8 @@ use crate::txn_index::AbortedTxn;
 pub use self::append::ProducerUpdate;
 pub use self::snapshot::SnapshotError;
 
-/// How many of a producer's last batches are retained to detect duplicates. This is the most that it may have in
-/// flight.
+/// How many of a producer's last batches are retained to detect duplicates. An idempotent producer may have at most
+/// this many batches in flight.
 pub const BATCHES_TO_RETAIN: usize = 5;
 
 /// Where an append comes from.
@@ -82,8 +85,8 @@ pub struct ProducerEntry {
     pub coordinator_epoch: i32,
     /// Timestamp of its last batch or marker (ms).
     pub last_timestamp: i64,
-    /// Time of its last append (ms). Expiration is measured from here, since a producer can set any timestamp in a
-    /// batch.
+    /// The broker's time (ms) at the producer's last append. Expiration is measured from this time instead of
+    /// `last_timestamp`, since a producer can set any timestamp in a batch.
     pub appended_ms: i64,
     /// First offset of its open transaction.
     pub current_txn_first_offset: Option<i64>,
@@ -105,12 +108,12 @@ impl ProducerEntry {
         }
     }
 
-    /// Its last batches, oldest first.
+    /// The producer's retained batches, oldest first.
     pub fn batches(&self) -> &[BatchMetadata] {
         &self.batches[..self.retained]
     }
 
-    /// Sequence number of its last record, -1 if none is known.
+    /// The sequence number of the producer's last record, or -1 if none is known.
     pub fn last_sequence(&self) -> i32 {
         self.batches().last().map_or(NO_SEQUENCE, |last| last.last_sequence)
     }
@@ -142,7 +145,8 @@ impl ProducerEntry {
         self.last_timestamp = next.last_timestamp;
     }
 
-    /// Finds a retained batch with the same epoch and sequence numbers, which means that this batch is a retry.
+    /// Returns the retained batch that has the same producer epoch and sequence numbers as `header`. If there is one,
+    /// `header` belongs to a retry of that batch.
     fn duplicate_of(&self, header: &BatchHeader) -> Option<BatchMetadata> {
         if header.producer_epoch != self.producer_epoch {
             return None;
@@ -182,15 +186,15 @@ pub enum ProducerError {
         producer_id: i64,
         /// The offset that the batch would have been assigned.
         offset: i64,
-        /// Its first sequence number.
+        /// The batch's first sequence number.
         sequence: i32,
         /// The sequence number that it was compared with.
         expected_after: i32,
         /// Describes `expected_after`, for the error message.
         meaning: &'static str,
     },
-    /// The marker has the same epoch as the open transaction, so it is a late retry for the previous transaction
-    /// (INVALID_PRODUCER_EPOCH, KIP-1228).
+    /// The marker is a late retry from the producer's previous transaction (INVALID_PRODUCER_EPOCH, KIP-1228). It has
+    /// the same epoch as the open transaction, whose own marker would have a bumped epoch.
     #[error(
         "The marker of producer {producer_id} at offset {offset} is late: its epoch {epoch} has an open transaction"
     )]
@@ -251,8 +255,9 @@ impl ProducerError {
     }
 }
 
-/// Identifies one verification of a transaction with its coordinator (KIP-890). The partition accepts the append only
-/// with the guard that it most recently issued for that producer.
+/// A token for one verification, in which the broker asks the transaction coordinator whether this partition is part of
+/// the producer's transaction (KIP-890). The first append of a transaction is only accepted with the guard that the
+/// partition most recently issued for that producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VerificationGuard(u64);
 
@@ -275,8 +280,8 @@ struct Verification {
 pub struct ProducerArgs {
     /// Where the batches come from.
     pub origin: AppendOrigin,
-    /// The guard from this request's verification. `None` disables the check
-    /// (`transaction.partition.verification.enable`).
+    /// The guard that [`ProducerStates::start_verification`] returned for this request. `None` skips the check, for
+    /// example if `transaction.partition.verification.enable` is false.
     pub guard: Option<VerificationGuard>,
 }
 
@@ -299,8 +304,8 @@ pub enum Prepared {
 /// The producers of one partition.
 #[derive(Debug)]
 pub struct ProducerStates {
-    /// By producer id. This is a tree because a hash table would rehash a million producers at once while the log is
-    /// locked.
+    /// The producers by id. This is a tree because a hash table that grows would rehash all its entries at once,
+    /// possibly a million of them, while the log is locked.
     entries: BTreeMap<i64, Box<ProducerEntry>>,
     /// `None` until the first transaction.
     transactions: Option<Box<Transactions>>,
@@ -335,8 +340,8 @@ impl ProducerStates {
 
     /// Validates a leader's batches, which have their offsets but are not written yet.
     ///
-    /// A duplicate from a client is detected before its sequence number is checked, and ends the validation. Nothing is
-    /// allocated unless a batch has a producer id.
+    /// If a client's batch is a duplicate, that is reported immediately, without checking its sequence number. Nothing
+    /// is allocated unless a batch has a producer id.
     pub fn prepare(&self, records: &[u8], args: ProducerArgs) -> Result<Prepared, ProducerError> {
         let mut update = ProducerUpdate::default();
         for batch in batch::batches(records) {
@@ -359,11 +364,13 @@ impl ProducerStates {
         Ok(Prepared::Update(update))
     }
 
-    /// Applies an update whose batches were written at `now_ms`, so that the log now ends at `next_offset`. Returns the
-    /// transactions that it aborted, for the segment's transaction index.
+    /// Applies `update` after its batches have been written. `now_ms` is the time of the write, and `next_offset` is
+    /// the new log end offset. Returns the transactions that the batches aborted, which the caller adds to the
+    /// transaction index.
     pub fn commit(&mut self, update: ProducerUpdate, next_offset: i64, now_ms: i64) -> Vec<AbortedTxn> {
         for append in &update.appends {
-            // A verification is used up by the first transactional append, and invalidated by a marker.
+            // Remove the producer's pending verification. It is not needed once the transaction is open, and must not
+            // be reused after a marker has ended the transaction.
             if append.transactional {
                 self.transactions.get_or_insert_default().verifications.remove(&append.producer_id);
             }
@@ -399,9 +406,11 @@ impl ProducerStates {
         aborted
     }
 
-    /// Applies a batch that is already in the log, on a follower or during recovery. It is treated as appended at
-    /// `now_ms`. The only error is an unreadable batch or transaction marker. Batches of the old formats have no
-    /// producer.
+    /// Applies a batch that is already in the log, on a follower or during recovery. The batch is treated as appended
+    /// at `now_ms`. If it is an abort marker, returns the aborted transaction.
+    ///
+    /// Fails only if the batch or its transaction marker cannot be read. Batches of message formats 0 and 1 have no
+    /// producer id, so they change no producer's state.
     pub fn replay(&mut self, batch: &RawBatch<'_>, now_ms: i64) -> Result<Option<AbortedTxn>, ProducerError> {
         let header = batch.header()?;
         let mut update = ProducerUpdate::default();
@@ -411,7 +420,8 @@ impl ProducerStates {
         Ok(self.commit(update, header.next_offset(), now_ms).pop())
     }
 
-    /// Validates a batch and adds it to its producer's part of `update`. `origin` is `None` for a replay.
+    /// Validates a batch, and adds it to the changes that `update` collects for its producer. `origin` is `None` for a
+    /// replay.
     fn collect(
         &self,
         update: &mut ProducerUpdate,
@@ -455,7 +465,8 @@ impl ProducerStates {
             return Ok(());
         }
 
-        // Prefer to report a stale epoch, because a producer can recover from that error but not from the other one.
+        // The append is not verified. If its epoch is also stale, report that, because a producer can recover from
+        // INVALID_PRODUCER_EPOCH but not from INVALID_TXN_STATE.
         match entry {
             Some(entry) if epoch < entry.producer_epoch => {
                 Err(ProducerError::Epoch { producer_id, offset, epoch, current: entry.producer_epoch })
@@ -503,7 +514,8 @@ impl ProducerStates {
             }
         });
 
-        // Track the lowest sequence number of the latest epoch, so that a later batch cannot overtake the first one.
+        // Track the lowest sequence number that was seen in the latest epoch. The transaction's first append must have
+        // that sequence number, so a later batch cannot overtake an earlier one that is still being verified.
         if epoch > entry.epoch {
             entry.epoch = epoch;
             entry.lowest_sequence = sequence;
@@ -581,8 +593,8 @@ impl ProducerStates {
         self.snapshot_offset = latest_snapshot.unwrap_or(log_start_offset);
     }
 
-    /// Removes the producers that have been idle for the expiration time and have no open transaction, and equally old
-    /// verifications.
+    /// Removes the producers that have been idle for the expiration time and have no open transaction. Also removes the
+    /// verifications that were started at least that long ago.
     pub fn remove_expired(&mut self, now_ms: i64) {
         let expiration_ms = self.expiration_ms;
         self.entries.retain(|_, entry| !is_expired(entry, now_ms, expiration_ms));

@@ -24,8 +24,8 @@ const HEADER_CHUNK: usize = 4096;
 /// Read size for a scan of whole batches.
 const BATCH_CHUNK: usize = 256 * 1024;
 
-/// The [`Step::Bad`] reason for a complete but invalid message of format 0 or 1. It may be a newer batch with a
-/// corrupted magic.
+/// The [`Step::Bad`] reason for a complete but invalid message of format 0 or 1. The bytes may also be a format 2 batch
+/// whose magic byte is corrupted.
 pub(crate) const OLD_FORMAT: &str = "damaged message of format 0 or 1";
 
 /// The [`Step::Bad`] reason for a batch that extends beyond the end of the file.
@@ -34,10 +34,11 @@ pub(crate) const CUT_OFF: &str = "truncated within a batch";
 /// How much of each batch is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
-    /// Only the header. For a wrapper of an old format ([`BatchHeader::is_wrapper`]), the base offset is then unknown.
+    /// Only the header. For a compressed wrapper message of format 0 or 1 ([`BatchHeader::is_wrapper`]), the header
+    /// does not give the real base offset.
     Header,
-    /// All bytes, so that the CRC is verified and the header is exact. An intact batch that this version cannot read is
-    /// an error ([`is_unknown_format`]).
+    /// All bytes. The CRC is verified, and the header has the real base offset even for a wrapper message. If a batch
+    /// is intact but this version cannot read it, the step fails with an error (see [`is_unknown_format`]).
     Checked,
 }
 
@@ -150,12 +151,14 @@ impl<'a> BatchScan<'a> {
         Ok(Step::Batch(header))
     }
 
-    /// Classifies bytes that are not a valid batch of a known format. `left` is the number of bytes up to the end.
+    /// Determines why the bytes at the current position are not a valid batch of a known format. `left` is the number
+    /// of bytes from there to the end of the scan.
     #[cold]
     fn classify_invalid(&self, left: u64, reason: &'static str) -> io::Result<Step> {
         let bytes = self.buffered();
 
-        // A plausible batch of a newer format is an error and not damage, unless its magic is just a flipped bit.
+        // If the bytes look like a batch of a newer message format, return an error, so that they are not removed as
+        // damage. The exception is a format 2 batch that merely has one flipped bit in its magic byte.
         if self.depth == Depth::Checked
             && let Some((unknown, size)) = Unknown::magic(bytes, self.file.base_offset(), left)
         {
@@ -173,7 +176,8 @@ impl<'a> BatchScan<'a> {
 
     /// Reads the batch of the last step again, as with [`Depth::Checked`].
     pub(crate) fn check_last(&self) -> io::Result<Step> {
-        // After a bad step, the end of the batch is unknown.
+        // If the last step returned `Step::Bad`, the end of its batch is unknown, so allow reading up to the end of the
+        // scan.
         let end = if self.next > self.position { self.next } else { self.end };
         BatchScan::new(self.file, self.position, end, Depth::Checked).step()
     }
@@ -197,8 +201,8 @@ impl<'a> BatchScan<'a> {
     fn read_chunk(&mut self, len: usize) -> io::Result<bool> {
         let chunk = match self.depth {
             Depth::Checked => BATCH_CHUNK,
-            // The next batch is probably as large as the last one, so a whole chunk would contain only one header
-            // anyway.
+            // The last batch was larger than a chunk, and the next batch probably is too. A whole chunk would then
+            // contain only one header, so read just that header.
             Depth::Header if self.last_size > HEADER_CHUNK => len,
             Depth::Header => HEADER_CHUNK,
         };
@@ -214,8 +218,10 @@ impl<'a> BatchScan<'a> {
 }
 
 impl SegmentFile {
-    /// The exact header of the batch at `position`, or `None` if there is no complete batch before `end`. Only a
-    /// wrapper of an old format ([`BatchHeader::is_wrapper`]) has to be read in full for this.
+    /// Reads the header of the batch at `position`. Returns `None` if there is no complete batch before `end`.
+    ///
+    /// A compressed wrapper message of format 0 or 1 ([`BatchHeader::is_wrapper`]) is read in full, to find its real
+    /// base offset.
     pub fn header_at(&self, position: u64, end: u64) -> io::Result<Option<BatchHeader>> {
         let mut bytes = [0; batch::HEADER_SIZE];
         let filled = self.read_at(&mut bytes, position)?;

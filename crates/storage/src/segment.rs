@@ -64,7 +64,8 @@ struct Lazy {
     indexes: Option<Box<Indexes>>,
     /// The largest timestamp, once it is known. It stays when the indexes are released.
     largest: Option<Largest>,
-    /// A truncation may have removed the final entry of the time index.
+    /// Whether the segment was truncated since its indexes were last completed. The truncation may have removed the
+    /// last time index entry, which holds the segment's largest timestamp.
     is_cut: bool,
     /// Ranges that were recently found in the page cache, one per reader.
     warm: Vec<Warm>,
@@ -86,7 +87,8 @@ struct Indexes {
     bytes_since_entry: u64,
 }
 
-/// The largest timestamp of a segment (-1 if there is none), and the last offset of the first batch with it.
+/// The largest timestamp in a segment (-1 if there is none), and the last offset of the first batch that has this
+/// timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Largest {
     pub(crate) timestamp: i64,
@@ -94,8 +96,8 @@ pub(crate) struct Largest {
 }
 
 impl Segment {
-    /// Creates an empty segment, overwriting any files with the same names. On error, the new files are removed,
-    /// because the next startup would take them for a segment.
+    /// Creates an empty segment, overwriting any files with the same names. On error, the files that were already
+    /// created are removed, because the next startup would mistake them for a segment of the log.
     pub(crate) fn create(
         dir: &Arc<Path>,
         base_offset: i64,
@@ -190,8 +192,8 @@ impl Segment {
     }
 
     fn file_in(&self, lazy: &mut Lazy) -> Result<Arc<SegmentFile>, StorageError> {
-        // If the file cache has closed the file and cannot reopen it, open it by name below, which yields the real
-        // error.
+        // Reuse the existing handle if it still works. The open file cache may have closed the file and be unable to
+        // reopen it. In that case, open the file by name below, which reports the actual IO error.
         if let Some(file) = lazy.file.as_ref().filter(|file| file.can_be_opened()) {
             return Ok(file.clone());
         }
@@ -235,7 +237,8 @@ impl Segment {
         max_timestamp: i64,
         now_ms: i64,
     ) -> Result<bool, StorageError> {
-        // An empty segment is only replaced if its index could not hold the relative offsets.
+        // Roll if the append would exceed `segment.bytes`. An empty segment is not rolled for that reason. It is rolled
+        // only if the new offsets are too far from its base offset to be indexed.
         if self.size + bytes as u64 > u64::from(config.segment_bytes) {
             return Ok(self.size > 0);
         }
@@ -322,7 +325,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Adds the batch at `position` to the indexes and the tail, and updates the largest timestamp.
+    /// Adds the batch at `position` to the indexes and to the cache of recent batches (`tail`), and updates the largest
+    /// timestamp.
     fn index_batch(&mut self, header: &BatchHeader, position: u64) {
         let Segment { base_offset, interval, .. } = *self;
         let lazy = self.lazy.get_mut();
@@ -373,9 +377,11 @@ impl Segment {
         self.complete_indexes()
     }
 
-    /// Adds the final time index entry, and writes all entries.
+    /// Adds a last time index entry with the segment's largest timestamp, and writes all pending entries of both
+    /// indexes.
     pub(crate) fn complete_indexes(&mut self) -> Result<(), StorageError> {
-        // Indexes that are not in memory are already complete, unless the segment was truncated.
+        // After a truncation, load the indexes so that they can be completed below. In all other cases, indexes that
+        // are not in memory are already complete on disk.
         if std::mem::take(&mut self.lazy.get_mut().is_cut) {
             self.load_for_append()?;
         }
@@ -403,7 +409,8 @@ impl Segment {
         Ok(cut)
     }
 
-    /// Truncates after the last valid batch below `offset`, for when the batch at `offset` is corrupt.
+    /// Truncates the segment after the last valid batch below `offset`, and returns the new end offset. Used if the
+    /// batch that contains `offset` is corrupt.
     fn truncate_before_damage(&mut self, offset: i64) -> Result<i64, StorageError> {
         let file = self.file()?;
         let mut walk = self.walk(&file, 0, Some(self.base_offset), i64::MAX);
@@ -420,7 +427,8 @@ impl Segment {
         Ok(end_offset)
     }
 
-    /// Truncates the file at `position`, where the batch with `offset` begins, and the indexes with it.
+    /// Truncates the `.log` file at `position`, and removes the index entries from there on. `offset` is the first
+    /// offset that is removed.
     pub(crate) fn cut(&mut self, position: u64, offset: i64) -> Result<(), StorageError> {
         let path = self.path(FileKind::Log);
         let file = self.file_in_mut()?;

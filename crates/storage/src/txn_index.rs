@@ -122,8 +122,8 @@ impl TransactionIndex {
         self.file.is_some()
     }
 
-    /// Appends an entry. If its marker is not above the last one, the index already has the
-    /// entry, and nothing is written.
+    /// Appends an entry. Does nothing if the transaction's marker offset is not above that of the last entry, because
+    /// the index then already contains the transaction.
     pub fn append(&mut self, txn: &AbortedTxn) -> Result<(), StorageError> {
         if self.last_offset.is_some_and(|last| last >= txn.last_offset) {
             return Ok(());
@@ -155,7 +155,7 @@ impl TransactionIndex {
         self.len / TXN_ENTRY_SIZE as u64
     }
 
-    /// Reads the entries in this range of indexes.
+    /// Reads the entries with these numbers, counted from 0.
     fn read(&self, numbers: Range<u64>) -> Result<Vec<AbortedTxn>, TxnIndexError> {
         let Some(file) = &self.file else {
             return Ok(Vec::new());
@@ -170,8 +170,9 @@ impl TransactionIndex {
             .collect()
     }
 
-    /// Adds to `found` the transactions with a marker at or above `from` and a first offset below `to`. Returns true
-    /// if later segments cannot have more of them.
+    /// Adds the aborted transactions that overlap the offsets `from..to` to `found`. These have their marker at or
+    /// above `from`, and their first offset below `to`. Returns true if the search is complete, so that later segments
+    /// need not be searched.
     ///
     /// Every read_committed fetch calls this while holding the log's lock, so only the entries near `from` are read.
     pub fn collect_aborted(
@@ -187,7 +188,8 @@ impl TransactionIndex {
                     found.push(txn);
                 }
 
-                // Every transaction that started below `to` had ended by this point.
+                // Stop once the last stable offset has reached `to`. All transactions that started below `to` had ended
+                // by then, so no later entry can match.
                 if txn.last_stable_offset >= to {
                     return Ok(true);
                 }
@@ -196,7 +198,8 @@ impl TransactionIndex {
         Ok(false)
     }
 
-    /// Binary search for the first marker at or above `offset`. Returns an entry index at most one read before it.
+    /// Finds the number of the entry from which to scan for the first marker at or above `offset`. The binary search
+    /// stops early, at most [`ENTRIES_PER_READ`] entries before that marker.
     fn near(&self, offset: i64) -> Result<u64, TxnIndexError> {
         let mut low = 0;
         let mut high = self.count();
@@ -228,8 +231,8 @@ impl TransactionIndex {
         self.cut(0)
     }
 
-    /// Checks that each marker is at or above `base_offset`, the base offset of the segment. No marker has offset 0, so
-    /// an entry of zeros fails too.
+    /// Checks that the marker offset of each entry is at or above `base_offset`, the base offset of the segment. A
+    /// marker can never have offset 0, so a zero-filled entry is rejected even in the first segment.
     pub fn sanity_check(&self, base_offset: i64) -> Result<(), TxnIndexError> {
         match self.entries()?.iter().find(|txn| txn.last_offset < base_offset.max(1)) {
             None => Ok(()),

@@ -91,13 +91,14 @@ pub struct ValidateArgs<'a> {
 pub struct Validated {
     /// Total size of the complete batches. Any bytes after them are a partial batch, which must not be appended.
     pub len: usize,
-    /// If set, the caller appends this instead of the records.
+    /// The rewritten batches, if any batch had to be rewritten. The caller then appends these instead of the original
+    /// bytes.
     pub rewritten: Option<BytesMut>,
     /// The header of the first batch as the client sent it.
     pub first: BatchHeader,
     /// Number of records.
     pub records: i64,
-    /// The largest timestamp, or the time of the append (ms); -1 if there is none.
+    /// The largest timestamp of the records (ms), or -1 if they have none. With LogAppendTime, the time of the append.
     pub max_timestamp: i64,
     /// For the response: the current time if the topic has LogAppendTime, else -1.
     pub log_append_time: i64,
@@ -373,8 +374,8 @@ struct RecordCheck<'a> {
     args: &'a ValidateArgs<'a>,
     index: i32,
     max_timestamp: i64,
-    /// The timestamp delta of the last valid record, and whether it had a key. A record with the same values is valid
-    /// too.
+    /// The timestamp delta of the last valid record, and whether that record had a key. The checks depend only on these
+    /// two values, so a later record with the same values is valid too.
     accepted: Option<(i64, bool)>,
     problems: Problems,
 }

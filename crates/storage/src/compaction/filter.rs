@@ -1,13 +1,18 @@
 //! Decides which records of a batch to retain, and whether to retain the batch itself. This module does no IO.
 //!
-//! A record is retained unless a later record has the same key. A tombstone is retained until its batch's delete
-//! horizon, which is set when the batch is first cleaned (KIP-534). A transaction marker gets a delete horizon once all
-//! data of its transaction is gone. Both are also retained until every replica has them. Aborted data and records
-//! without a key are removed immediately.
+//! A record is retained unless a later record has the same key. Records of aborted transactions and records without a
+//! key are removed immediately.
 //!
-//! A batch that loses records keeps its base offset, last offset, producer, sequence and codec. A batch that loses all
-//! its records is kept as an empty header in two cases: it is an active producer's last batch, whose sequence and epoch
-//! are still needed, or it is the last batch of the cleaned range, whose offset is still needed.
+//! Tombstones and transaction markers are retained until the delete horizon of their batch, which is the time after
+//! which they may be removed (KIP-534). A batch with tombstones is given its delete horizon when it is first cleaned. A
+//! marker is given one once all records of its transaction have been removed. Even after the delete horizon, tombstones
+//! and markers are retained until every replica has fetched them.
+//!
+//! When some records are removed from a batch, the batch keeps its base offset, last offset, producer, sequence and
+//! codec. When all its records are removed, the batch is normally dropped. It is kept as an empty header in two cases:
+//!
+//! - It is the last batch of an active producer, so its sequence number and epoch are still needed.
+//! - It is the last batch of the cleaned range, so its last offset is still needed.
 //!
 //! A message of format 0 or 1 is left alone until it has to change. It is then converted to format 2, as in Kafka 4.
 //!
@@ -28,12 +33,13 @@ use crate::txn_index::AbortedTxn;
 /// The last batch of an active producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LastOfProducer {
-    /// Last offset of its last batch; `None` if a marker came later.
+    /// The last offset of the producer's last data batch. `None` if the producer state retains no data batch, for
+    /// example because a marker has bumped the producer epoch.
     pub(crate) last_data_offset: Option<i64>,
     pub(crate) producer_epoch: i16,
 }
 
-/// The rules of one cleaning.
+/// The inputs from which one cleaning decides what to retain.
 #[derive(Debug)]
 pub(crate) struct Rules<'a> {
     pub(crate) map: &'a OffsetMap,
@@ -62,17 +68,20 @@ pub(crate) enum CleanedBatch {
 /// What can be decided about a batch without looking at its keys.
 #[derive(Debug, Clone, Copy)]
 struct BatchRetention {
-    /// All records are removed.
+    /// Whether all records of the batch are removed.
     discard: bool,
-    /// The batch header is kept even if no records remain.
+    /// Whether the batch header is kept even if no records remain.
     keep_empty: bool,
-    /// The batch is a marker whose transaction has no data left. It is kept until its delete horizon.
+    /// Whether the batch is a marker whose transaction has no records left in the log. Such a marker is kept only until
+    /// its delete horizon.
     idle_marker: bool,
 }
 
 impl Rules<'_> {
-    /// Filters the next batch of the log. Also returns an aborted transaction whose index entry must be kept. Fails
-    /// with the reason if the batch cannot be read.
+    /// Decides what happens to the next batch of the log.
+    ///
+    /// If the batch is an abort marker whose entry in the transaction index must be kept, that entry is returned too.
+    /// If the batch cannot be read, the error says why.
     pub(crate) fn batch(
         &self,
         header: &BatchHeader,
@@ -129,7 +138,8 @@ impl Rules<'_> {
         let mut discard = false;
         let mut idle_marker = false;
 
-        // Aborted data is discarded immediately, and a marker once it is both unneeded and expired.
+        // The records of an aborted transaction are discarded immediately. A marker is discarded once its transaction
+        // has no records left and the marker has expired.
         if header.is_control() {
             let marker = match EndTxn::of(header, batch) {
                 Ok(marker) => transactions.on_marker(header, marker.map(|marker| marker.aborted)),
@@ -149,8 +159,8 @@ impl Rules<'_> {
         (BatchRetention { discard, keep_empty, idle_marker }, txn)
     }
 
-    /// Whether this is the last batch of an active producer: its last data batch, or a marker of its current epoch if
-    /// it has none.
+    /// Whether this is the last batch of an active producer. Normally that is the producer's last data batch. If no
+    /// data batch is known for the producer, a marker with the producer's current epoch counts instead.
     fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
         if !header.has_producer_id() {
             return false;
@@ -175,8 +185,8 @@ impl Rules<'_> {
         is_latest && (record.value.is_some() || !self.is_expired(header))
     }
 
-    /// Whether a batch's tombstones or marker may be removed, because its delete horizon has passed and all replicas
-    /// have it.
+    /// Whether the tombstones or the marker in this batch may be removed. The batch's delete horizon must have passed,
+    /// and every replica must have fetched the batch.
     fn is_expired(&self, header: &BatchHeader) -> bool {
         // Take into account any clock advances since the horizon was set.
         let older_by =
@@ -201,8 +211,8 @@ fn builder(header: &BatchHeader, base_offset: i64) -> BatchBuilder {
 }
 
 fn rebuild(header: &BatchHeader, horizon_ms: Option<i64>, records: &[RecordRef<'_>]) -> BytesMut {
-    // An old-format wrapper has its last offset in the header, so the first record's negative delta gives the base
-    // offset.
+    // In message formats 0 and 1, the header of a compressed wrapper message holds the offset of its last record. The
+    // offset deltas are relative to that offset, so adding the first record's negative delta gives the base offset.
     let below = records.first().filter(|_| header.is_wrapper()).map_or(0, |first| first.offset_delta);
     let mut builder = builder(header, header.base_offset + i64::from(below));
     if let Some(codec) = header.codec() {

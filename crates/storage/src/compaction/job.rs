@@ -38,7 +38,8 @@ pub(crate) struct Source {
 pub(crate) struct CleaningJob {
     pub(crate) dir: Arc<Path>,
     pub(crate) config: LogConfig,
-    /// The log's generation.
+    /// The log's generation when the cleaning was prepared. Each truncation increments the generation, which shows that
+    /// the cleaning is stale.
     pub(crate) generation: u64,
     /// All segments from the first one up to the last one that may be cleaned.
     pub(crate) sources: Vec<Source>,
@@ -55,19 +56,19 @@ pub(crate) struct Cleaning<'a> {
     args: CleanArgs<'a>,
     map: OffsetMap,
     transactions: Transactions,
-    /// Groups of sources that are not cleaned yet.
+    /// The groups of segments that have not been cleaned yet, as index ranges into `job.sources`.
     groups: std::vec::IntoIter<Range<usize>>,
     scratch: Vec<u8>,
 }
 
-/// A cleaned segment that is on disk and ready to replace its sources.
+/// A cleaned segment that has been written to disk, and is ready to replace the segments in `sources`.
 #[derive(Debug)]
 pub(crate) struct CleanedGroup {
     pub(crate) dir: Arc<Path>,
     pub(crate) generation: u64,
     pub(crate) sources: Vec<Source>,
     pub(crate) size: u64,
-    /// The offsets between its last batch and the next segment.
+    /// The offsets between the cleaned segment's last batch and the start of the next segment.
     pub(crate) gap: Range<i64>,
     pub(crate) has_txn_index: bool,
     /// The offset of the last transaction marker that the cleaning removed.
@@ -84,14 +85,17 @@ impl CleaningJob {
         Ok(Cleaning { job: self, args, map, transactions, groups, scratch: Vec::new() })
     }
 
-    /// Maps each key in the dirty part to its last offset. If the map fills up, it may end in the middle of a batch,
-    /// and the next cleaning starts there. The map has room for at least one key, so every cleaning makes progress.
+    /// Builds the offset map, which maps each key in the dirty part of the log to its last offset.
+    ///
+    /// If the map fills up, this stops early, possibly in the middle of a batch, and the next cleaning continues from
+    /// there. The map has room for at least one key, so every cleaning makes progress.
     fn build_map(&self, args: &mut CleanArgs<'_>) -> Result<OffsetMap, CleanError> {
         let start = self.first_dirty_offset;
         let keys = u64::try_from(self.upper_bound.saturating_sub(start)).unwrap_or(0);
         let mut map = OffsetMap::new(args.memory_bytes, args.load_factor, keys, args.hashers.clone());
 
-        // Even without a dirty part, the cleaning must cover the clean part to remove its expired tombstones.
+        // Let the map cover the part of the log that was cleaned earlier. Its expired tombstones are then removed even
+        // if there are no dirty records.
         map.set_latest_offset(start - 1);
 
         let aborted = self.aborted.iter().filter(|txn| txn.last_offset >= start).copied().collect();
@@ -99,8 +103,8 @@ impl CleaningJob {
         let mut scratch = Vec::new();
         for source in self.sources.iter().filter(|source| source.next_base_offset > start) {
             let complete = source.walk(&self.dir, args.stop, |header, batch| {
-                // Aborted records must not supersede anything, so transactions are tracked here too. Any marker ends
-                // its transaction, and its type does not matter for that.
+                // Track transactions, because the records of an aborted transaction must stay out of the map. Here it
+                // only matters that a marker ends its transaction, so every marker is passed as an abort.
                 if header.is_control() {
                     transactions.on_marker(header, Some(true));
                 } else if header.last_offset() >= start
@@ -125,12 +129,13 @@ impl CleaningJob {
         Ok(map)
     }
 
-    /// Groups adjacent segments below the offset `end` that together fit into one segment.
+    /// Divides the segments below the offset `end` into groups of adjacent segments. Each group is small enough to be
+    /// merged into one segment.
     fn groups(&self, end: i64) -> Vec<Range<usize>> {
         let sizes = |source: &Source| {
             let index = |kind: FileKind| {
                 let path = self.dir.join(kind.name(source.base_offset));
-                // A missing index is rebuilt together with the segment.
+                // A missing index counts as empty. The cleaning writes a new one anyway.
                 std::fs::metadata(path).map_or(0, |metadata| metadata.len())
             };
             [source.size, index(FileKind::Index), index(FileKind::TimeIndex)]
@@ -138,7 +143,8 @@ impl CleaningJob {
         let index_limit = u64::from(self.config.segment_index_bytes);
         let limits = [u64::from(self.config.segment_bytes), index_limit, index_limit];
 
-        // Extend the current group while its log, both indexes and its relative offsets stay within their limits.
+        // Add each segment to the current group if the merged segment would stay within its limits: the size of the
+        // `.log` file, the sizes of both indexes, and the range of relative offsets. Otherwise, start a new group.
         let mut groups: Vec<Range<usize>> = Vec::new();
         let mut used = [0; 3];
         let count = self.sources.partition_point(|source| source.base_offset < end);
@@ -160,8 +166,8 @@ impl CleaningJob {
     }
 }
 
-/// Adds the keys of a batch to the map. Returns false if the map is full, in which case its latest offset is that of
-/// the last record that fit.
+/// Adds the keys of a batch to the map, skipping records below the offset `start`. Returns false if the map fills up.
+/// The map's latest offset is then the offset of the last record that was added.
 fn add_keys(
     map: &mut OffsetMap,
     start: i64,
@@ -195,7 +201,8 @@ impl Cleaning<'_> {
         &self.job
     }
 
-    /// Cleans groups until one of them changes, and returns it. Returns `None` when no groups are left.
+    /// Cleans the remaining groups in order, and returns the first one whose cleaned segment differs from the original.
+    /// Returns `None` when no groups are left.
     pub(crate) fn next_group(&mut self) -> Result<Option<CleanedGroup>, CleanError> {
         while let Some(group) = self.groups.next() {
             let sources = self.job.sources[group].to_vec();
@@ -257,8 +264,8 @@ impl Cleaning<'_> {
                     last_removed_marker = Some(header.last_offset());
                 }
 
-                // Write what is left. An IO error ends the walk and is returned afterwards, so that it is not mistaken
-                // for corruption.
+                // Write what is left of the batch. The walk would report an error from this closure as corruption, so
+                // an IO error is saved in `failed` and returned after the walk has stopped.
                 written.set(left.map_or(0, |(_, bytes)| bytes.len()));
                 let written = left.map_or(Ok(()), |(header, bytes)| out.append(&header, bytes));
                 failed = written.and_then(|()| txn.map_or(Ok(()), |txn| out.index_aborted(&txn))).err();
@@ -300,8 +307,8 @@ impl Source {
         std::fs::metadata(dir.join(FileKind::Log.name(self.base_offset))).and_then(|m| m.modified()).ok()
     }
 
-    /// Validates each batch and passes it to `visit`, until that returns false. Returns true if all batches were
-    /// visited.
+    /// Validates each batch of the segment and passes it to `visit`. Stops early if `visit` returns false. Returns true
+    /// if all batches were visited.
     fn walk(
         &self,
         dir: &Path,
@@ -345,8 +352,8 @@ impl Source {
             }
             next_offset = header.next_offset();
 
-            // For an old-format wrapper, the record deltas are relative to its stored header, so pass that one and not
-            // the exact header.
+            // Pass the header as it is stored, instead of the one that the scan returned. The two differ for a
+            // compressed wrapper message of format 0 or 1, whose offset deltas are relative to the stored header.
             let batch = RawBatch { position: 0, bytes: scan.batch_bytes() };
             read = batch.bytes.len();
             match batch.header().map_err(|e| e.to_string()).and_then(|header| visit(&header, &batch)) {
@@ -374,12 +381,12 @@ impl CleanedGroup {
         self.size
     }
 
-    /// Bytes of the segments that it replaces.
+    /// The total size in bytes of the segments that the cleaned segment replaces.
     pub(crate) fn bytes_before(&self) -> u64 {
         self.sources.iter().map(|source| source.size).sum()
     }
 
-    /// Deletes the cleaned files, if their swap has not begun.
+    /// Deletes the `.cleaned` files. Files that were already renamed to `.swap` are not affected.
     pub(crate) fn discard(&self) -> Result<(), StorageError> {
         CleanedSegment::remove(&self.dir, self.base_offset())
     }

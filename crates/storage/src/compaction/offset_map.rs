@@ -1,8 +1,10 @@
 //! Maps every key in the dirty part of a log to its last offset, in a bounded amount of memory.
 //!
-//! This is a hash table with open addressing. Each 24-byte slot holds a 128-bit hash and the offset plus one, so that 0
-//! marks a free slot. Keys are not stored, so two keys with the same hash are treated as one. The hash is randomly
-//! seeded, so clients cannot craft such keys.
+//! This is a hash table with open addressing. Each 24-byte slot holds the 128-bit hash of a key, and the key's offset.
+//! The offset is stored plus one, so that 0 can mark a free slot.
+//!
+//! The keys themselves are not stored, so two keys with the same hash are treated as the same key. The hash is randomly
+//! seeded, so clients cannot craft keys that collide.
 //!
 //! Source: Kafka's `SkimpyOffsetMap`, which uses MD5.
 
@@ -17,7 +19,7 @@ const MIN_SLOTS: u64 = 1024;
 /// A bounded map from key to offset.
 #[derive(Debug)]
 pub struct OffsetMap {
-    /// Zeroed memory. The operating system provides a page when it is first used.
+    /// The table. It is allocated as zeroed memory, so the operating system only provides a page when it is first used.
     slots: Vec<u8>,
     max_keys: u64,
     keys: u64,
@@ -92,7 +94,8 @@ impl OffsetMap {
         u128::from(high.hash_one(key)) << 64 | u128::from(low.hash_one(key))
     }
 
-    /// The position of the slot with this hash, or of the free slot that the hash would take.
+    /// The byte position of the slot that holds `hash`. If there is none, the position of the free slot to insert it
+    /// into.
     fn slot_of(&self, hash: u128) -> usize {
         let slots = self.slots.len() / SLOT_SIZE;
         let mut slot = (hash % slots as u128) as usize;

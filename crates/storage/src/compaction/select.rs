@@ -7,12 +7,12 @@
 pub struct Cleanable {
     /// The log was already cleaned below this offset.
     pub first_dirty_offset: i64,
-    /// Base offset of the first segment that cannot be cleaned, because it is active or has unstable or too recent
-    /// records.
+    /// The base offset of the first segment that cannot be cleaned. That is the active segment, the segment with the
+    /// last stable offset, or a segment with records younger than `min.compaction.lag.ms`, whichever comes first.
     pub first_uncleanable_offset: i64,
     /// Bytes of the segments that begin below the first dirty offset.
     pub clean_bytes: u64,
-    /// Bytes of the segments between the two offsets.
+    /// The size in bytes of the segments from `first_dirty_offset` up to `first_uncleanable_offset`.
     pub cleanable_bytes: u64,
     /// The time (ms) by which the oldest dirty record has exceeded `max.compaction.lag.ms`; 0 if it has not.
     pub overdue_ms: i64,

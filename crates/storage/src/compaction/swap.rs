@@ -1,9 +1,12 @@
-//! The renames that replace old segments with a cleaned one. They are returned as lists, so that a test can stop after
-//! any step.
+//! The file renames that replace old segments with a cleaned segment, known as a swap. The functions return lists of
+//! renames instead of performing them, so that a test can simulate a crash after any step.
 //!
-//! After a crash, the next startup completes or rolls back the swap (see `log/inventory.rs`). As long as a `.cleaned`
-//! file exists, the old segments are kept. Once all files are `.swap`, the new segment wins. The `.log` file gets its
-//! final name first, because until then recovery deletes every regularly named file in its offset range as an old one.
+//! After a crash, the next startup completes or rolls back the swap (see `log/inventory.rs`). If any `.cleaned` file
+//! still exists, the old segments are kept. If all of them were renamed to `.swap`, the cleaned segment replaces the
+//! old ones.
+//!
+//! In the last step, the `.log` file is renamed before its indexes. As long as a `.log.swap` file exists, recovery
+//! deletes all segment files in its offset range that have regular names, and would delete the new indexes too.
 
 use std::path::{Path, PathBuf};
 
@@ -24,7 +27,8 @@ pub(crate) fn begin(dir: &Path, base_offset: i64) -> Vec<Rename> {
     FileKind::SEGMENT.map(rename).into()
 }
 
-/// Renames the old files to `.deleted`, including the producer snapshots of the segments that are merged away.
+/// Renames the files of the old segments to `.deleted`. This includes their producer snapshots, except for that of the
+/// first segment, whose base offset the cleaned segment keeps.
 pub(crate) fn remove_old(dir: &Path, base_offsets: &[i64]) -> Vec<Rename> {
     let mut renames = Vec::new();
     for (at, &base_offset) in base_offsets.iter().enumerate() {

@@ -8,25 +8,27 @@ use protocol::batch::BatchHeader;
 
 use crate::txn_index::AbortedTxn;
 
-/// The open transactions at the current batch. The walk goes from low to high offsets.
+/// The transactions that are open at the batch that the cleaner is reading. Batches must be passed in offset order.
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
-    /// Producers with committed data whose marker has not been reached yet.
+    /// The producers that have records of a committed transaction in the log, and whose commit marker is still ahead.
     committed: HashSet<i64>,
-    /// Aborted transactions that have started, and whether any of their data has been seen.
+    /// The aborted transactions that are open at the current batch, by producer id. The boolean says whether any
+    /// records of the transaction have been seen.
     aborted: HashMap<i64, (AbortedTxn, bool)>,
     /// Aborted transactions that have not started yet, with the earliest one last.
     upcoming: Vec<AbortedTxn>,
 }
 
-/// Whether a marker is still needed.
+/// Whether a transaction marker must stay in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Marker {
-    /// Data of its transaction is still in the log.
+    /// Records of the marker's transaction are still in the log, so the marker is kept.
     Needed,
-    /// Data of its aborted transaction was still in the log, so its transaction index entry must be kept too.
+    /// The marker is an abort marker, and records of its transaction were still in the log. Both the marker and this
+    /// entry of the transaction index are kept.
     NeededAborted(AbortedTxn),
-    /// No data of its transaction is left. The marker is removed after its delete horizon.
+    /// No records of the marker's transaction are left. The marker is removed after its delete horizon.
     Idle,
 }
 
@@ -65,8 +67,9 @@ impl Transactions {
         match aborts {
             Some(true) => match self.aborted.remove(&header.producer_id) {
                 Some((txn, true)) => Marker::NeededAborted(txn),
-                // If an aborted transaction has no index entry, its data was treated as committed. The marker must then
-                // be kept, or recovery would find an open transaction.
+                // An aborted transaction may be absent from the transaction index, in which case its records were
+                // treated as committed and stay in the log. Keep the marker in that case, or recovery would find a
+                // transaction that never ends.
                 _ => idle_unless(self.committed.remove(&header.producer_id)),
             },
             Some(false) => idle_unless(self.committed.remove(&header.producer_id)),

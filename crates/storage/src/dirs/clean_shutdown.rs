@@ -1,4 +1,4 @@
-//! `.kafka_cleanshutdown`, the marker that exists from a clean shutdown until the next run modifies a log.
+//! `.kafka_cleanshutdown`, the marker of a clean shutdown. It is removed before the next run modifies any log.
 
 use std::fs;
 use std::io;

@@ -1,6 +1,7 @@
 //! Detects checkpoints and `meta.properties` with an unknown version, before anything in a log directory is changed.
 //!
-//! A damaged checkpoint is rebuilt from the logs, but one written by a newer release must be left alone.
+//! A damaged checkpoint is rebuilt from the logs. A checkpoint with an unknown version may come from a newer release,
+//! so it must not be overwritten in that way.
 
 use std::fs::{self, File};
 use std::io::Read;

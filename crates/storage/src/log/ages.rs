@@ -1,7 +1,8 @@
 //! Tracks how much older a log's records are than their timestamps say, after a test has advanced the clock.
 //!
-//! Producers choose their own timestamps, so timestamps cannot tell which records existed when the clock was advanced.
-//! Offsets can, and they are the same on all replicas.
+//! Only the records that existed at the time of a clock advance become older. Producers choose their own timestamps, so
+//! timestamps cannot tell which records those are. They are identified by offset instead, which is also the same on all
+//! replicas.
 
 use super::Log;
 use crate::advances::Advances;
@@ -9,7 +10,8 @@ use crate::advances::Advances;
 /// States that the records below an offset have aged through clock advances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AgeNote {
-    /// The last leader epoch of these records. A later leader may have written new records at the same offsets.
+    /// The leader epoch of the last of these records. It is needed because a later leader may truncate them and write
+    /// new records at the same offsets, which have not aged.
     pub epoch: i32,
     /// The offset after the last of these records.
     pub end_offset: i64,
@@ -20,9 +22,10 @@ pub struct AgeNote {
 /// The clock advances that apply to one log.
 #[derive(Clone, Debug, Default)]
 pub struct LogAges {
-    /// Ages the times that the broker read from its own clock.
+    /// The clock advances. They apply to times that the broker read from its own clock, such as delete horizons.
     pub advances: Advances,
-    /// Ages the records. Sorted by epoch and offset, so the ages decrease.
+    /// How much the records have aged. The notes are sorted by epoch and offset, so `older_by_ms` decreases from one to
+    /// the next.
     pub notes: Vec<AgeNote>,
 }
 
@@ -47,7 +50,8 @@ impl Log {
     pub(super) fn older_by(&self, offset: i64) -> i64 {
         let Some(ages) = &self.ages else { return 0 };
 
-        // The latest epoch has no end yet, because this replica may still fetch more of its records.
+        // Treat the latest epoch as having no end offset, because this replica may still fetch more records of that
+        // epoch.
         let has_ended = |epoch| self.latest_epoch().is_some_and(|latest| epoch < latest);
         ages.older_by(offset, |epoch| Some(self.end_offset_for_epoch(epoch).filter(|_| has_ended(epoch))?.1))
     }
@@ -66,8 +70,10 @@ impl Log {
         if let Some(ages) = &self.ages {
             let mut aged = self.producers.states.producers();
             aged.retain(|(_, entry)| {
-                // Recovery or a follower may have applied the batch long after the leader, so its offset is consulted
-                // too. That is skipped if the producer has written a transaction marker, whose offset is not tracked.
+                // The append time may be much later than on the leader, if a follower or recovery applied the batch. So
+                // also look up the age by the offset of the producer's last batch, and use the larger age. Skip that
+                // lookup if the producer has written a transaction marker, because the offsets of markers are not
+                // tracked.
                 let last = entry.batches().last().filter(|_| entry.coordinator_epoch < 0);
                 let by_offset = last.map_or(0, |batch| self.older_by(batch.last_offset));
                 let older_by = ages.advances.older_by(entry.appended_ms).max(by_offset);

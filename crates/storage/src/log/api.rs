@@ -19,9 +19,11 @@ pub struct OpenArgs {
     pub high_watermark: i64,
     /// Whether the log directory had a clean shutdown marker. If so, segments are not scanned.
     pub clean_shutdown: bool,
-    /// Set for the metadata log, which has no gaps and must not lose records: all offsets below this one are known to
-    /// have been synced. If one of them is missing, or a batch is damaged, opening fails and the files are left
-    /// unchanged. A torn write at the end is not considered damage.
+    /// Only set for the KRaft metadata log, which has no offset gaps and must not lose records. All offsets below this
+    /// one are known to have been synced.
+    ///
+    /// If one of those offsets is missing, or any batch is damaged, opening the log fails and the files are left
+    /// unchanged. A torn write at the end of the log does not count as damage.
     pub durable_end: Option<i64>,
     /// From `cleaner-offset-checkpoint`; 0 if the log is not in it.
     pub clean_offset: i64,
@@ -45,7 +47,8 @@ impl OpenArgs {
 
     /// Whether the checkpoints prove that a log which now ends at `log_end` has lost records.
     pub fn proves_loss(&self, log_end: i64) -> bool {
-        // After a crash, the checkpointed recovery point may predate a truncation, so it proves nothing.
+        // Compare with the recovery point only after a clean shutdown, when it equals the old log end offset. After a
+        // crash, the log may legitimately have been truncated since the checkpoint was written.
         let previous_end = if self.clean_shutdown { self.recovery_point } else { 0 };
         self.high_watermark.max(previous_end) > log_end
     }
@@ -66,7 +69,8 @@ impl OpenArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Replica,
-    /// Raft compares logs by the epoch of their last record. If the log is empty, that epoch comes from the snapshot.
+    /// The KRaft metadata log. Raft compares logs by the epoch of their last record. An empty metadata log takes that
+    /// epoch from its snapshot, so it does not need to keep one in its leader epoch checkpoint.
     Metadata,
 }
 
@@ -86,8 +90,8 @@ pub struct RecoveryReport {
     pub torn_bytes: u64,
     /// Damaged ranges that were removed from the segments. Copies of the bytes are kept.
     pub quarantined: Vec<Quarantined>,
-    /// The first offset of records that were found missing or damaged, now or at an earlier startup. The loss is
-    /// reported until [`Log::forget_missing`](super::Log::forget_missing) is called.
+    /// The offset at which lost records begin, if this startup or an earlier one found records missing or damaged.
+    /// Every startup reports this until [`Log::forget_missing`](super::Log::forget_missing) is called.
     pub missing_from: Option<i64>,
     /// Base offsets of the segments whose indexes were rebuilt.
     pub rebuilt_indexes: Vec<i64>,
@@ -96,8 +100,8 @@ pub struct RecoveryReport {
     pub wiped_at: Option<i64>,
     /// Number of files that belonged to no segment and were removed.
     pub removed_files: usize,
-    /// The log ends below its checkpointed high watermark, or below its end offset at the last clean shutdown.
-    /// Acknowledged records may have been lost.
+    /// Whether the log ends below its checkpointed high watermark, or below its end offset at the last clean shutdown.
+    /// If so, acknowledged records may have been lost.
     pub proved_loss: bool,
 }
 
@@ -136,9 +140,9 @@ pub struct AppendInfo {
     pub last_offset: i64,
     /// Largest timestamp of the batches.
     pub max_timestamp: i64,
-    /// The time of the append if the last batch has LogAppendTime, else -1. For the Produce response.
+    /// The log append time for the Produce response. -1 unless the last batch has the timestamp type LogAppendTime.
     pub log_append_time: i64,
-    /// For the Produce response.
+    /// The log start offset, for the Produce response.
     pub log_start_offset: i64,
     /// The producer's batch was already in the log, so nothing was written.
     pub duplicate: bool,
@@ -154,12 +158,14 @@ pub struct AppendInfo {
 pub struct LogSlice {
     /// The open file.
     pub segment: Arc<SegmentFile>,
-    /// First byte: the start of the batch with the requested offset, or of the first batch after it.
+    /// The file position of the first byte. This is the start of the batch that contains the requested offset or, if
+    /// that offset is in a gap, of the next batch.
     pub position: u64,
     /// Number of bytes; 0 if there is no record between the offset and the upper bound. The
     /// last batch may be incomplete.
     pub len: usize,
-    /// Every offset in the slice is below this (an upper estimate if `len` was limited by `max_bytes`).
+    /// All offsets in the slice are below this one. If `max_bytes` ended the slice early, this bound may be higher than
+    /// necessary.
     pub upper_offset: i64,
 }
 

@@ -88,8 +88,8 @@ impl Log {
         Ok(info)
     }
 
-    /// The result for a duplicate batch. As in Kafka, the log append time is that batch's timestamp, even if the topic
-    /// uses CreateTime.
+    /// Builds the result for a retry of `batch`, which is already in the log. As in Kafka, the log append time is set
+    /// to the original batch's timestamp, even if the topic uses CreateTime.
     fn duplicate(&self, batch: BatchMetadata) -> AppendInfo {
         AppendInfo {
             first_offset: batch.first_offset(),
@@ -120,7 +120,8 @@ impl Log {
             batch::verify_crc(batch.bytes).map_err(|e| AppendError::Malformed(e.to_string()))?;
             let header = batch.exact_header().map_err(|e| AppendError::Malformed(e.to_string()))?;
             if let Some(unknown) = Unknown::within(&header, &batch) {
-                // With this batch in it, the log would fail to open at the next startup.
+                // Reject a batch that this version cannot read. If it were stored, the log would fail to open at the
+                // next startup.
                 return Err(AppendError::Malformed(format!(
                     "it has {unknown}, which this version does not know"
                 )));
@@ -134,8 +135,8 @@ impl Log {
         }
         let Some(whole) = whole else { return Err(AppendError::Malformed("no complete batch".into())) };
 
-        // This replica may have led an epoch without writing anything. Drop that epoch, since these records may belong
-        // to an earlier one.
+        // Drop any leader epoch that starts at the log end. Such an epoch exists if this replica was the leader but
+        // wrote nothing. The fetched records may belong to an earlier epoch.
         self.truncate_epochs_from(self.log_end_offset)?;
         let mut latest_epoch = self.latest_epoch().unwrap_or(-1);
 
@@ -174,8 +175,8 @@ impl Log {
         })
     }
 
-    /// Whether `grown`, which is `part` plus one batch, is too large for one segment or for the relative offsets of its
-    /// index.
+    /// Whether the next batch must start a new part. `grown` is the current `part` plus that batch. A part must fit
+    /// into one segment, and its offsets must fit into the 32-bit relative offsets of the index.
     fn must_split(&self, part: &Summary, grown: &Summary) -> bool {
         grown.bytes > self.config.segment_bytes as usize
             || grown.last_offset - part.first_offset > i64::from(i32::MAX)
@@ -240,8 +241,9 @@ impl Log {
         mut summary: Summary,
         mut now_ms: i64,
     ) -> Result<bool, StorageError> {
-        // If a test has advanced the clock, the active segment is older than its timestamps say. Records that a
-        // follower appends may have aged too, so only the difference between the two is added.
+        // Account for clock advances by a test, which make the active segment older than its timestamps say. The
+        // records that a follower is appending may have aged too. So shift the times forward by how much more the
+        // segment has aged than the new records.
         if self.ages.is_some() {
             let between = self
                 .older_by(self.active().base_offset())

@@ -20,8 +20,10 @@ use crate::names::FileKind;
 use crate::producer_state::ProducerStates;
 use crate::segment::Segment;
 
-/// Compacts the log that `lock` returns, holding the lock only briefly. `on_replaced` receives the old files of each
-/// group of segments as soon as it has been swapped. The caller must have flushed the range to be cleaned.
+/// Compacts a log. `lock` locks the log and returns it, and the lock is only held briefly each time.
+///
+/// Whenever a group of segments has been replaced, its old files are passed to `on_replaced`. The caller must flush the
+/// range to be cleaned before calling this.
 pub fn clean<G: DerefMut<Target = Log>>(
     lock: impl Fn() -> G,
     cleanable: &Cleanable,
@@ -35,7 +37,8 @@ pub fn clean<G: DerefMut<Target = Log>>(
     let mut cleaned = Cleaned { end_offset, bytes_before: 0, bytes_after: 0, records_removed: 0 };
 
     while let Some(group) = cleaning.next_group()? {
-        // Record the gap that cleaning leaves before the swap, or recovery would take it for lost records.
+        // Cleaning may leave an offset gap between this segment and the next. Record the gap in the manifest before the
+        // swap begins, or recovery would mistake it for lost records.
         let begun = remove_outdated_snapshots(&lock, &group).and_then(|()| {
             manifest.update(|entries| entries.add_gap(&group.gap))?;
             lock().begin_swap(&group)
@@ -46,7 +49,7 @@ pub fn clean<G: DerefMut<Target = Log>>(
             return Err(e);
         }
 
-        // The new files must have durable names before the old files lose theirs.
+        // Sync the directory, so that the `.swap` names are durable before the old files are renamed to `.deleted`.
         durable::sync_dir(group.dir())?;
         cleaned.bytes_before += group.bytes_before();
         cleaned.bytes_after += group.size();
@@ -65,9 +68,12 @@ pub fn clean<G: DerefMut<Target = Log>>(
     Ok(cleaned)
 }
 
-/// Deletes the producer snapshots with an open transaction whose marker the cleaner may have removed. Recovery from
-/// such a snapshot would never see the transaction end. Without the snapshot, recovery starts earlier and finds neither
-/// the transaction's records nor its marker.
+/// Deletes the producer snapshots that the cleaning of `group` may make invalid. These are the snapshots that contain
+/// an open transaction, up to the offset of the last marker that the cleaning removed.
+///
+/// If recovery started from such a snapshot, it might never find the transaction's marker, and the transaction would
+/// stay open forever. Without the snapshot, recovery starts at an earlier offset, and finds neither the transaction's
+/// records nor its marker.
 fn remove_outdated_snapshots<G: DerefMut<Target = Log>>(
     lock: impl Fn() -> G,
     group: &CleanedGroup,
@@ -93,7 +99,7 @@ fn remove_outdated_snapshots<G: DerefMut<Target = Log>>(
         return Ok(());
     }
 
-    // Delete them only if the group is still part of the log.
+    // Delete the snapshots only if the group's segments are still in the log and unchanged.
     let mut log = lock();
     log.index_range_of(group)?;
     outdated.into_iter().try_for_each(|offset| log.remove_snapshot(offset))?;
@@ -114,8 +120,10 @@ impl Log {
         self.clean_offset = offset;
     }
 
-    /// The range that can be compacted. Returns `None` if `cleanup.policy` does not contain `compact`, or while records
-    /// are missing, because compaction would hide the loss. Reads little or nothing from disk.
+    /// Returns the range of the log that can be compacted. Reads little or nothing from disk.
+    ///
+    /// Returns `None` if `cleanup.policy` does not contain `compact`. Also returns `None` while the log has lost
+    /// records, because compaction would hide that loss.
     pub fn cleanable(&mut self, now_ms: i64) -> Result<Option<Cleanable>, StorageError> {
         if !self.config.cleanup_compact || self.lacks_records {
             return Ok(None);
@@ -128,8 +136,8 @@ impl Log {
         let active = self.segments.len() - 1;
         let first_dirty = self.segment_index(first_dirty_offset).min(active);
 
-        // Stop before the segment with the last stable offset, or before the first one that is younger than
-        // `min.compaction.lag.ms`.
+        // The cleanable range ends before the segment that contains the last stable offset. It ends earlier if a
+        // segment has records younger than `min.compaction.lag.ms`.
         let mut end = self.segment_index(self.last_stable_offset()).max(first_dirty);
         if self.config.min_compaction_lag_ms > 0 {
             let young = now_ms.saturating_sub(self.config.min_compaction_lag_ms);
@@ -156,7 +164,8 @@ impl Log {
         }))
     }
 
-    /// By how many milliseconds the oldest of the segments `from..to` has exceeded `max.compaction.lag.ms`.
+    /// By how many milliseconds the oldest of the segments at the indexes `from..to` has exceeded
+    /// `max.compaction.lag.ms`. Returns 0 if none of them has.
     fn overdue_ms(&mut self, from: usize, to: usize, now_ms: i64) -> Result<i64, StorageError> {
         let limit = self.config.max_compaction_lag_ms.max(0);
         let mut overdue = 0;
@@ -213,7 +222,8 @@ impl Log {
         })
     }
 
-    /// The index range of a group's segments in the log. Fails if they have changed since they were cleaned.
+    /// Finds the segments of `group` in `self.segments`, and returns their index range. Fails with
+    /// [`CleanError::Stale`] if they have changed since the cleaning was prepared.
     fn index_range_of(&self, group: &CleanedGroup) -> Result<std::ops::Range<usize>, CleanError> {
         let start = self.segments.partition_point(|segment| segment.base_offset() < group.base_offset());
         let end = start + group.sources.len();
@@ -229,14 +239,15 @@ impl Log {
         if unchanged { Ok(start..end) } else { Err(CleanError::Stale) }
     }
 
-    /// Renames the cleaned files to `.swap`. Once the directory is synced, recovery would complete the swap after a
-    /// crash. The caller then calls [`Log::complete_swap`].
+    /// Starts a swap by renaming the cleaned files to `.swap`. The caller then syncs the directory and calls
+    /// [`Log::complete_swap`]. If the process crashes after that sync, recovery completes the swap.
     pub(crate) fn begin_swap(&mut self, group: &CleanedGroup) -> Result<(), CleanError> {
         self.index_range_of(group)?;
         self.swapping = Some(group.base_offset());
         let renamed = rename_all(&swap::begin(&group.dir, group.base_offset()))?;
 
-        // The cleaned `.log` file is missing if the log's directory was renamed. The old segments must then be kept.
+        // Check that the cleaned `.log` file was among the renamed files. It is not found if the log's directory has
+        // been renamed, and the old segments must then be kept.
         let [log, ..] = swap::swap_files(&group.dir, group.base_offset());
         if renamed.first() == Some(&log) { Ok(()) } else { Err(CleanError::Stale) }
     }
@@ -270,7 +281,8 @@ impl Log {
         Ok(doomed)
     }
 
-    /// Cancels a swap whose segments are about to change, and removes its files.
+    /// Cancels the swap that is in progress, if any, and removes its `.swap` files. Called when a truncation or
+    /// retention changes the segments.
     pub(super) fn cancel_swap(&mut self) -> Result<(), StorageError> {
         if let Some(base_offset) = self.swapping.take() {
             swap::swap_files(&self.dir, base_offset).iter().try_for_each(remove)?;

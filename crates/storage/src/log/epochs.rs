@@ -1,14 +1,15 @@
 //! The leader epochs of a log, and their checkpoint file.
 //!
-//! The checkpoint is written when an epoch is assigned, and synced together with the records. If a crash brings back an
-//! older version, recovery corrects it from the batch headers that it reads. A checkpoint that is unreadable, or
-//! contradicts the last batch of a segment, is rebuilt from all batch headers ([`super::epoch_scan`]).
+//! The checkpoint is written when an epoch is assigned, but it is only synced by the next flush. A crash may therefore
+//! bring back an older version of the file. Recovery corrects that version from the batch headers that it reads. If the
+//! checkpoint is unreadable, or contradicts the last batch of a segment, it is rebuilt from all batch headers
+//! ([`super::epoch_scan`]).
 //!
-//! An epoch without batches is not needed to compare logs. However, it shows that the log was once complete in that
-//! epoch, so it stays in the checkpoint until the log changes.
+//! An epoch in which no batch was written is not needed to find where two logs diverge. However, it shows that this
+//! replica had the complete log during that epoch. So it stays in the checkpoint until the log changes.
 //!
-//! When all records of a replica have been deleted, the epoch of the last one is kept. Otherwise, an outdated replica
-//! with a longer log would appear to be ahead.
+//! When all records of a replica have been deleted, the epoch of the last deleted record is kept. Otherwise, an
+//! outdated replica with a longer log would appear to be ahead of this one.
 
 use std::fs;
 use std::io;
@@ -33,9 +34,10 @@ pub(super) struct Epochs {
     pub(super) known: LeaderEpochs,
     /// The checkpoint's content when the log was opened. It may include epochs that start at or beyond the log end.
     at_open: LeaderEpochs,
-    /// The checkpoint differs from `known`, and must be written before the next append.
+    /// Whether the checkpoint file differs from `known`. If so, it must be written before the next append.
     is_file_behind: bool,
-    /// `at_open` was rebuilt from the batches, so it is no independent evidence for their epochs.
+    /// Whether `at_open` was rebuilt from the batch headers instead of being read from the checkpoint file. If so, it
+    /// cannot be used to verify the epochs in those headers.
     is_rebuilt: bool,
 }
 
@@ -62,8 +64,9 @@ impl Epochs {
         self.known.earliest().map(|entry| entry.start_offset)
     }
 
-    /// Whether the checkpoint disagrees with the epoch of a segment's last batch. A checkpoint that starts after that
-    /// batch does not contradict it, but an empty one does.
+    /// Whether the checkpoint disagrees with the leader epoch of a segment's last batch, which `end` describes.
+    ///
+    /// An empty checkpoint counts as a disagreement. A checkpoint whose first epoch starts after the batch does not.
     pub(super) fn contradicts(&self, end: &End) -> bool {
         let known = self.known.epoch_for_offset(end.next_offset - 1);
         end.epoch != NO_EPOCH && (self.start().is_none() || known.is_some_and(|epoch| epoch != end.epoch))
@@ -103,20 +106,23 @@ impl StoredBatch<'_> {
 }
 
 impl Log {
-    /// Reconciles the epochs with the log after it was opened. `found` has the epochs of the batches that recovery
-    /// read.
+    /// Brings the leader epochs in line with the log after it was opened. `found` lists the epochs of the batches that
+    /// recovery read.
     pub(super) fn restore_epochs(&mut self, found: &[EpochRun]) -> Result<(), StorageError> {
         let kind = self.kind;
 
-        // An empty replica keeps the epoch at its log end, as the module documentation explains.
+        // Epochs that start at or after `end` are dropped below. If the replica is empty, move `end` up by one to keep
+        // the epoch at its log end. The module documentation explains why.
         let was_emptied = kind == Kind::Replica && self.log_start_offset == self.log_end_offset;
         let end = self.log_end_offset + i64::from(was_emptied);
 
-        // An epoch below the first segment would make the next startup warn again that segments are missing.
+        // Rewrite the checkpoint if its first epoch starts below the first segment. Startup takes that as a sign that
+        // segments are missing, and would otherwise repeat its warning every time.
         let is_below = self.epochs.start().is_some_and(|start| start < self.first_segment_base_offset());
         let mut must_write = self.epochs.is_file_behind || is_below && kind == Kind::Replica;
 
-        // These truncations need not be written yet: until the log grows, the next startup would repeat them.
+        // Drop the epochs outside the log's offset range. This does not have to be written to the file yet: as long as
+        // nothing is appended, the next startup would drop the same epochs again.
         self.epochs.is_file_behind |= self.epochs.known.truncate_from_end(end);
         self.epochs.known.truncate_from_start(self.log_start_offset);
 
@@ -126,8 +132,14 @@ impl Log {
         if must_write { self.write_epochs() } else { Ok(()) }
     }
 
-    /// Drops the epochs above `leader_epoch`, the partition's current epoch, unless they are genuine and the metadata
-    /// is older than the log. Returns the offset of the first batch with a corrupted epoch.
+    /// Checks the log's epochs against `leader_epoch`, the partition's current epoch in the cluster metadata.
+    /// `is_restored` says whether that metadata was restored from a backup.
+    ///
+    /// A higher epoch in the log means either that the metadata is older than the log, or that the epoch is corrupted.
+    /// If other data in the log confirms the epoch, nothing changes. Otherwise, the epochs are rebuilt from the batch
+    /// headers, leaving out those above `leader_epoch`.
+    ///
+    /// Returns the offset of the first batch with a corrupted epoch, if there is one.
     pub fn check_epochs(
         &mut self,
         leader_epoch: i32,
@@ -155,9 +167,12 @@ impl Log {
         Ok(damaged.map(|damaged| damaged.start))
     }
 
-    /// Whether anything besides its first batch confirms an epoch: the next batch, or the checkpoint if the metadata
-    /// `is_restored`. The checkpoint alone is normally no evidence, because an earlier recovery may have copied a
-    /// corrupted epoch into it.
+    /// Whether the epoch in `entry` was really used by a leader, as opposed to being a corrupted value.
+    ///
+    /// The first two batches from the entry's start offset must both have at least that epoch, since corruption is
+    /// unlikely to affect both. If the metadata was restored from a backup (`is_restored`), the first batch is enough,
+    /// provided that the checkpoint file has the same epoch. The file is not relied on in other cases, because an
+    /// earlier recovery may have copied the corrupted epoch into it.
     fn is_confirmed(&self, entry: EpochEntry, is_restored: bool) -> Result<bool, StorageError> {
         let has_epoch = |batch: &StoredBatch<'_>| batch.header.partition_leader_epoch >= entry.epoch;
         let Some(first) = self.first_batch_from(entry.start_offset)?.filter(has_epoch) else {
@@ -188,9 +203,11 @@ impl Log {
         Ok(None)
     }
 
-    /// Rewrites each batch in `offsets` whose leader epoch is higher than the checkpoint says. This repairs a corrupted
-    /// epoch that no other replica could replace: followers would reject the batch, and consumers would commit its
-    /// epoch.
+    /// Repairs corrupted leader epochs in the batches within `offsets`. If a batch has a higher epoch than the
+    /// checkpoint gives for its offset, the batch's epoch is overwritten on disk with the one from the checkpoint.
+    ///
+    /// This is the last resort, for a batch that could not be fetched again from another replica. Without the repair,
+    /// followers would reject the batch, and consumers would commit offsets with the corrupted epoch.
     pub(super) fn correct_epochs(&self, offsets: &Range<i64>) -> Result<(), StorageError> {
         let Some(earliest) = self.epochs.known.earliest() else { return Ok(()) };
         let mut offset = offsets.start;
@@ -237,14 +254,14 @@ impl Log {
         self.epochs.known.epoch_for_offset(offset)
     }
 
-    /// As in OffsetForLeaderEpoch: the largest known epoch at or below `epoch`, and its end offset. `None` if that is
-    /// undefined.
+    /// Returns the largest known epoch at or below `epoch`, and its end offset, as in an OffsetForLeaderEpoch response.
+    /// Returns `None` where that response would have an undefined epoch.
     pub fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
         self.epochs.known.end_offset_for(epoch, self.log_end_offset)
     }
 
-    /// The leader epochs as they were before the log was opened, including those without records and those whose
-    /// records are now missing.
+    /// The leader epochs that the checkpoint contained when the log was opened. They include epochs in which nothing
+    /// was written, and epochs whose records have been lost.
     pub fn epochs_before_open(&self) -> &LeaderEpochs {
         &self.epochs.at_open
     }

@@ -42,8 +42,8 @@ pub enum AppendError {
     /// IO error: nothing was acknowledged. The caller takes the directory offline (KAFKA_STORAGE_ERROR).
     #[error(transparent)]
     Io(#[from] StorageError),
-    /// An earlier sync failed (KAFKA_STORAGE_ERROR). Only a restart clears this, because recovery reads what is really
-    /// on the disk.
+    /// An earlier sync failed (KAFKA_STORAGE_ERROR). The log rejects appends until a restart, when recovery finds out
+    /// which records really reached the disk.
     #[error("the log rejects writes after a failed fsync: {0}")]
     Poisoned(String),
     /// All batches together are larger than `segment.bytes` (RECORD_LIST_TOO_LARGE).

@@ -4,11 +4,11 @@
 //! [`FlushJob::run`] syncs them, and [`Log::complete_flush`] advances the recovery point.
 //!
 //! After a failed sync, the log rejects all appends, because the kernel may have dropped the dirty pages and would
-//! report the next sync as successful. If a file could not be opened because too many files are open, the next flush
-//! retries it.
+//! report the next sync as successful. Running out of file descriptors before a sync is harmless, and the next flush
+//! simply tries again.
 //!
 //! Invariant: if a segment ends at or below the recovery point, all its files and their directory entries are synced.
-//! The indexes of other segments need not be, because recovery rebuilds them.
+//! The indexes of later segments may be unsynced, because recovery rebuilds them.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,7 +25,8 @@ use crate::segment_file::SegmentFile;
 /// The files to sync for one flush. The job runs without the log's lock ([`Log::prepare_flush`]).
 #[derive(Debug)]
 pub struct FlushJob {
-    /// The log's directory. The pointer identifies the log, which a replica move may replace while the job runs.
+    /// The log's directory. Moving a replica to another log directory may replace the log while the job runs. Comparing
+    /// this pointer shows whether the job still belongs to the same log.
     dir: Arc<Path>,
     up_to: i64,
     /// The log's generation when the job was created. If the log is truncated later, the job does not advance the
@@ -137,7 +138,8 @@ impl Log {
 
     /// Advances the recovery point after a successful flush. After a failed sync, the log rejects further writes.
     ///
-    /// Does nothing if the job belongs to the log that this one replaced in a replica move.
+    /// Does nothing if the job belongs to another log. This happens if the replica was moved to another log directory
+    /// while the job ran.
     pub fn complete_flush(
         &mut self,
         job: FlushJob,
@@ -180,8 +182,9 @@ impl Log {
         self.poisoned.as_deref()
     }
 
-    /// Writes a producer snapshot and completes the indexes, so that the next startup has almost nothing to read. Only
-    /// the manifest is synced, and only if it changed.
+    /// Prepares the log for a clean shutdown. Writes a producer snapshot and completes the indexes, so that the next
+    /// startup has almost nothing to read. These files are not synced here. Only the manifest is synced, if it has
+    /// changed.
     ///
     /// To shut down many logs cleanly, call [`Log::seal`] on each, then [`crate::dirs::LogDir::sync_filesystem`] once,
     /// then [`Log::set_flushed`] on each. Finally, write the checkpoints and the clean shutdown marker.
@@ -229,10 +232,12 @@ impl Log {
         self.indexes_synced_at != self.log_end_offset && self.active().size() > 0
     }
 
-    /// Syncs the active segment with its indexes, which a flush skips, and the producer snapshot at `snapshot_offset`.
+    /// Syncs the files that an ordinary flush skips: the indexes of the active segment, and the producer snapshot at
+    /// `snapshot_offset`.
     pub(super) fn sync_active_indexes(&mut self, snapshot_offset: i64) -> Result<(), StorageError> {
         if self.has_unsynced_indexes() {
-            // The `.log` file is included because a truncation modifies it below the recovery point.
+            // Sync the `.log` file too. A truncation may have shortened it to the recovery point, in which case a flush
+            // finds nothing to sync.
             sync_files(&FileKind::SEGMENT.map(|kind| self.active().path(kind)))?;
             sync_files(&[self.dir.join(FileKind::Snapshot.name(snapshot_offset))])?;
             durable::sync_dir(&self.dir)?;

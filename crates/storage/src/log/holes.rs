@@ -1,8 +1,9 @@
 //! Finds gaps between segments without reading their records, and classifies them.
 //!
-//! A segment normally ends where the next one begins. Each legitimate gap is recorded in the
-//! [manifest](super::manifest) before it is created, so any other gap means lost records. Without a manifest, the gap
-//! may come from Kafka's log cleaner.
+//! A segment normally ends at the offset where the next segment begins. Compaction can leave a legitimate gap, and so
+//! can a follower that copies a gap from its leader. Each such gap is recorded in the [manifest](super::manifest)
+//! before it is created, so any other gap means that records were lost. If the log has no manifest, a gap may also have
+//! been left by Apache Kafka's log cleaner.
 
 use std::ops::Range;
 
@@ -19,7 +20,7 @@ use crate::segment::Segment;
 pub(super) struct End {
     /// The offset after its last batch.
     pub(super) next_offset: i64,
-    /// The leader epoch of that batch. Negative if there is none.
+    /// The leader epoch of the segment's last batch. Negative if the segment is empty or the batch has no epoch.
     pub(super) epoch: i32,
 }
 
@@ -28,7 +29,7 @@ pub(super) struct End {
 pub(super) enum GapKind {
     /// The gap is legitimate, and no records were lost.
     Expected,
-    /// The end of the segment never reached the disk. The log ends here.
+    /// The last writes to the segment before the gap never reached the disk. The log is truncated at the gap.
     LostWrite,
     /// The oldest segments were emptied externally, for example to free disk space.
     Emptied,
@@ -39,13 +40,15 @@ pub(super) enum GapKind {
 /// A range of offsets between two segments that neither of them contains.
 pub(super) struct Gap {
     pub(super) offsets: Range<i64>,
-    /// The log has no batch before the gap.
+    /// Whether all segments before the gap are empty.
     pub(super) is_at_start: bool,
-    /// Leftover files show that the cleaner was working on the segment before the gap, so that segment had been synced.
+    /// Whether leftover files show that compaction had reached the segment before the gap. The cleaner only works on
+    /// synced segments, so the gap then cannot be a lost write.
     pub(super) is_cleaned: bool,
 }
 
-/// Determines the cause of a gap. `manifest` is the one that was found when the log was opened.
+/// Determines the cause of a gap. `manifest` is the manifest that was on disk when the log was opened, if any. All
+/// writes below the offset `synced_to` are known to have reached the disk.
 pub(super) fn classify(gap: &Gap, manifest: Option<&Entries>, synced_to: i64) -> GapKind {
     let is_synced = gap.offsets.end <= synced_to;
     match manifest {
@@ -57,8 +60,11 @@ pub(super) fn classify(gap: &Gap, manifest: Option<&Entries>, synced_to: i64) ->
     }
 }
 
-/// The offset below which all writes are known to be synced. The checkpointed recovery point may be a minute old, so
-/// the manifest or the cleaner's offset is often higher. The cleaner only works on synced segments.
+/// The offset below which all writes are known to have been synced.
+///
+/// After a crash, this is the highest of three offsets: the checkpointed recovery point, the synced offset in the
+/// manifest, and the offset up to which the log was compacted. The recovery point alone may be a minute old. The
+/// compacted offset counts because the cleaner only works on synced segments.
 pub(super) fn synced_to(manifest: Option<&Entries>, args: &OpenArgs) -> i64 {
     if args.clean_shutdown {
         return i64::MAX;

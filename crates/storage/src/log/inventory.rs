@@ -41,7 +41,8 @@ impl Inventory {
         let mut inventory = Inventory::default();
         names.retain(|name| name != MANIFEST_FILE);
 
-        // Complete interrupted operations first, but remember which segments the cleaner was working on.
+        // Complete any interrupted operations first. That removes their temporary files, so note beforehand which
+        // segments the cleaner was working on.
         if names.iter().any(is_unfinished) {
             let replaced = &logs_named(&names, ".deleted") & &logs_named(&names, "");
             let cleaned = [replaced, logs_named(&names, ".cleaned"), logs_named(&names, ".swap")];
@@ -95,8 +96,8 @@ pub(super) fn logs_named(names: &[OsString], suffix: &str) -> BTreeSet<i64> {
     files.filter(|(kind, _)| *kind == FileKind::Log).map(|(_, offset)| offset).collect()
 }
 
-/// Parses a file name into its kind and offset. Indexes and snapshots are ignored unless they have their canonical
-/// name.
+/// Parses a file name into its kind and offset. Returns `None` for an index or snapshot unless the offset in its name
+/// has exactly twenty digits. A `.log` file is accepted with any number of digits.
 fn file_of(name: &str) -> Option<(FileKind, i64)> {
     FileKind::parse(name).filter(|&(kind, offset)| kind == FileKind::Log || kind.name(offset) == name)
 }
@@ -129,13 +130,15 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
         }
     }
 
-    // A swap renames its files from `.cleaned` to `.swap`, starting with the highest segment. So a `.swap` file at or
-    // above the lowest `.cleaned` file belongs to an incomplete swap.
+    // Find the swaps that must be rolled back. A swap renames its files from `.cleaned` to `.swap`, starting with the
+    // highest segment. So if a `.swap` file has an offset at or above that of the lowest `.cleaned` file, this renaming
+    // was interrupted.
     let (dropped, mut swaps): (Vec<_>, Vec<_>) =
         swaps.into_iter().partition(|(_, offset, _)| *offset >= smallest_cleaned);
     let mut removed = dropped.len() + leftovers.len();
     if !dropped.is_empty() {
-        // Remove these first: without the `.cleaned` files, they would look like a complete swap.
+        // Remove the `.swap` files before the `.cleaned` files. If a crash left only the `.swap` files, the next
+        // startup would mistake them for a complete swap.
         dropped.iter().try_for_each(|(_, _, path)| remove(path))?;
         durable::sync_dir(dir)?;
     }
@@ -156,8 +159,8 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
         }
     }
 
-    // Rename the `.log` file first. If a crash left it as `.swap`, the next startup would delete the already renamed
-    // indexes as those of the old segment.
+    // Give the `.swap` files their final names, starting with the `.log` file. If a crash left only the `.log` file as
+    // `.swap`, the next startup would mistake the renamed indexes for those of the old segment, and delete them.
     swaps.sort_unstable_by_key(|(kind, ..)| *kind != FileKind::Log);
     for (kind, offset, path) in swaps {
         fs::rename(&path, dir.join(kind.name(offset))).map_err(StorageError::of("rename", &path))?;

@@ -9,9 +9,9 @@
 //! crc 3735928559        CRC32C of everything above
 //! ```
 //!
-//! The file is created when the log first has something to record, and is deleted when Apache Kafka opens the log. If
-//! it is absent or damaged, recovery trusts the transaction indexes and the gaps between synced segments, as Kafka
-//! does.
+//! The file is created when the log first has something to record. Apache Kafka deletes it when it opens the log. If
+//! the file is absent or damaged, recovery behaves like Kafka's: it trusts the transaction indexes, and accepts gaps
+//! between synced segments as legitimate.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -30,19 +30,21 @@ use crate::error::StorageError;
 use crate::names::{FileKind, MANIFEST_FILE};
 
 const VERSION: &str = "0";
-/// An impossible pair of sizes, which makes the next startup rebuild the segment's transaction index.
+/// A marker value for [`Entries::segments`] that makes the next startup rebuild the segment's transaction index. It
+/// describes an empty `.log` file with a one-byte `.txnindex`, so it never matches the sizes of valid files.
 pub(super) const MUST_REBUILD: [u64; 2] = [0, 1];
 
 /// The contents of the manifest.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Entries {
     pub(super) synced_to: i64,
-    /// Maps the end of each gap, which is the base offset of the next segment, to its start.
+    /// The known offset gaps between segments. The key is the end of a gap, which is the base offset of the segment
+    /// after it. The value is the first offset of the gap.
     pub(super) gaps: BTreeMap<i64, i64>,
     /// The sizes of the `.log` and `.txnindex` files, by base offset. The active segment is listed only if it has a
     /// `.txnindex`.
     pub(super) segments: BTreeMap<i64, [u64; 2]>,
-    /// See [`super::missing`].
+    /// The range of offsets in which records were lost, if any. See [`super::missing`].
     pub(super) missing: Option<Range<i64>>,
 }
 
@@ -99,7 +101,7 @@ impl Entries {
         format!("{body}crc {}\n", crc32c::crc32c(body.as_bytes()))
     }
 
-    /// Whether these offsets are known to be absent.
+    /// Whether `gap` lies entirely within a recorded gap.
     pub(super) fn has_gap(&self, gap: &Range<i64>) -> bool {
         self.gaps.range(gap.end..).any(|(_, start)| *start <= gap.start)
     }
@@ -112,7 +114,8 @@ impl Entries {
         }
     }
 
-    /// Forgets the segments after the one at `active_base`, because their offsets may be reused.
+    /// Removes the entries for the segments after the one with base offset `active_base`. Called after a truncation,
+    /// because new segments may reuse those offsets.
     pub(super) fn forget_after(&mut self, active_base: i64) {
         self.synced_to = self.synced_to.min(active_base);
         self.gaps.retain(|end, _| *end <= active_base);
@@ -127,7 +130,8 @@ pub(super) struct Manifest {
     entries: Mutex<Entries>,
     /// Whether the file exists and matches `entries`.
     is_written: AtomicBool,
-    /// See [`Log::detach`]. Locked during each write.
+    /// Set by [`Log::detach`] when the log is deleted, after which writes fail. Each write holds this lock, so that
+    /// `detach` waits for a write that is in progress.
     is_detached: Mutex<bool>,
 }
 
@@ -157,7 +161,7 @@ impl Manifest {
             return Err(StorageError::of("write", &self.path)(io::Error::other("the log was deleted")));
         }
 
-        // Change a copy, and adopt it only once it is on disk.
+        // Apply the change to a copy, and replace the entries in memory only after the copy has been written.
         let mut entries = self.entries.lock();
         let mut changed = entries.clone();
         change(&mut changed);
@@ -199,7 +203,8 @@ impl Listing {
     fn apply(&self, entries: &mut Entries, synced_to: i64) {
         entries.synced_to = entries.synced_to.max(synced_to);
 
-        // Forget the gaps before segments that have been deleted.
+        // Remove each gap that does not end at the base offset of an existing segment, because that segment has been
+        // deleted. Gaps beyond the listed range are left alone.
         entries.gaps.retain(|end, _| *end > self.end || self.logs.contains_key(end));
 
         // Replace the recorded sizes of all listed segments.
@@ -233,8 +238,12 @@ impl Log {
         })
     }
 
-    /// Prepares for a new segment after `gap`, which is usually empty. Recovery needs a manifest to tell a lost write
-    /// from a gap left by Kafka's cleaner, so the first roll always writes and syncs one.
+    /// Updates the manifest before a new segment is rolled. `gap` is the range of offsets between the log end and the
+    /// new segment, and is usually empty.
+    ///
+    /// The manifest is written and synced if there is a gap to record, or if the file does not exist yet. So every
+    /// replica with more than one segment has a manifest. Without one, recovery could not tell whether a gap between
+    /// segments is a lost write or was left by Apache Kafka's log cleaner.
     pub(super) fn record_roll(&mut self, gap: &Range<i64>) -> Result<(), StorageError> {
         if self.kind == Kind::Metadata || gap.is_empty() && self.manifest().is_written() {
             return Ok(());
@@ -242,8 +251,10 @@ impl Log {
         self.manifest().update(|entries| entries.add_gap(gap))
     }
 
-    /// Must be called before the directory of a deleted log is renamed. A new log may reuse the path, and a flush or
-    /// cleaning that is still running must not modify its files.
+    /// Stops flushes and cleanings that are still running from changing this log's files.
+    ///
+    /// This must be called before the directory of a deleted log is renamed. A new log may then be created at the same
+    /// path, and those jobs would otherwise modify the new log's files.
     pub fn detach(&mut self) {
         self.generation += 1;
         *self.manifest().is_detached.lock() = true;

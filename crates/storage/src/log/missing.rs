@@ -1,8 +1,8 @@
 //! Remembers across restarts that the log has lost records which other replicas may still have.
 //!
-//! Once recovery has removed the damage, nothing in the log shows the loss, and the node may crash again before it has
-//! contacted the other replicas. So the lost range is written to the [manifest](super::manifest) before the damage is
-//! removed. It stays there until the replica becomes the leader or is back in sync.
+//! Once recovery has removed damaged data, the segments show no sign that records were lost. The node may crash again
+//! before it has contacted the other replicas. So the lost offset range is written to the [manifest](super::manifest)
+//! before the damaged data is removed. The range stays there until the replica becomes the leader or is back in sync.
 
 use std::ops::Range;
 
@@ -12,7 +12,10 @@ use super::manifest::Entries;
 use crate::error::StorageError;
 use crate::names::FileKind;
 
-/// An empty range, which means that records are missing only beyond the current log end.
+/// A sentinel for the missing range. It says that the log has no hole, but may have lost records after its current end.
+///
+/// Its start is the highest offset and its end is the lowest, so merging it with a real range by `min` and `max` yields
+/// that real range.
 pub(super) const AFTER_THE_END: Range<i64> = Range { start: i64::MAX, end: 0 };
 
 impl Entries {
@@ -22,14 +25,15 @@ impl Entries {
         self.missing = Some(known.start.min(lost.start)..known.end.max(lost.end));
     }
 
-    /// Records that no records are missing between `offset` and the log end.
+    /// Records that the log has no hole between `offset` and the log end. If the missing range started at or above
+    /// `offset`, only records after the log end can still be missing.
     pub(super) fn set_whole_from(&mut self, offset: i64) {
         if self.missing.as_ref().is_some_and(|missing| missing.start >= offset) {
             self.missing = Some(AFTER_THE_END);
         }
     }
 
-    /// Trims the missing range to `log_start`, because the records below it are deleted anyway.
+    /// Removes the offsets below `log_start` from the missing range, because those records have been deleted anyway.
     pub(super) fn set_log_start(&mut self, log_start: i64) {
         if let Some(missing) = &mut self.missing {
             let rest = missing.start.max(log_start)..missing.end;
@@ -39,7 +43,8 @@ impl Entries {
 }
 
 impl Log {
-    /// Remembers that records are missing after the log end, until [`Log::forget_missing`].
+    /// Records in the manifest that the log has lost records after its current end. Every startup reports this until
+    /// [`Log::forget_missing`] is called.
     pub fn remember_lost_tail(&mut self) -> Result<(), StorageError> {
         self.remember_missing(&AFTER_THE_END)
     }
@@ -49,13 +54,15 @@ impl Log {
         self.manifest().update(|entries| entries.add_missing(lost))
     }
 
-    /// Whether records are missing inside the log, but only below `offset`.
+    /// Whether the log has a hole of lost records that lies entirely below `offset`.
     pub fn lacks_only_below(&self, offset: i64) -> bool {
         let missing = self.manifest.as_ref().and_then(|file| file.get(|entries| entries.missing.clone()));
         missing.is_some_and(|missing| !missing.is_empty() && missing.end <= offset)
     }
 
-    /// Clears the loss, because the log has the records again or no replica has them.
+    /// Removes the missing range from the manifest, so that the log counts as complete again. Call this once the
+    /// records have been fetched again, or when no replica has them. Corrupted leader epochs in that range are repaired
+    /// first.
     pub fn forget_missing(&mut self) -> Result<(), StorageError> {
         if self.lacks_records {
             if let Some(missing) = self.manifest().get(|entries| entries.missing.clone()) {
@@ -67,10 +74,13 @@ impl Log {
         Ok(())
     }
 
-    /// Updates the manifest after a truncation. No records are missing between `whole_from` and the log end.
+    /// Updates the manifest after a truncation. The caller guarantees that the log has no hole between `whole_from` and
+    /// the log end.
     pub(super) fn record_truncation(&mut self, whole_from: i64) -> Result<(), StorageError> {
         if self.lacks_records {
-            // Sync the truncation first, or a power loss could bring back a hole that the manifest has forgotten.
+            // The update below may remove a hole from the manifest because the truncation has cut it off. Sync the
+            // truncated file first. Otherwise, a power loss could undo the truncation and leave a hole that is not
+            // recorded.
             sync_files(&[self.active().path(FileKind::Log)])?;
         }
 

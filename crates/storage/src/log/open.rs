@@ -1,7 +1,8 @@
 //! Opens a log: lists its files, recovers them if necessary, and determines the log start and end offsets.
 //!
-//! After a clean shutdown, only the batch headers near the end of each segment are read ([`super::holes`]). Otherwise,
-//! every byte is also validated, starting with the segment that contains the recovery point ([`super::recovery`]).
+//! After a clean shutdown, only the batch headers near the end of each segment are read ([`super::holes`]). After a
+//! crash, the segment that contains the recovery point and all later segments are also validated in full
+//! ([`super::recovery`]).
 //!
 //! The rules are in the table "Recovery" of `docs/how-it-works/08-failures.md`.
 
@@ -76,15 +77,16 @@ impl Log {
             opening.wipe(log_end_offset)?;
         }
 
-        // The epoch checkpoint and the producer files are trusted only below the first recovered segment. From there
-        // on, the batches are authoritative.
+        // The leader epoch checkpoint, producer snapshots and transaction indexes are trusted only below the first
+        // segment that had to be recovered. From that segment on, their contents are derived from the batches.
         let trusted_to = opening.scanned_from.unwrap_or(log_end_offset).min(log_end_offset);
         let epochs = opening.check_epochs(epochs, trusted_to)?;
         let (mut log, report) = opening.into_log(log_end_offset, epochs, &inventory, created)?;
         log.record_truncation(log.log_end_offset)?;
         log.restore_epochs(&found_epochs)?;
 
-        // If records were lost, producer snapshots and transaction indexes may still refer to them.
+        // If records were lost, producer snapshots and transaction indexes may still refer to them. In that case,
+        // rebuild the producer state from the start of the active segment at the latest.
         let trusted_to =
             if report.proved_loss { trusted_to.min(log.active().base_offset()) } else { trusted_to };
         log.open_producers(trusted_to, &inventory, args.now_ms)?;
@@ -115,7 +117,8 @@ struct Opening {
     manifest: Arc<Manifest>,
     /// See [`holes::synced_to`].
     synced_to: i64,
-    /// The ends of the segments that look intact, to be compared with the leader epoch checkpoint.
+    /// The end offset and last leader epoch of each segment that looks intact. They are later compared with the leader
+    /// epoch checkpoint.
     ends: Vec<End>,
 }
 
@@ -128,8 +131,9 @@ impl Opening {
     ) -> Result<Self, StorageError> {
         let found = if names.iter().any(|name| name == MANIFEST_FILE) { Entries::read(dir)? } else { None };
 
-        // Without a manifest, a gap between the existing segments may come from Kafka's log cleaner. Treat them as
-        // synced, so that no such gap is later mistaken for a lost write.
+        // If there is no manifest, start one in which all segments before the last count as synced. Gaps between them
+        // may have been left by Apache Kafka's log cleaner, and a later startup must not mistake such a gap for a lost
+        // write.
         let synced_to = logs_named(names, "").last().copied().unwrap_or(0);
         let entries = found.clone().unwrap_or_else(|| Entries::synced_to(synced_to));
         let manifest = Manifest::new(dir, entries, found.is_some());
@@ -176,7 +180,7 @@ impl Opening {
             segments.push(Segment::create(&dir, args.log_start_offset, &config, args.now_ms)?);
             log_end_offset = args.log_start_offset;
         }
-        // Most logs of a node with many partitions never get a second segment.
+        // Free the spare capacity. On a node with many partitions, most logs never get a second segment.
         segments.shrink_to_fit();
 
         let log_start_offset = args.log_start_offset.max(segments[0].base_offset());
@@ -191,7 +195,8 @@ impl Opening {
 
         let recovery_point =
             if args.clean_shutdown { log_end_offset } else { args.recovery_point.min(log_end_offset) };
-        // After a process crash, the directory entries may still exist only in the page cache.
+        // Have the next flush sync the directory if it is new, or if there was no clean shutdown. After a process
+        // crash, its entries may still exist only in the page cache.
         let is_dir_unsynced = created || !args.clean_shutdown;
         let is_intact = args.clean_shutdown && report == RecoveryReport::default();
 
@@ -217,8 +222,9 @@ impl Opening {
             listed_to: 0,
             had_manifest: self.found.is_some(),
             generation: 0,
-            // In a backup of a running node, the cleaner checkpoint may be newer than the segments. The cleaner would
-            // then remove a tombstone but keep the value that it deletes.
+            // Unless the log is intact, ignore the cleaner checkpoint and compact from the start. In a backup of a
+            // running node, the checkpoint may be newer than the segments, and so mark uncompacted records as clean.
+            // The cleaner could then remove a tombstone but keep the older record with the same key.
             clean_offset: if is_intact { args.clean_offset } else { 0 },
             appended_ms: args.now_ms,
             swapping: None,
@@ -230,9 +236,11 @@ impl Opening {
         Ok((log, report))
     }
 
-    /// Warns if the oldest segments were removed externally. Retention advances the leader epoch checkpoint together
-    /// with the log, so an epoch that starts below the first segment reveals this. As in Kafka, the log then starts at
-    /// its first segment.
+    /// Logs a warning if the oldest segments were deleted by something other than the broker. As in Kafka, the log then
+    /// starts at its first remaining segment.
+    ///
+    /// When retention deletes segments, it also removes their epochs from the leader epoch checkpoint. So an epoch that
+    /// starts below the first segment shows that segments were deleted in another way.
     fn warn_of_missing_start(&self, epochs: Option<&Epochs>) {
         let (Some(epoch_start), Some(first)) = (epochs.and_then(Epochs::start), self.segments.first()) else {
             return;
@@ -247,8 +255,9 @@ impl Opening {
         }
     }
 
-    /// Checks that each of the first `count` segments ends where the next one begins. These segments are below the
-    /// recovery point, so one is read in full only if its end is damaged.
+    /// Checks that each of the first `count` segments ends where the following segment begins. These segments are below
+    /// the recovery point, so normally only their last batch headers are read. A segment is validated in full only if
+    /// its end is damaged.
     fn check_synced(&mut self, count: usize) -> Result<(), OpenError> {
         for at in 0..count {
             let limit = self.segments[at + 1].base_offset();
@@ -299,8 +308,8 @@ impl Opening {
         self.manifest.update_if_written(|entries| entries.add_gap(gap))
     }
 
-    /// Returns the epochs from the checkpoint `file`. Rebuilds them from the batch headers if there is no checkpoint,
-    /// or if it contradicts the batches below `trusted_to`.
+    /// Returns the log's leader epochs. They normally come from the checkpoint, `file`. They are rebuilt from the batch
+    /// headers if there is no checkpoint, or if the checkpoint contradicts a batch below `trusted_to`.
     fn check_epochs(&mut self, file: Option<Epochs>, trusted_to: i64) -> Result<Epochs, StorageError> {
         let kind = Kind::of(&self.args);
         if self.scanned_from.is_none()
@@ -343,8 +352,9 @@ impl Opening {
         // After a clean shutdown, the last batch headers normally give the end without a scan.
         let known_end = if self.args.clean_shutdown && is_contiguous { active.next_offset()? } else { None };
 
-        // Choose the first segment to recover: the one that contains the recovery point, or the last one after a clean
-        // shutdown. If the last two segments may overlap, both are included.
+        // Choose the first segment to recover. After a crash, that is the segment that contains the recovery point.
+        // After a clean shutdown, it is the last segment. If the last two segments may overlap, recover at least those
+        // two.
         let newest = self.segments.len() - 1;
         let first = if self.args.clean_shutdown {
             newest
@@ -361,7 +371,8 @@ impl Opening {
             return Ok(next_offset);
         }
 
-        // Recovering a segment can remove the later ones, so the length is checked on each iteration.
+        // Recovering a segment can remove the segments after it, so the loop checks the number of segments on each
+        // iteration.
         let mut next_offset = self.segments[first].base_offset();
         self.scanned_from = Some(next_offset);
         let mut at = first;
@@ -372,12 +383,18 @@ impl Opening {
         Ok(next_offset)
     }
 
-    /// Removes trailing segments that cannot belong to this log. Returns true if the last segment starts at or above
-    /// the end of the previous one, and false if they overlap or that end is unknown.
+    /// Removes stray `.log` files from the end of the list of segments.
     ///
-    /// Kafka trusts the clean shutdown marker and the file names. A stray `.log` file would then hide all records from
-    /// its base offset on, and new records would reuse offsets. So an overlapping last segment without a valid batch is
-    /// removed, provided that the previous segment has neither damage nor gaps.
+    /// Kafka trusts the clean shutdown marker and the file names. If a stray file had a base offset below the real log
+    /// end, it would hide all records from that offset on, and new records would reuse their offsets. So the last
+    /// segment is removed if all of the following hold:
+    ///
+    /// - It starts below the end of the previous segment.
+    /// - It contains no valid batch.
+    /// - The previous segment has neither damage nor offset gaps.
+    /// - The log is not the metadata log.
+    ///
+    /// Returns false if the last two segments still overlap, or if the end of the second-to-last segment is unknown.
     fn drop_stray_segments(&mut self) -> Result<bool, OpenError> {
         loop {
             let [.., before, last] = &mut self.segments[..] else { return Ok(true) };
@@ -446,7 +463,8 @@ impl Opening {
             durable::sync_and_verify(&path).map_err(StorageError::of("verify", &path))?;
         }
 
-        // The segment ends at the first torn write. Any damage before that is corruption.
+        // Validate the batches, and cut the result off at the first torn write. Any damage before that point is
+        // corruption.
         let mut checked = recovery::check(&file, Bounds { base_offset, limit }, self.synced_to)
             .map_err(StorageError::of("read", &path))?;
         let torn = checked.damage.iter().position(|damage| self.is_torn(at, damage));
@@ -492,7 +510,8 @@ impl Opening {
         Ok(checked.next_offset)
     }
 
-    /// Rewrites the segment at `at` without its damaged batches, if the disk has room. Returns the number of removed bytes.
+    /// Rewrites the segment at index `at` without its damaged batches, and returns the number of removed bytes. If the
+    /// disk has no room for the rewrite, the segment stays unchanged.
     fn remove_damage(&mut self, at: usize, checked: &Checked) -> Result<u64, StorageError> {
         let Some(first) = checked.damage.first() else { return Ok(0) };
         let path = self.segments[at].path(FileKind::Log);
@@ -525,7 +544,8 @@ impl Opening {
             return false;
         }
 
-        // A torn write is either the last data in the log, or visibly unwritten.
+        // Unsynced damage counts as a torn write if no data follows it in the log, or if it has signs of an incomplete
+        // write, such as a page of zeros.
         let is_last =
             damage.bytes.end == self.segments[at].size() && later.iter().all(|next| next.size() == 0);
         is_last || damage.is_unwritten
@@ -550,8 +570,8 @@ impl Opening {
         self.end_log_with(at, torn.first_offset)
     }
 
-    /// Drops the segments after index `at`, so that the log ends at `log_end`. Those with data are quarantined instead
-    /// of deleted.
+    /// Drops the segments after index `at`, so that the log ends at `log_end`. Segments that contain data are renamed
+    /// to `*.quarantined` instead of being deleted.
     fn end_log_with(&mut self, at: usize, log_end: i64) -> Result<(), StorageError> {
         let later = &self.segments[at + 1..];
         for segment in later.iter().rev().filter(|segment| segment.size() > 0) {
@@ -603,8 +623,8 @@ impl Opening {
         self.report.quarantined.extend(quarantined);
     }
 
-    /// Deletes the segments after index `at`. The directory is synced so that they cannot reappear after their offsets
-    /// are reused.
+    /// Deletes the segments after index `at`. Then syncs the directory, so that a power loss cannot bring them back
+    /// after new records have reused their offsets.
     fn drop_segments_after(&mut self, at: usize) -> Result<(), StorageError> {
         for segment in self.segments.drain(at + 1..).rev() {
             segment.mark_deleted()?.iter().try_for_each(remove)?;

@@ -1,9 +1,11 @@
 //! Recovers the records of a segment that overlaps later segments.
 //!
 //! Compaction merges several segments into one, which keeps the name of the first. A backup taken from a running node
-//! may therefore contain the merged segment and only some of the old ones. Recovery ends each segment where the next
-//! one begins, so batches that exist only in the merged segment are first copied to new segments. Nothing is removed
-//! here, because a corrupted offset also looks like an overlap.
+//! may therefore contain the merged segment together with some, but not all, of the old segments that it replaced.
+//!
+//! Recovery cuts each segment off where the next segment begins, which would lose the batches that exist only in the
+//! merged segment. So those batches are first copied to new segments. This module never removes anything, because an
+//! apparent overlap may also be caused by a corrupted offset.
 
 use std::fs;
 use std::io;
@@ -19,7 +21,8 @@ use crate::scan::{BatchScan, Depth, Step};
 use crate::segment::Segment;
 use crate::segment_file::SegmentFile;
 
-/// Fills each gap between `segments` from an earlier segment that overlaps it, and adds the new files to `inventory`.
+/// Looks for offset gaps between `segments`. If an earlier segment extends into a gap, its batches in that range are
+/// copied to a new segment, which is added to `inventory`.
 pub(super) fn fill_gaps(segments: &mut [Segment], inventory: &mut Inventory) -> Result<(), StorageError> {
     // The highest end offset so far, and the index of the segment that has it.
     let mut furthest = (i64::MIN, 0);

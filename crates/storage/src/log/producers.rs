@@ -52,9 +52,11 @@ impl Producers {
 }
 
 impl Log {
-    /// Restores the producer state as of the log end. Snapshots and transaction indexes are trusted up to `trusted_to`,
-    /// and later batches are replayed. They are treated as appended at `now_ms`, because their real append time is not
-    /// stored.
+    /// Restores the producer state as of the log end.
+    ///
+    /// Loads the newest snapshot at or below `trusted_to`, and replays the batches after it. Transaction indexes from
+    /// `trusted_to` on are rebuilt. Replayed batches are treated as appended at `now_ms`, because their real append
+    /// time is not stored.
     pub(super) fn restore_producers(&mut self, trusted_to: i64, now_ms: i64) -> Result<(), StorageError> {
         // Delete the snapshots beyond the log end, and the transaction indexes that are not trusted.
         for offset in self.producers.snapshots_from(self.log_end_offset + 1) {
@@ -64,8 +66,8 @@ impl Log {
             remove(&self.dir.join(FileKind::TxnIndex.name(base_offset)))?;
         }
 
-        // Load the newest readable snapshot. One at or below the log start offset says nothing about the remaining
-        // records.
+        // Load the newest readable snapshot. Skip snapshots at or below the log start offset, because they cover none
+        // of the remaining records.
         self.producers.states.clear(self.log_start_offset);
         let usable = self.producers.snapshots.at_most(trusted_to).iter().rev();
         let candidates: Vec<i64> = usable.copied().filter(|offset| *offset > self.log_start_offset).collect();
@@ -91,8 +93,8 @@ impl Log {
         Ok(())
     }
 
-    /// Deletes the snapshots left by earlier shutdowns. The newest snapshot is kept, and so are those at segment
-    /// boundaries, which a truncation may need.
+    /// Deletes the snapshots that earlier shutdowns left behind. The newest snapshot is kept. So are the snapshots at
+    /// segment base offsets, because a truncation may need them to restore the producer state.
     pub(super) fn remove_stray_snapshots(&mut self) -> Result<(), StorageError> {
         let newest = self.producers.snapshots.all().last().copied();
         let is_stray = |offset: &i64| {
@@ -133,7 +135,8 @@ impl Log {
                     continue;
                 }
 
-                // The header is enough, except for transaction markers, whose record says commit or abort.
+                // Read only the header of a data batch. Read a transaction marker in full, because its record says
+                // whether it is a commit or an abort.
                 bytes.resize(if header.is_control() { header.size() } else { HEADER_SIZE }, 0);
                 file.read_at(&mut bytes, batch.position).map_err(StorageError::of("read", &path))?;
                 match self.producers.states.replay(&RawBatch { position: 0, bytes: &bytes }, now_ms) {
@@ -218,8 +221,9 @@ impl Log {
         Ok(found)
     }
 
-    /// Writes a snapshot at `offset`, the base of a new segment or the log end. Does nothing if nothing was appended
-    /// since the last snapshot. The snapshot is synced later, together with the segments below it.
+    /// Writes a producer snapshot at `offset`, which is the base offset of a new segment or the log end offset. Does
+    /// nothing if nothing was appended since the last snapshot. The file is synced later, together with the segments
+    /// below `offset`.
     pub(super) fn snapshot_producers(&mut self, offset: i64) -> Result<(), StorageError> {
         self.producers.states.set_map_end_offset(offset);
         if !self.producers.states.needs_snapshot() {
@@ -241,7 +245,8 @@ impl Log {
             let mut index = TransactionIndex::open(path.clone()).map_err(|e| corrupt_index(&path, e))?;
             index.truncate_to(self.log_end_offset).map_err(|e| corrupt_index(&path, e))?;
             if index.is_empty() {
-                // The next startup would mistake an empty file for a lost write.
+                // Remove the empty file. The next startup would otherwise assume that its entries were lost, and
+                // rebuild it.
                 remove(&path)?;
                 self.forget_txn_index(base_offset);
             }
@@ -250,8 +255,10 @@ impl Log {
         self.restore_producers(self.log_end_offset, self.appended_ms)
     }
 
-    /// Takes over the producer state of another log with the same records. That state is more complete than what this
-    /// log can rebuild: it has the last batches of each producer, and producers whose records were deleted.
+    /// Takes over the producer state of `from`, another log with the same records.
+    ///
+    /// That state is more complete than what this log could rebuild from its batches. It has the last batches of each
+    /// producer, and it includes producers whose records have been deleted.
     pub fn take_producers(&mut self, from: &mut Log) -> Result<(), StorageError> {
         let end = self.log_end_offset;
         if end > self.log_start_offset {
@@ -267,8 +274,9 @@ impl Log {
         Ok(())
     }
 
-    /// Removes the producers that have no records at or above the log start offset, and deletes all snapshots. Records
-    /// below that offset were not compared with the leader's log, and may never have been committed.
+    /// Removes the producers that have no records at or above the log start offset, by deleting all snapshots and
+    /// replaying the log. The state of those producers cannot be trusted: records below the log start offset were not
+    /// compared with the leader's log, and may never have been committed.
     pub fn forget_producers_below_start(&mut self) -> Result<(), StorageError> {
         let snapshots = self.producers.snapshots_from(i64::MIN);
         if !snapshots.is_empty() {
@@ -308,7 +316,8 @@ impl Log {
         self.producers.txn_indexes.remove(base_offset);
     }
 
-    /// Updates the list of files after a cleaned segment has replaced the segments at `base_offsets`.
+    /// Updates the sets of known snapshots and transaction indexes after a cleaned segment has replaced the segments at
+    /// `base_offsets`.
     pub(super) fn replace_producer_files(&mut self, base_offsets: &[i64], has_txn_index: bool) {
         for (at, base_offset) in base_offsets.iter().enumerate() {
             self.producers.txn_indexes.remove(*base_offset);

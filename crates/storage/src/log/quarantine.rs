@@ -1,4 +1,5 @@
-//! Keeps copies of data that is removed from a log while no other replica is known to have it, as `*.quarantined`.
+//! Quarantines data: before data that may exist on no other replica is removed from a log, a copy is kept in a file or
+//! subdirectory named `*.quarantined`.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -35,8 +36,8 @@ impl Log {
             let from = segment.path(FileKind::Log);
             let to = subdir.join(FileKind::Log.name(segment.base_offset()));
 
-            // The truncation modifies the first file, so it needs a real copy. The others are only deleted, so a hard
-            // link is enough.
+            // Copy the first segment, because the truncation will modify its file. The later segments will only be
+            // deleted, so a hard link is enough for them.
             if at == 0 || fs::hard_link(&from, &to).is_err() {
                 fs::copy(&from, &to).map_err(StorageError::of("copy", &from))?;
             }
@@ -47,8 +48,11 @@ impl Log {
         durable::sync_dir(&subdir)
     }
 
-    /// Like [`Log::quarantine_from`], for records that will be refetched. `kept_bytes` is the total size of all such
-    /// copies. Nothing is kept if that would exceed a tenth of the free space.
+    /// Like [`Log::quarantine_from`], but only if the copy is small. This is meant for records that will be fetched
+    /// again from the leader.
+    ///
+    /// `kept_bytes` is the running total of all copies made in this way. No copy is made if it would raise that total
+    /// above a tenth of the free disk space.
     pub fn quarantine_if_small(&mut self, offset: i64, kept_bytes: &AtomicU64) -> Result<(), StorageError> {
         let bytes: u64 = self.segments[self.segment_index(offset)..].iter().map(Segment::size).sum();
         let limit = VolumeSpace::of(&self.dir).map_or(0, |space| space.usable / 10);
@@ -59,7 +63,8 @@ impl Log {
         }
     }
 
-    /// Deletes the files that recovery quarantined from beyond the log end, to make room for the leader's records.
+    /// Deletes the quarantined files whose data came from beyond the current log end. This frees disk space for the
+    /// leader's records, which replace that data.
     pub fn remove_quarantined_tail(&mut self) -> Result<(), StorageError> {
         let end = (self.active().base_offset(), self.active().size());
         for name in list(&self.dir)? {
@@ -78,7 +83,7 @@ pub(super) fn has_room(dir: &Path, bytes: u64) -> bool {
     VolumeSpace::of(dir).is_none_or(|space| bytes <= space.usable / 10 * 9)
 }
 
-/// An unused name for a quarantine subdirectory. Only an administrator deletes these.
+/// An unused name for a quarantine subdirectory. Such subdirectories are never deleted automatically.
 pub(super) fn unused_dir_name(dir: &Path) -> String {
     let mut names = (1..u32::MAX).map(|number| format!("replaced.{number}.quarantined"));
     names.find(|name| !dir.join(name).exists()).unwrap_or_default()
@@ -86,7 +91,8 @@ pub(super) fn unused_dir_name(dir: &Path) -> String {
 
 /// Copies the damaged bytes to files beside the segment, and rewrites the `.log` file without them.
 ///
-/// After a crash in between, the old file still exists and the next startup repeats the work.
+/// The `.log` file is replaced atomically as the last step. After a crash before that, the next startup finds the same
+/// damage and repeats the work.
 pub(super) fn remove_damage(
     path: &Path,
     file: &SegmentFile,

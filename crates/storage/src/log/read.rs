@@ -9,12 +9,13 @@ use crate::error::{ReadError, StorageError};
 use crate::segment::{Found, Segment};
 
 impl Log {
-    /// Returns up to `max_bytes` from one segment, starting with the batch that contains `offset`. `upper_bound` is
-    /// exclusive, and is the high watermark, the last stable offset or the log end offset.
+    /// Returns up to `max_bytes` from one segment, starting with the batch that contains `offset`. Only offsets below
+    /// `upper_bound` are returned. The caller passes the high watermark, the last stable offset or the log end offset
+    /// for it.
     ///
-    /// With `min_one_batch`, the first batch is returned even if it exceeds `max_bytes`. Otherwise, the slice is empty
-    /// in that case, since a partial batch is of no use to the reader. The slice is also empty if `offset` lies between
-    /// the bound and the log end offset.
+    /// If the first batch is larger than `max_bytes`, it is returned in full when `min_one_batch` is set. Otherwise,
+    /// the slice is empty, since a partial first batch is of no use to the reader. The slice is also empty if `offset`
+    /// lies between `upper_bound` and the log end offset.
     pub fn read(
         &self,
         offset: i64,
@@ -33,7 +34,7 @@ impl Log {
         let found = loop {
             match self.find_in(at, offset)? {
                 Some(found) => break found,
-                // Compaction removed the rest of the segment.
+                // Compaction has removed the rest of this segment, so continue with the next segment.
                 None if at + 1 < self.segments.len() => at += 1,
                 None => return self.empty_slice(offset),
             }
@@ -71,7 +72,7 @@ impl Log {
         } else if available <= limit as u64 {
             available as usize
         } else {
-            // The size limit ends the slice early, so the index may give a tighter upper offset.
+            // `max_bytes` ends the slice early. Lower `upper_offset` accordingly, as far as the offset index allows.
             if let Some(bound) = segment.offset_bound(found.position + limit as u64) {
                 upper_offset = upper_offset.min(bound);
             }
@@ -107,7 +108,8 @@ impl Log {
         self.opened(at).find(offset, self.offset_limit(at))
     }
 
-    /// Returns the segment at index `at`. If it is sealed, [`Log::release_idle`] will close its files again.
+    /// Returns the segment at index `at` for a read. If it is a sealed segment, notes that the next
+    /// [`Log::release_idle`] has files to close.
     pub(super) fn opened(&self, at: usize) -> &Segment {
         if at + 1 < self.segments.len() {
             self.opened_sealed.store(true, Ordering::Relaxed);
@@ -141,8 +143,9 @@ impl Log {
         self.opened(self.segment_index(offset)).cold_part(offset, max_bytes)
     }
 
-    /// Closes the files and indexes of the sealed segments that reads have opened. If nothing was appended since the
-    /// last call, the active segment is released too. Meant to be called periodically.
+    /// Frees the resources that reads have acquired: closes the files of sealed segments, and drops their indexes from
+    /// memory. If nothing was appended since the last call, does the same for the active segment. Meant to be called
+    /// periodically.
     pub fn release_idle(&mut self) -> Result<(), StorageError> {
         let is_idle = std::mem::replace(&mut self.idle_end, self.log_end_offset) == self.log_end_offset;
         if is_idle { self.release() } else { self.release_sealed() }
@@ -152,16 +155,18 @@ impl Log {
     pub fn release(&mut self) -> Result<(), StorageError> {
         self.release_sealed()?;
 
-        // Complete the indexes now, because the next roll or close does not reload them.
+        // Write the final index entries while the indexes are still in memory. Rolling or closing the segment does not
+        // load them again to do so.
         self.active_mut().complete_indexes()?;
 
-        // Keep the file open while it has unsynced data, so that no write error is missed. With `preallocate`, sealing
-        // needs the open file to free the reserved space.
+        // Keep the `.log` file open if it has unsynced data, so that the next sync reports any write error. Also keep
+        // it open with `preallocate`, because sealing the segment only frees the reserved space if the file is open.
         let keeps_file = self.recovery_point < self.log_end_offset || self.config.preallocate;
         if keeps_file { self.active_mut().release_indexes() } else { self.active_mut().release() }
     }
 
-    /// Size of the active segment in bytes. After [`Log::release`], the next append has to reload its indexes.
+    /// The size of the active segment in bytes. This indicates the cost of [`Log::release`], because the next append
+    /// has to reload the segment's indexes.
     pub fn active_segment_size(&self) -> u64 {
         self.active().size()
     }

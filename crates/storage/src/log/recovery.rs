@@ -1,11 +1,12 @@
 //! Validates a segment that may contain incomplete writes, and finds its torn and damaged byte ranges.
 //!
-//! A write that never reached the disk leaves a short file or zeros. Above the recovery point, the log is truncated at
-//! the first such place, as in Kafka. A power loss therefore always leaves a prefix of the log.
+//! A torn write is one that did not fully reach the disk. It leaves a file that is too short, or pages of zeros. If
+//! this is found above the recovery point, the log is truncated at the first torn write, as in Kafka. A power loss
+//! therefore always leaves a prefix of the log.
 //!
-//! Any other invalid batch that is followed by valid ones, or lies below the recovery point, was corrupted after it was
-//! written. It is removed from the segment ([`super::quarantine`]). Like compaction, this leaves a gap in the offsets,
-//! and no valid batch is lost.
+//! Any other invalid batch was corrupted after it was written, if it lies below the recovery point or valid batches
+//! follow it. Only that batch is removed from the segment ([`super::quarantine`]), so no valid batch is lost. This
+//! leaves a gap in the offsets, as compaction does.
 
 use std::io;
 use std::ops::Range;
@@ -27,12 +28,14 @@ pub(super) struct Damage {
     pub(super) bytes: Range<u64>,
     /// First offset that may be missing.
     pub(super) first_offset: i64,
-    /// First offset after the range; equal to `first_offset` at the end of a segment.
+    /// The first offset after the damaged range. Equal to `first_offset` if the range extends to the end of the
+    /// segment.
     pub(super) next_offset: i64,
-    /// Keep a copy even if the range is truncated as a torn write, because it may be a complete batch with another
-    /// format or a corrupted offset.
+    /// Whether to quarantine a copy of the bytes even if they are truncated as a torn write. This is set if they may be
+    /// a complete batch, either in another message format or with a corrupted base offset.
     pub(super) keep: bool,
-    /// The file ends within the batch, or a part of the batch is zeros.
+    /// Whether the range has signs of an incomplete write: the file ends in the middle of the batch, or the range
+    /// contains a page of zeros.
     pub(super) is_unwritten: bool,
 }
 
@@ -51,7 +54,8 @@ pub(super) struct Checked {
 }
 
 impl Checked {
-    /// Ends the segment where `damage[at]` begins, and returns that damage.
+    /// Shortens this result so that the segment ends where `damage[at]` begins, and returns that damage. The file is
+    /// not changed.
     pub(super) fn cut_before(&mut self, at: usize) -> Damage {
         let torn = self.damage[at].clone();
         self.damage.truncate(at);
@@ -69,7 +73,8 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::R
     let mut checked = Checked { file_size, next_offset: bounds.base_offset, ..Checked::default() };
     let mut scan = BatchScan::new(file, 0, file_size, Depth::Checked);
     let mut search = Search::new(file, file_size, bounds);
-    // Set if the previous batch followed a gap in the offsets: its byte range, and the first offset of that gap.
+    // Only set if there was an offset gap before the previous batch. Holds the byte range of that batch, and the first
+    // offset of the gap.
     let mut after_gap: Option<(Range<u64>, i64)> = None;
 
     loop {
@@ -89,8 +94,9 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::R
         };
         let position = scan.position();
 
-        // This batch goes backwards, but fits into the gap before the previous one. The CRC does not cover the base
-        // offset, so it is the previous batch whose offset is corrupted, and this batch is valid.
+        // Detect a previous batch whose base offset was corrupted upwards, which the CRC cannot reveal. The previous
+        // batch then seems to follow a gap, and the current batch starts below the previous batch's end but not below
+        // the start of that gap. In that case, record the previous batch as damage, and accept the current one.
         if let Some(header) = &header
             && header.base_offset < checked.next_offset
             && let Some((bytes, before)) = after_gap.take()
@@ -138,14 +144,16 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::R
     }
 }
 
-/// Whether `bytes` contains a page of zeros. In the first page, only the part within `bytes` is examined.
+/// Whether the file range `bytes` contains a page of zeros. If the range starts in the middle of a page, only the rest
+/// of that page has to be zeros.
 fn has_unwritten_page(file: &SegmentFile, bytes: Range<u64>) -> io::Result<bool> {
     let mut page = [0; PAGE_BYTES as usize];
     for end in ((bytes.start + 1).next_multiple_of(PAGE_BYTES)..=bytes.end).step_by(PAGE_BYTES as usize) {
         let start = bytes.start.max(end - PAGE_BYTES);
         let filled = file.read_at(&mut page[..(end - start) as usize], start)?;
 
-        // A few zeros prove nothing, because a valid batch also starts with some: the high bytes of its offset.
+        // Require at least eight zero bytes. A valid batch also starts with a few zeros, the high bytes of its base
+        // offset.
         if filled >= size_of::<i64>() && page[..filled].iter().all(|byte| *byte == 0) {
             return Ok(true);
         }

@@ -1,5 +1,6 @@
-//! Migrates the `replaced*` subdirectories of data format 4, in which a follower kept its old segments while it refetched
-//! their records. This version does not create them.
+//! Cleans up the `replaced*` subdirectories that an older release (data format 4) may have left. In that release, a
+//! follower moved its old segments there while it fetched their records again. This version does not create these
+//! subdirectories.
 //!
 //! | Subdirectory | Meaning | Action when the log is opened |
 //! |---|---|---|
@@ -54,7 +55,8 @@ pub(super) fn recover(dir: &Path, args: &mut OpenArgs) -> Result<(), StorageErro
         };
 
         tracing::warn!(log = %dir.display(), "the records were not all fetched again, so the old segments are restored");
-        // The checkpoint omits a log start offset that equals the first base offset, so preserve it here.
+        // Keep the log start offset at or above the first of the new segments. The checkpoint has no entry for a log
+        // that starts at its first segment, so restoring the old segments could otherwise lower the log start offset.
         args.log_start_offset = args.log_start_offset.max(new.first().copied().unwrap_or(0));
 
         // Delete the new segments that overlap the old ones, then start moving the old ones back.
@@ -73,7 +75,8 @@ pub(super) fn recover(dir: &Path, args: &mut OpenArgs) -> Result<(), StorageErro
     Ok(())
 }
 
-/// Renames the directory of the old segments, so that they are never restored.
+/// Renames the subdirectory with the old segments, so that they are never restored. If `is_all_replaced` is set, the
+/// subdirectory is marked for deletion. Otherwise, it is kept as a quarantine directory.
 fn retire(dir: &Path, is_all_replaced: bool) -> Result<(), StorageError> {
     if is_all_replaced {
         remove_dir(&dir.join(DONE))?;

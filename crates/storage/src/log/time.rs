@@ -36,7 +36,8 @@ struct SearchRange {
     first_offset: i64,
     /// The log's generation. If it changes, the log was truncated and the bytes may have changed.
     generation: u64,
-    /// The log's directory. The pointer identifies the log, which a replica move may replace during the search.
+    /// The log's directory. Moving a replica to another log directory may replace the log during the search. Comparing
+    /// this pointer shows whether it is still the same log.
     dir: Arc<Path>,
 }
 
@@ -92,8 +93,8 @@ where
     }
 }
 
-/// Returns the largest timestamp in the segment that contains `from`, if it has records, and the base
-/// offset of the next segment.
+/// Returns two values for the segment that contains the offset `from`: its largest timestamp (`None` if it is empty),
+/// and the base offset of the next segment (`None` if it is the last).
 fn largest_timestamp<G, E>(
     lock: &impl Fn() -> Result<G, E>,
     from: i64,
@@ -105,7 +106,8 @@ where
     loop {
         let (max_timestamp, after) = lock()?.max_timestamp_at(from)?;
         match max_timestamp {
-            // The lock is not held here, so the load delays nobody.
+            // Load the indexes into the page cache and try again. The log's lock is not held here, so this blocks no
+            // other thread.
             MaxTimestamp::Cold(cold) => cold.load(),
             MaxTimestamp::Known(largest) => return Ok((Some(largest), after)),
             MaxTimestamp::Empty => return Ok((None, after)),
@@ -155,8 +157,8 @@ impl Log {
             .map(move |segment| (segment.base_offset().max(start), segment.path(FileKind::Log)))
     }
 
-    /// Returns the largest timestamp of the segment that contains `from` (or the log start offset, if higher), and the
-    /// base offset of the next segment.
+    /// Returns the largest timestamp of the segment that contains the offset `from`, and the base offset of the next
+    /// segment. If `from` is below the log start offset, the log start offset is used instead.
     fn max_timestamp_at(&self, from: i64) -> Result<(MaxTimestamp, Option<i64>), ReadError> {
         let at = self.segment_index(from.max(self.log_start_offset));
         let segment = &self.segments[at];

@@ -29,8 +29,8 @@ impl Log {
         self.snapshot_producers(base_offset)?;
 
         if self.flushing_to >= self.log_end_offset {
-            // The recovery point may already be at the new segment. In that case, neither a flush nor recovery will
-            // visit the old one again, so sync its indexes now.
+            // A flush has already covered the whole log, so the recovery point may be at the start of the new segment.
+            // Neither a later flush nor recovery would then visit the old segment again, so sync its indexes now.
             self.sync_active_indexes(base_offset)?;
         }
 
@@ -44,7 +44,8 @@ impl Log {
         // Create the new segment first, so that the log is unchanged if this fails.
         let segment = Segment::create(&self.dir, base_offset, &self.config, now_ms)?;
         if self.active().size() == 0 {
-            // Drop the empty segment, because its name would not match the first batch.
+            // Replace the empty active segment instead of keeping it, because its base offset differs from that of the
+            // next batch.
             let empty = std::mem::replace(self.active_mut(), segment);
             for path in empty.mark_deleted()? {
                 super::inventory::remove(&path)?;
@@ -53,8 +54,8 @@ impl Log {
             self.segments.push(segment);
         }
 
-        // If the new segment is now the first one, the log has no records below it. Move the offsets up to match what
-        // reopening the log would find.
+        // If the new segment is now the first segment, the log has no records below it. Raise the log start offset, log
+        // end offset and high watermark to its base offset, which is what reopening the log would do.
         let first = self.segments[0].base_offset();
         self.log_start_offset = self.log_start_offset.max(first);
         self.log_end_offset = self.log_end_offset.max(first);
@@ -63,7 +64,8 @@ impl Log {
         self.dir_changes += 1;
         self.opened_sealed.store(true, std::sync::atomic::Ordering::Relaxed);
 
-        // An epoch below the first segment would make the next startup warn that segments are missing.
+        // If this is the only segment, drop the leader epochs below it. The next startup would take them as a sign that
+        // segments are missing, and log a warning.
         if self.segments.len() == 1 { self.truncate_epochs_to(first) } else { Ok(()) }
     }
 
@@ -71,9 +73,9 @@ impl Log {
     /// contains `offset` is removed entirely. Returns the files of the removed segments.
     pub fn truncate_to(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
         if offset >= self.log_end_offset {
-            // There are no records to remove, but there may be an epoch. A leader assigns its epoch at the log end
-            // before it writes anything. If it is replaced before its first write, the next leader's log may not have
-            // that epoch. Kafka's `UnifiedLog.truncateTo` does the same.
+            // There are no records to remove, but drop any leader epoch that starts at the log end. A leader assigns
+            // its epoch there before it writes anything. If it is replaced before its first write, the next leader's
+            // log may not have that epoch. Kafka's `UnifiedLog.truncateTo` does the same.
             self.truncate_epochs_from(self.log_end_offset)?;
             return Ok(DoomedFiles::default());
         }
@@ -104,8 +106,8 @@ impl Log {
         let end = self.active_mut().truncate_to(offset)?;
         self.record_truncation(end)?;
         if let Some(next_offset) = self.active_mut().next_offset()?.filter(|next_offset| *next_offset < end) {
-            // The new end lies in an offset gap, so no batch marks it. The name of a new segment preserves it across a
-            // restart.
+            // The new log end offset lies in an offset gap, so a restart could not derive it from the last batch. Start
+            // a new segment at that offset, whose file name preserves it.
             self.record_roll(&(next_offset..end))?;
             self.begin_segment(end, 0)?;
         }
@@ -165,11 +167,11 @@ impl Log {
 
     /// Advances the log start offset, but not beyond the high watermark, and returns whether it changed. This is used
     /// for DeleteRecords, for following the leader's log start offset, and after Raft snapshots. The next
-    /// [`Log::apply_retention`] deletes the segments below it.
+    /// [`Log::apply_retention`] deletes the segments below the new log start offset.
     ///
-    /// Nothing is written here, so after a crash the value from `log-start-offset-checkpoint` applies. Leader epochs
-    /// are kept as long as their records are on disk, so that other replicas can still find the offset where their logs
-    /// diverge.
+    /// Nothing is written here, so after a crash the log start offset falls back to the value in
+    /// `log-start-offset-checkpoint`. Leader epochs are kept as long as their records are on disk, so that other
+    /// replicas can still find the offset where their logs diverge.
     pub fn advance_log_start(&mut self, offset: i64) -> bool {
         let offset = offset.min(self.high_watermark);
         let is_higher = offset > self.log_start_offset;
@@ -220,8 +222,8 @@ impl Log {
         Ok(doomed)
     }
 
-    /// Warns once if retention stops at a segment with a future timestamp, because that also retains all later
-    /// segments.
+    /// Logs a warning, once, if the segment at index `at` has a timestamp in the future. Time-based retention stops at
+    /// such a segment, so all later segments are retained too.
     fn warn_of_future_timestamp(&mut self, at: usize, age_ms: i64) {
         let is_blocked = age_ms < -CLOCK_SKEW_MS;
         if is_blocked && !self.is_retention_blocked {
@@ -249,8 +251,8 @@ impl Log {
         Ok(self.segments.len())
     }
 
-    /// The timestamp from which a segment's age is measured. A segment whose file was deleted externally expires with
-    /// the next one.
+    /// The timestamp from which retention measures the age of the segment at index `at`. If that segment's file was
+    /// deleted externally, the timestamp of the following segment is used, so that both expire together.
     fn retention_time(&self, mut at: usize) -> Result<i64, StorageError> {
         loop {
             match self.segment_time(at) {

@@ -1,5 +1,5 @@
-//! A compact path for a segment's files. A node may have very many logs, so their files share the directory's path, and
-//! the full path is only built to open a file.
+//! A compact representation of the path of a segment's file. A node may have very many logs, so all files of a log
+//! share one copy of the directory's path. The full path is only built when a file is opened.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -19,26 +19,28 @@ pub(crate) struct DirLock(File);
 impl DirLock {
     pub(crate) const SYNCS_IN_ONE_CALL: bool = true;
 
-    /// `None` if somebody has the lock. Linux keeps the two kinds of lock apart, so one file takes both.
+    /// Locks a log directory, or returns `None` if it is already locked. On Linux, an `flock` lock and a POSIX record
+    /// lock do not conflict, so both are taken on the lock file.
     pub(crate) fn take(_dir: &Path, lock_file: &Path) -> Result<Option<Self>, StorageError> {
         let file = open_lock_file(lock_file)?;
         Ok((try_lock(&file, lock_file)? && try_lock_as_java(&file, lock_file)?).then_some(Self(file)))
     }
 
-    /// Syncs the whole file system. Since version 5.8 Linux reports write errors here.
+    /// Syncs the whole file system with `syncfs`, which reports write errors since Linux 5.8.
     pub(crate) fn sync_logs(&self, dir: &Path) -> Result<(), StorageError> {
         syncfs(&self.0).map_err(|e| StorageError::of("sync", dir)(e.into()))
     }
 }
 
-/// Whether a byte can be read without a wait for the disk. True if the file system cannot tell.
+/// Whether the byte at `position` can be read without waiting for the disk. Returns true if the file system does not
+/// support this test.
 #[inline]
 pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64) -> bool {
     let read = preadv2(file, &mut [IoSliceMut::new(&mut [0])], position, ReadWriteFlags::NOWAIT);
     !matches!(read, Err(Errno::AGAIN))
 }
 
-/// Reserves disk space without a change of the file's size, if the file system can.
+/// Reserves disk space without changing the file's size. Does nothing if the file system does not support that.
 pub(crate) fn reserve(file: &File, bytes: u64) -> io::Result<()> {
     match fallocate(file, FallocateFlags::KEEP_SIZE, 0, bytes) {
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
@@ -46,7 +48,7 @@ pub(crate) fn reserve(file: &File, bytes: u64) -> io::Result<()> {
     }
 }
 
-/// Takes a part of a synced file out of the page cache.
+/// Evicts a range of a file from the page cache. The file must have been synced, because dirty pages are not evicted.
 pub(crate) fn evict(file: BorrowedFd<'_>, position: u64, length: u64) -> io::Result<()> {
     Ok(fadvise(file, position, NonZeroU64::new(length), Advice::DontNeed)?)
 }

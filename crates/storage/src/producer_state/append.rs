@@ -121,8 +121,9 @@ impl AppendState {
         let offset = header.base_offset;
         let epoch = header.producer_epoch;
 
-        // In transaction version 2, a marker bumps the epoch. So one with the epoch of the open transaction belongs to
-        // the previous transaction. The exception is the maximum epoch, which cannot be bumped.
+        // Reject a late marker from the previous transaction. In transaction version 2, the marker that ends a
+        // transaction has a higher producer epoch than the transaction itself. So a marker with the same epoch as the
+        // open transaction cannot belong to it. The exception is the maximum epoch, which cannot be bumped.
         let is_of_open_transaction =
             epoch == self.entry.producer_epoch && self.entry.current_txn_first_offset.is_some();
         if self.origin == Some(AppendOrigin::MarkerV2) && is_of_open_transaction && epoch < i16::MAX {
@@ -177,7 +178,8 @@ impl AppendState {
             })
         };
 
-        // The first batch of a transaction must not overtake an earlier one that was also being verified.
+        // While the transaction is being verified, several of its batches may be waiting. Accept only the earliest one,
+        // so that they are appended in order.
         if let Some(verification) = self.verification {
             let unknown = self.known_last_sequence == NO_SEQUENCE;
             if verification.supports_epoch_bump && sequence != 0 && unknown {

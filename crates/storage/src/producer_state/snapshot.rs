@@ -2,8 +2,10 @@
 //!
 //! The format is big-endian: version (i16, 1), CRC-32C of the bytes after it (u32), number of entries (i32). Each entry
 //! has the producer id (i64), epoch (i16), last sequence (i32), last offset (i64), last offset delta (i32), last
-//! timestamp (i64), coordinator epoch (i32) and first offset of the open transaction (i64, -1 for none). The timestamp
-//! field holds the append time, because it drives producer expiration, in Apache Kafka too.
+//! timestamp (i64), coordinator epoch (i32) and first offset of the open transaction (i64, -1 for none).
+//!
+//! minikafka stores the time of the producer's last append in the timestamp field. Both minikafka and Apache Kafka
+//! measure producer expiration from that field.
 //!
 //! Apache Kafka stores only the last batch of each producer, so after a clean restart it rejects a retry of an earlier
 //! batch. minikafka writes one entry per retained batch, oldest first. Apache Kafka can still read such a file, because
@@ -123,7 +125,8 @@ fn encode(producers: &[(i64, ProducerEntry)]) -> Vec<u8> {
     out.put_u32(0);
     out.put_i32(count as i32);
 
-    // Write one entry per batch, and at least one per producer. Only the last one carries the open transaction.
+    // Write one entry for each retained batch, and at least one entry for each producer. The first offset of an open
+    // transaction is stored only in the producer's last entry.
     for producer in producers {
         let (last, earlier) = match stored_batches(&producer.1) {
             [earlier @ .., last] => (Some(last), earlier),

@@ -31,11 +31,11 @@ impl Bounds {
     }
 }
 
-/// A search within one segment.
+/// Searches one segment for valid batches after damaged bytes.
 ///
-/// Record data may look like the header of a large batch, and disproving that means reading everything that it claims
-/// to contain. To bound the cost, all searches together read the segment at most [`MAX_READ_FACTOR`] times, and find
-/// nothing after that.
+/// Record data may happen to look like the header of a large batch. Ruling out such a candidate means reading its whole
+/// claimed length to verify the CRC. To bound this cost, the total size of the verified candidates is limited to
+/// [`MAX_READ_FACTOR`] times the segment's size. Once that budget is spent, the search gives up.
 #[derive(Debug)]
 pub(crate) struct Search<'a> {
     file: &'a SegmentFile,
@@ -62,8 +62,9 @@ impl<'a> Search<'a> {
             let wanted = (chunk.len() as u64).min(self.end - at) as usize;
             let filled = self.file.read_at(&mut chunk[..wanted], at)?;
 
-            // Chunks overlap, so a header that straddles the boundary is found in the next one. At the end of the file,
-            // an old-format message may be shorter than a header.
+            // Only try the positions that have `needed` bytes left in the chunk. The next chunk starts at the first
+            // untried position, so a header that crosses the boundary is found there. In the last chunk, fewer bytes
+            // are needed, because a message of format 0 or 1 may be shorter than a batch header.
             let needed = if filled < SEARCH_CHUNK { batch::MIN_SIZE } else { batch::HEADER_SIZE };
             if filled < needed {
                 return Ok(None);

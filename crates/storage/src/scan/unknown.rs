@@ -1,8 +1,10 @@
 //! Distinguishes a batch that this version cannot read from a damaged one.
 //!
-//! Damage is removed from a log. A batch that a newer version may have written must be preserved, so the log fails to
-//! open instead. The exception is an unknown magic above the recovery point after a crash, because no CRC can show that
-//! such a batch is intact.
+//! Recovery removes damaged bytes from a log. A batch that a newer version may have written must not be removed, so
+//! opening the log fails instead.
+//!
+//! There is one exception. After a crash, an unknown magic byte above the recovery point is treated as a torn write.
+//! The CRC of an unknown format cannot be verified, so nothing shows that such a batch is intact.
 
 use std::error::Error;
 use std::io;
@@ -14,8 +16,10 @@ use protocol::batch::{BatchHeader, LENGTH_OVERHEAD, MAGIC, PREFIX_SIZE, RawBatch
 /// Magic values that future versions of Kafka may use. Any other unknown magic is damage.
 const LATER_MAGICS: RangeInclusive<u8> = 3..=15;
 
-/// Whether a batch with an unknown magic is really a format 2 batch with one flipped bit. The CRC does not cover the
-/// magic, and the next format may well keep the same CRC, so a magic of 3 is never treated as damage.
+/// Whether a batch with an unknown magic byte is really a format 2 batch with one flipped bit in that byte. The CRC
+/// does not cover the magic byte, so such a batch still has a valid format 2 CRC.
+///
+/// A magic of 3 is never treated as a flipped bit, because the next message format may well use the same CRC.
 pub(super) fn has_flipped_magic(batch: &mut [u8]) -> bool {
     let Some(magic) = batch.get_mut(PREFIX_SIZE - 1) else { return false };
     let found = std::mem::replace(magic, MAGIC.cast_unsigned());
@@ -48,9 +52,10 @@ struct UnknownFormat {
 }
 
 impl Unknown {
-    /// Returns the format and size of the batch at the start of `bytes`, if it seems to have a newer format. Its CRC
-    /// cannot be verified, so it is considered intact if its offset is possible in this segment and its length fits
-    /// into the remaining `left` bytes.
+    /// If `bytes` seems to start with a batch of a newer message format, returns that format and the size of the batch.
+    ///
+    /// The CRC of an unknown format cannot be verified. The batch is considered intact if its base offset is possible
+    /// in this segment, and its length fits into the remaining `left` bytes.
     pub(super) fn magic(bytes: &[u8], segment_base_offset: i64, left: u64) -> Option<(Unknown, usize)> {
         let (offset, rest) = bytes.split_first_chunk()?;
         let (length, _) = rest.split_first_chunk()?;

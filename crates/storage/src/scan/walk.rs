@@ -1,9 +1,11 @@
 //! Walks over the batch headers of a segment, checks them against each other, and skips damaged batches.
 //!
-//! A batch's CRC covers neither its base offset nor its length. A corrupted length leads to bytes that are not a batch,
-//! and the walk then searches for the next valid one. A corrupted base offset shows as being out of order with a
-//! neighbour. So the walk returns a batch only after looking at the next one. If the two conflict, the CRC and the
-//! offset gaps decide which one is wrong.
+//! A batch's CRC covers neither its length nor its base offset, so corruption of these fields is detected from the
+//! neighbouring batches. After a corrupted length, the following bytes do not parse as a batch, and the walk searches
+//! for the next valid batch. A corrupted base offset is out of order with the previous or the next batch.
+//!
+//! So the walk returns a batch only after looking at the batch after it. If the two conflict, it uses the CRC and the
+//! offset gaps to decide which of them is damaged.
 
 use std::io;
 
@@ -48,8 +50,8 @@ pub(crate) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// Begins at the batch at `position`. Its offset must be at least `next_offset`; with `None` any offset is
-    /// accepted. Batches from `trusted_from` on are not compared with the next batch.
+    /// Starts a walk at the batch at `position`. If `next_offset` is given, that batch's base offset must not be below
+    /// it. Batches from the position `ends.trusted_from` on are not compared with the batch after them.
     pub(crate) fn new(
         file: &'a SegmentFile,
         position: u64,
@@ -120,8 +122,9 @@ impl<'a> Walk<'a> {
             Step::Bad(_) => None,
         };
 
-        // Otherwise, one of the two is damaged. A valid CRC proves this batch's length. Its offset is trusted too,
-        // unless the next batch would fit into the gap before it.
+        // Either this batch or the next one is damaged. This batch is the damaged one if it follows an offset gap and
+        // the next batch would fit there, since its base offset was then corrupted upwards. Otherwise, accept this
+        // batch if its CRC is valid, which shows that its length is correct.
         let fills_gap =
             following.is_some_and(|following| following >= next_offset && header.base_offset > next_offset);
         Ok(!fills_gap && good_at(self.file, position, self.size)?)

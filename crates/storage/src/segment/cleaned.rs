@@ -18,7 +18,8 @@ use crate::txn_index::{AbortedTxn, TransactionIndex, TxnIndexError};
 
 /// Size of the write buffer.
 const WRITE_CHUNK: usize = 256 * 1024;
-/// The file is synced after this many bytes, so that no single sync takes long unless the disk hangs.
+/// The file is synced each time this many bytes have been written. This keeps each sync short, so a sync that takes
+/// long indicates a hanging disk.
 const SYNC_CHUNK: u64 = 64 << 20;
 
 /// A cleaned segment that is being written.
@@ -114,8 +115,10 @@ impl CleanedSegment {
         self.txns.append(txn)
     }
 
-    /// Completes and syncs the files. `modified` becomes the modification time of the `.log` file, which retention uses
-    /// for segments without timestamps. Returns whether there is a transaction index.
+    /// Completes and syncs the files. Returns whether the segment has a transaction index.
+    ///
+    /// The modification time of the `.log` file is set to `modified`, because retention uses that time for segments
+    /// without timestamps.
     pub(crate) fn finish(mut self, modified: Option<SystemTime>) -> Result<bool, StorageError> {
         let path = |kind| Self::path(&self.dir, kind, self.base_offset);
         self.indexes.complete(self.base_offset, self.largest)?;
@@ -125,7 +128,7 @@ impl CleanedSegment {
             synced.map_err(StorageError::of("sync", path(kind)))?;
         }
 
-        // Set the time after the last write, which would change it again.
+        // Flush the buffer before setting the modification time, because a later write would change that time again.
         self.out.flush().map_err(StorageError::of("write", path(FileKind::Log)))?;
         let file = self.out.get_ref();
         if let Some(modified) = modified {

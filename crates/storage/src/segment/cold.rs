@@ -10,7 +10,7 @@ use crate::names::FileKind;
 
 /// The minimum number of bytes to check or load, since a reader usually continues sequentially.
 const READ_AHEAD_BYTES: u64 = 1 << 20;
-/// A batch may begin up to this many bytes after its index entry.
+/// A read is assumed to start at most this many bytes after the position of the index entry that precedes it.
 const INDEX_SLACK_BYTES: u64 = 64 * 1024;
 /// After this many reads, a range is checked again, because it may have been evicted.
 const READS_PER_CHECK: u32 = 64;
@@ -19,7 +19,7 @@ const READS_PER_CHECK: u32 = 64;
 #[derive(Debug)]
 pub(super) struct Warm {
     bytes: Range<u64>,
-    /// A read of at most `max_bytes` from one of these offsets stays within `bytes`.
+    /// A read of at most `max_bytes` that starts at one of these offsets stays within `bytes`.
     offsets: Range<i64>,
     max_bytes: usize,
     /// How many more reads may skip the check.
@@ -72,7 +72,8 @@ impl Segment {
         let cold = ColdPart::of_records(&self.file_in(&mut lazy)?, start..end);
 
         if cold.is_none() {
-            // Remember the range. It serves all offsets below the first index entry from which a read would go beyond
+            // Remember that this range is cached, so that later reads can skip the check. It applies to offsets up to
+            // `end_offset`, which belongs to the first index entry from which a read of the same size would go beyond
             // `end`.
             let next = match &mut lazy.indexes {
                 Some(indexes) if end < self.size => {
@@ -83,7 +84,8 @@ impl Segment {
             };
             let end_offset = next.map_or(i64::MAX, |next| i64::from(next.relative) + self.base_offset);
 
-            // Drop this reader's previous range, and the oldest range if there are too many.
+            // Drop the ranges that contain `start`, since they are probably this reader's previous ones. If the list is
+            // still full, drop the oldest range.
             lazy.warm.retain(|warm| !(warm.bytes.start..=warm.bytes.end).contains(&start));
             if lazy.warm.len() == MAX_TRACKED_READERS {
                 lazy.warm.remove(0);

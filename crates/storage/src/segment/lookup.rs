@@ -19,8 +19,8 @@ pub(crate) struct Found {
     pub(crate) position: u64,
     /// Position after its last byte.
     pub(crate) end: u64,
-    /// Its first offset. For a compressed wrapper of format 0 or 1, this is the last offset, unless it comes from
-    /// [`Segment::locate`].
+    /// The batch's first offset. For a compressed wrapper message of format 0 or 1, the header only gives the last
+    /// offset, and that is stored here instead. [`Segment::locate`] always returns the real first offset.
     pub(crate) base_offset: i64,
 }
 
@@ -64,7 +64,8 @@ impl Indexes {
         self.bytes_since_entry += header.size() as u64;
     }
 
-    /// Adds the final time index entry, and writes the entries that exist only in memory.
+    /// Adds a last time index entry for `largest`, the segment's largest timestamp. Then writes the entries that exist
+    /// only in memory.
     pub(super) fn complete(&mut self, segment_base: i64, largest: Largest) -> Result<(), StorageError> {
         let done = self.times.push(time_entry(segment_base, largest)).and(self.offsets.write());
         done.and(self.times.write()).map_err(|e| StorageError::of("write", self.offsets.path())(e))
@@ -92,9 +93,10 @@ impl Segment {
         }
     }
 
-    /// Implements [`Segment::find`] with the index. The outer `None` means that the index entry is wrong.
+    /// Implements [`Segment::find`] with the offset index. Returns `None` if the index entry does not match the log,
+    /// and `Some(None)` if the segment has no such batch.
     ///
-    /// Fails if the batch with the offset is damaged. Batches after a damaged one can still be found.
+    /// Fails if the batch that contains `offset` is damaged. Batches after a damaged one can still be found.
     fn find_from_index(
         &self,
         lazy: &mut Lazy,
@@ -137,8 +139,10 @@ impl Segment {
         }
     }
 
-    /// The index entry at which a search for `offset` starts. Where the headers have not been checked yet, this goes
-    /// back one more entry, so that the walk can compare the closest entry's batch with its predecessor.
+    /// The index entry at which a search for `offset` starts. This is normally the last entry at or below `offset`.
+    ///
+    /// If that entry's batch has not been validated since the log was opened, the entry before it is returned instead.
+    /// The search then also passes the preceding batch, and can detect a base offset that is out of order.
     pub(super) fn entry_before(&self, indexes: &mut Indexes, offset: i64) -> io::Result<Option<OffsetEntry>> {
         let last = indexes.offsets.floor(|e| i64::from(e.relative) + self.base_offset <= offset)?;
         match last {
@@ -149,8 +153,9 @@ impl Segment {
         }
     }
 
-    /// Whether `header` can be the batch that an entry points to: the batch with the entry's offset, or the first batch
-    /// of an append that ended at that offset.
+    /// Whether `header` is consistent with the index entry that points to it. The batch need not contain the entry's
+    /// offset, because an entry may point to the first of several batches that were appended together, and hold the
+    /// last offset of the last one.
     fn entry_fits(&self, entry: OffsetEntry, header: &BatchHeader) -> bool {
         let offset = i64::from(entry.relative) + self.base_offset;
         header.base_offset >= self.base_offset && header.last_offset() <= offset
@@ -167,7 +172,8 @@ impl Segment {
         Ok(lazy.largest.unwrap_or(Largest { timestamp: -1, offset: self.base_offset }))
     }
 
-    /// An offset above every batch that begins before `position`; `None` if the index cannot tell.
+    /// Returns an upper bound for the offsets of all batches that begin before `position`, or `None` if the offset
+    /// index cannot provide one.
     pub(crate) fn offset_bound(&self, position: u64) -> Option<i64> {
         let mut lazy = self.lazy.lock();
         let entry = lazy.indexes.as_mut()?.offsets.ceiling(|e| u64::from(e.position) < position).ok()??;
@@ -273,7 +279,8 @@ impl Segment {
         }
     }
 
-    /// Whether the batch at the entry's offset has the entry's timestamp as its maximum.
+    /// Whether a time index entry matches the log: the batch that contains the entry's offset must have the entry's
+    /// timestamp as its max timestamp.
     fn time_entry_fits(&self, file: &SegmentFile, indexes: &mut Indexes, entry: TimeEntry) -> bool {
         let offset = i64::from(entry.relative) + self.base_offset;
         let Ok(floor) = indexes.offsets.floor(|e| e.relative <= entry.relative) else { return false };
@@ -368,8 +375,10 @@ impl Segment {
         }
     }
 
-    /// Truncates the file to the segment's size and rebuilds the indexes, after recovery has validated all batches. If
-    /// the segment is not intact, reads keep checking the batch headers.
+    /// Truncates the file to the segment's size and rebuilds the indexes. Called after recovery has validated all
+    /// batches.
+    ///
+    /// `is_intact` is false if damaged batches had to stay in the file. Reads then keep checking the batch headers.
     pub(crate) fn recover(&mut self, is_intact: bool) -> Result<(), StorageError> {
         let file = self.file()?;
         let path = self.path(FileKind::Log);
@@ -388,7 +397,7 @@ impl Segment {
 
     /// Loads the indexes, which an append needs.
     pub(super) fn load_for_append(&mut self) -> Result<(), StorageError> {
-        // Every append comes through here, so return early without moving the indexes.
+        // This runs for every append, so return early in the common case, before `lazy` is moved out and back below.
         if self.lazy.get_mut().is_loaded() {
             return Ok(());
         }
@@ -403,14 +412,16 @@ impl Segment {
     pub(super) fn indexes_full(&mut self, segment_index_bytes: u32) -> Result<bool, StorageError> {
         self.load_for_append()?;
 
-        // Entries take 8 and 12 bytes. The time index must keep room for its final entry.
+        // An offset index entry takes 8 bytes, and a time index entry 12. The time index must keep room for one more
+        // entry, which is added when the segment is sealed.
         let bytes = segment_index_bytes as usize;
         Ok(self.lazy.get_mut().indexes.as_ref().is_some_and(|indexes| {
             indexes.offsets.len() >= bytes / 8 || indexes.times.len() + 1 >= bytes / 12
         }))
     }
 
-    /// Like [`Segment::find`], but reports damage as an IO error and always returns the exact base offset.
+    /// Like [`Segment::find`], with two differences. Damage is reported as an IO error, and the base offset is the real
+    /// one even for a compressed wrapper message of format 0 or 1.
     pub(crate) fn locate(&self, offset: i64) -> Result<Option<Found>, StorageError> {
         let Some(found) = self.find(offset, i64::MAX).map_err(|e| self.as_storage_error(e))? else {
             return Ok(None);
@@ -420,8 +431,8 @@ impl Segment {
         Ok(Some(exact.map_or(found, |header| Found { base_offset: header.base_offset, ..found })))
     }
 
-    /// Like [`StorageError::of`] for a file of this segment. The path is built only on error, because building it costs
-    /// more than stepping over a batch.
+    /// Like [`StorageError::of`], for a file of this segment. The path is built only if there is an error, because
+    /// building it takes longer than reading a batch header during a scan.
     pub(crate) fn failed(
         &self,
         action: &'static str,

@@ -36,8 +36,12 @@ impl Tail {
         self.ring.get(oldest).is_some_and(|(base_offset, ..)| *base_offset <= offset)
     }
 
-    /// Finds the first batch whose last offset is at least `offset`. Returns its position, its base offset and its
-    /// end (`None`: the end of the segment). `None` if that batch may be older than the ring, or does not exist.
+    /// Finds the first batch whose last offset is at least `offset`.
+    ///
+    /// Returns the batch's start position, base offset and end position. The end position is `None` for the newest
+    /// batch, which extends to the end of the segment.
+    ///
+    /// Returns `None` if there is no such batch, or if it may be older than the batches in the ring.
     pub(super) fn find(&self, offset: i64) -> Option<(u64, i64, Option<u64>)> {
         let mut found = None;
         let mut end = None;

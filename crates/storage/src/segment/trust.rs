@@ -1,8 +1,10 @@
 //! Checks batch headers against their neighbours before the batches are first served.
 //!
-//! Batches that were written or recovered since the log was opened need no check. For the others, the segment remembers
-//! the range that it checked last, so that many readers at the same position cost only one check. Records are not read
-//! here. The consumer verifies their CRC, but the CRC does not cover the base offset.
+//! Consumers verify the CRC of each batch, so the records are not read here. However, the CRC does not cover the base
+//! offset, so only the broker can notice that an offset is corrupted.
+//!
+//! Batches that were written or recovered since the log was opened need no check. For older batches, the segment
+//! remembers the range that it checked last, so that many readers at the same position cost only one check.
 
 use std::ops::Range;
 
@@ -21,8 +23,9 @@ pub(super) struct Walked {
 }
 
 impl Segment {
-    /// Checks the batches from `found` up to the position `end`. Returns `end`, or the position of the first damaged
-    /// batch. `limit` is the base offset of the next segment.
+    /// Checks the batch headers from `found` up to the position `end`, and returns the position up to which they may be
+    /// served. That is `end`, or the position of the first damaged batch. `limit` is the base offset of the next
+    /// segment.
     pub(crate) fn plausible_end(&self, found: &Found, end: u64, limit: i64) -> Result<u64, ReadError> {
         let to = end.min(self.trusted_from);
         if found.position >= to {

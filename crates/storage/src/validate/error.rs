@@ -44,8 +44,9 @@ pub enum ValidateError {
     /// Zstandard in a Produce request before version 7 (UNSUPPORTED_COMPRESSION_TYPE).
     #[error("Produce requests with version {0} are not allowed to use ZStandard compression")]
     UnsupportedCompression(i16),
-    /// The records cannot be decompressed. Kafka has no code for this, so it is UNKNOWN_SERVER_ERROR. Exceeding the
-    /// size limit gives MESSAGE_TOO_LARGE instead, which makes a producer split the batch.
+    /// The records cannot be decompressed. Kafka has no specific error code for this, so it is reported as
+    /// UNKNOWN_SERVER_ERROR. If the decompressed size exceeds the limit, it is reported as MESSAGE_TOO_LARGE instead,
+    /// which makes the producer split the batch.
     #[error("Failed to decompress record stream: {0}")]
     Decompress(#[from] DecompressError),
 }
