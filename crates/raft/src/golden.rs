@@ -106,7 +106,7 @@ fn first_batch_of_a_standalone_node_matches_kafka() {
 }
 
 #[test]
-fn only_complete_snapshot_file_names_are_parsed() {
+fn snapshot_file_name_round_trips_and_other_names_are_rejected() {
     let id = OffsetAndEpoch { offset: 340, epoch: 4 };
     assert_eq!(file_name(id), "00000000000000000340-0000000004.checkpoint");
     assert_eq!(parse_file_name(&file_name(id)), Some(id));

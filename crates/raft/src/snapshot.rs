@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn snapshot_validation_works_with_any_chunk_size() {
+    fn truncated_or_corrupt_snapshot_is_detected_with_any_chunk_size() {
         let data = [(None, bytes::Bytes::from_static(b"value"))];
         let voters = control::leader_change(1, &[1], &[1]);
         let mut bytes = control::encode_batch(0, 3, 0, &[voters]).to_vec();

@@ -28,7 +28,7 @@ fn observer() -> (Config, FetchResponse) {
 
 /// The leader is not a bootstrap server, and those respond more slowly than the retry backoff, so one is always ready.
 #[test]
-fn an_observer_returns_to_its_leader_after_a_fetch_timeout() {
+fn observer_fetches_from_its_leader_again_after_a_fetch_timeout() {
     let (config, redirect) = observer();
     let (mut node, mut effects) = Node::start(config, MemoryLog::default(), None, 0).unwrap();
     let mut leader_asked_ms = 0;
@@ -49,7 +49,7 @@ fn an_observer_returns_to_its_leader_after_a_fetch_timeout() {
 }
 
 #[test]
-fn fetch_requests_use_the_configured_max_bytes() {
+fn fetch_and_fetch_snapshot_requests_use_their_configured_max_bytes() {
     let (config, mut response) = observer();
     let config = Config { fetch_request_bytes: 500, snapshot_request_bytes: 70, ..config };
     let (mut node, mut effects) = Node::start(config, MemoryLog::default(), None, 0).unwrap();

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn an_evicted_part_is_cold_until_it_is_loaded() {
+    fn evicted_file_is_reported_as_not_in_the_page_cache_until_it_is_loaded() {
         // The usual temporary directory is often in memory.
         let temp = tempfile::tempdir_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap();
         let path = temp.path().join("0.log");

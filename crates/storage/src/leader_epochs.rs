@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn assign_drops_conflicting_entries() {
+    fn assigning_an_epoch_drops_the_entries_that_conflict_with_it() {
         let mut epochs = LeaderEpochs::new();
         assert!(epochs.assign(0, 0));
         assert!(!epochs.assign(0, 10));

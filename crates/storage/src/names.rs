@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn file_names_are_twenty_digits() {
+    fn segment_file_names_have_a_twenty_digit_offset_and_other_names_are_not_parsed() {
         assert_eq!(FileKind::TimeIndex.name(34), "00000000000000000034.timeindex");
         assert_eq!(FileKind::parse("00000000000000000034.timeindex"), Some((FileKind::TimeIndex, 34)));
         for other in [

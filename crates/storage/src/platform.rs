@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_has_one_owner_before_and_after_a_sync_of_all_logs() {
+    fn syncing_all_logs_does_not_release_the_directory_lock() {
         let temp = tempfile::tempdir().unwrap();
         let (dir, lock_file) = (temp.path(), temp.path().join(".lock"));
         fs::create_dir(dir.join("a-0")).unwrap();

@@ -70,7 +70,7 @@ fn full_segment_uses_at_most_100_kib_of_heap_and_5_kib_when_idle() {
 }
 
 #[test]
-fn released_log_uses_at_most_1200_bytes_regardless_of_its_size() {
+fn log_uses_at_most_1200_bytes_of_memory_after_releasing_its_files_and_indexes() {
     let temp = tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap());
     let args = AppendArgs { leader_epoch: 0, now_ms: NOW, origin: AppendOrigin::Client, guard: None };
     let config = LogConfig { index_interval_bytes: 1, ..LogConfig::default() };

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn uncommitted_records_are_replaced_by_the_leaders() {
+    fn follower_replaces_its_uncommitted_records_with_those_of_the_leader() {
         assert_eq!(follow("1L 1a 1b", "1L 1a 1b 1c"), None);
         assert_eq!(follow("1L 1a 1b", "1L 2L 2c 2d"), None);
         assert_eq!(follow("1L 1a 2L", "1L 1a 1b 3L"), None);
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_deleted_during_the_comparison_is_not_a_mismatch() {
+    fn batch_deleted_locally_before_it_is_compared_with_the_leaders_copy_is_not_a_mismatch() {
         let (mut own, config) =
             (log("1L 1a 1S 1c"), Config { node_id: 2, listeners: Vec::new(), ..sole_config() });
         let records = own.read(1, 1).unwrap();

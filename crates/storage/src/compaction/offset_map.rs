@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn keeps_the_last_offset_of_each_key_until_it_is_full() {
+    fn offset_map_keeps_the_last_offset_of_each_key_and_rejects_new_keys_when_full() {
         let mut map = map(1000);
         for offset in 0..5000_i64 {
             assert!(map.put(&(offset % 1000).to_be_bytes(), offset));

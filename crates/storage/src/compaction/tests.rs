@@ -405,7 +405,7 @@ proptest! {
     }
 
     #[test]
-    fn crash_at_any_step_of_a_swap_loses_no_records(ops in proptest::collection::vec(op(), 10..60), later in 0..3000_i64) {
+    fn crash_at_any_step_of_swapping_in_a_cleaned_segment_loses_no_records(ops in proptest::collection::vec(op(), 10..60), later in 0..3000_i64) {
         let mut bench = Bench::new();
         ops.iter().for_each(|op| bench.run(op));
         bench.log.borrow_mut().roll(NOW).unwrap();
@@ -469,7 +469,7 @@ fn clean_again(bench: &mut Bench, replicated_offset: i64) -> Vec<i64> {
 }
 
 #[test]
-fn markers_and_tombstones_stay_until_every_replica_has_them() {
+fn markers_and_tombstones_are_retained_until_every_replica_has_fetched_them() {
     let mut bench = Bench::new();
     for (key, abort) in [(1, true), (2, false)] {
         bench.append(TRANSACTIONAL, &[Some(key)], 0, false);
@@ -488,7 +488,7 @@ fn markers_and_tombstones_stay_until_every_replica_has_them() {
 }
 
 #[test]
-fn producer_snapshot_with_an_open_transaction_is_deleted_with_its_marker() {
+fn removing_a_marker_deletes_the_producer_snapshots_in_which_its_transaction_is_open() {
     for abort in [false, true] {
         let mut bench = Bench::new();
         bench.append(TRANSACTIONAL, &[Some(1)], 0, false);
@@ -605,7 +605,7 @@ fn recent_unstable_and_active_segments_are_not_cleanable() {
 }
 
 #[test]
-fn truncation_during_a_cleaning_cancels_the_swap() {
+fn truncation_during_a_cleaning_discards_the_cleaned_segment() {
     for truncate_at in 0..2 {
         let bench = sealed(&[&[1], &[1], &[1]]);
         let mut log = bench.log.borrow_mut();

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_checkpoint_version_is_rejected_but_a_damaged_file_is_not() {
+    fn version_check_rejects_an_unknown_checkpoint_version_and_ignores_a_damaged_file() {
         for name in
             ["replication-offset-checkpoint", "cleaner-offset-checkpoint", "t-0/leader-epoch-checkpoint"]
         {

@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn gap_is_known_only_if_a_recorded_gap_covers_it() {
+    fn offset_range_counts_as_a_known_gap_only_if_it_lies_within_a_recorded_gap() {
         let mut entries = Entries::default();
         [10..20, 20..30, 35..40].iter().for_each(|gap| entries.add_gap(gap));
         let expected = [10..30, 12..15, 35..40, 9..20, 10..40, 40..41].map(|gap| entries.has_gap(&gap));

@@ -141,7 +141,7 @@ fn replay_continues_from_a_snapshot_written_by_kafka() {
 }
 
 #[test]
-fn snapshot_detects_duplicates_of_all_five_retained_batches() {
+fn retries_of_the_last_five_batches_are_detected_as_duplicates_after_loading_a_snapshot() {
     let mut log = Partition::new();
     for sequence in 0..7 {
         assert_eq!(log.send((1, 0, sequence), 1), Ok(None));
@@ -241,7 +241,7 @@ fn a_late_marker_does_not_end_the_next_transaction() {
 }
 
 #[test]
-fn aborted_transaction_records_the_last_stable_offset_after_its_marker() {
+fn index_entry_of_an_aborted_transaction_holds_the_last_stable_offset_after_the_abort() {
     let mut states = ProducerStates::new(0, DAY);
     let mut log = data(0, (1, 0, 0), 1, true).to_vec();
     log.extend_from_slice(&data(1, (2, 0, 0), 1, true));
@@ -276,7 +276,7 @@ fn replay_skips_epoch_and_sequence_checks() {
 }
 
 #[test]
-fn first_transactional_append_needs_the_current_verification_guard() {
+fn first_append_of_a_transaction_is_rejected_without_the_current_verification_guard() {
     let mut log = Partition::new();
     let send = |log: &mut Partition, sequence, guard| {
         let batch = data(log.end, (1, 0, sequence), 1, true);
@@ -321,7 +321,7 @@ fn producer_expiration_uses_the_append_time_not_the_record_timestamp() {
 }
 
 #[test]
-fn state_tracks_the_log_start_and_end_offsets() {
+fn producer_state_is_updated_when_the_log_start_or_end_offset_moves() {
     let mut log = Partition::new();
     assert_eq!(log.send_txn((1, 0, 0)), Ok(None));
     log.mark(1, 0, true, 0).unwrap();
@@ -372,7 +372,7 @@ proptest! {
     /// Producers repeat batches, skip sequence numbers and increase their epochs, near the highest sequence number,
     /// where the count begins again at 0.
     #[test]
-    fn sequence_numbers_follow_the_model(
+    fn sequence_checks_agree_with_a_reference_model_for_random_retries_gaps_and_epoch_bumps(
         steps in proptest::collection::vec((0i64..3, 0i16..3, -8i32..3, 1i32..4), 1..80),
     ) {
         let mut log = Partition::new();

@@ -131,7 +131,7 @@ mod tests {
 
     /// The segment has many false headers that claim large batches, and then one real batch.
     #[test]
-    fn search_gives_up_when_its_read_budget_is_spent() {
+    fn search_for_the_next_valid_batch_gives_up_when_its_read_budget_is_spent() {
         let temp = tempfile::tempdir().unwrap();
         let mut builder = BatchBuilder::new(0);
         builder.push_pair(0, None, Some(b"value"));

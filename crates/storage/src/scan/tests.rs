@@ -60,7 +60,7 @@ fn old_format_messages_are_found_by_offset_and_by_timestamp() {
 }
 
 #[test]
-fn a_follower_copies_and_truncates_whole_wrappers() {
+fn follower_appends_and_truncates_compressed_old_format_messages_as_a_whole() {
     let dir = tempfile::tempdir().unwrap();
     let small = LogConfig { segment_bytes: 300, ..config() };
     let (mut log, _) = Log::open(dir.path(), small, args(false)).unwrap();
@@ -102,7 +102,7 @@ fn torn_old_format_message_is_truncated() {
 }
 
 #[test]
-fn retention_uses_the_file_time_of_a_segment_without_timestamps() {
+fn retention_uses_the_modification_time_for_a_segment_without_timestamps() {
     let dir = folder(&OLD[..position_of(20)]);
     let file = fs::File::options().write(true).open(dir.path().join("00000000000000000000.log")).unwrap();
     file.set_modified(std::time::UNIX_EPOCH + std::time::Duration::from_millis(START as u64)).unwrap();
@@ -140,7 +140,7 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
-fn a_log_with_an_unknown_batch_is_neither_opened_nor_changed() {
+fn log_with_a_batch_of_an_unknown_format_fails_to_open_and_stays_unchanged() {
     for (unknown, name) in unknown_batches() {
         for (clean_shutdown, after) in [(false, vec![]), (false, batch(2)), (true, vec![]), (true, batch(2))]
         {
@@ -156,7 +156,7 @@ fn a_log_with_an_unknown_batch_is_neither_opened_nor_changed() {
 }
 
 #[test]
-fn an_unknown_magic_above_the_recovery_point_is_a_torn_write() {
+fn batch_with_an_unknown_magic_above_the_recovery_point_is_truncated_as_a_torn_write() {
     let [(later, _), (packed, _), _] = unknown_batches();
     let dir = folder(&[batch(0), later.clone()].concat());
     let (log, report) = Log::open(dir.path(), config(), args(false)).unwrap();
@@ -178,7 +178,7 @@ fn follower_rejects_batches_of_an_unknown_format() {
 }
 
 #[test]
-fn an_unknown_codec_with_a_wrong_checksum_is_damage() {
+fn batch_with_an_unknown_codec_and_a_wrong_crc_is_removed_as_corrupt() {
     let mut damaged = batch(1);
     damaged[22] = 6;
     let dir = folder(&[batch(0), damaged, batch(2)].concat());
@@ -187,7 +187,7 @@ fn an_unknown_codec_with_a_wrong_checksum_is_damage() {
 }
 
 #[test]
-fn flipped_magic_bit_is_damage_if_the_format_2_crc_is_valid() {
+fn batch_with_a_flipped_magic_bit_and_a_valid_crc_is_treated_as_corrupt_not_as_a_newer_format() {
     for (magic, has_checksum, is_damage) in
         [(6, true, true), (10, true, true), (6, false, false), (3, true, false), (4, true, false)]
     {

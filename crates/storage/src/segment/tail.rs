@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_offsets_within_the_ring_are_found() {
+    fn lookup_finds_only_offsets_of_the_most_recent_batches() {
         let mut tail = Tail::default();
         assert_eq!(tail.find(0), None);
         for i in 0..100_i64 {

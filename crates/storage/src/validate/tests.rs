@@ -140,7 +140,7 @@ fn rewriting_keeps_the_producer_id_epoch_and_sequence() {
 }
 
 #[test]
-fn log_append_time_sets_the_max_timestamp_and_keeps_the_records() {
+fn topic_with_log_append_time_overwrites_the_max_timestamp_but_not_the_records() {
     let append_time = ValidateArgs { timestamp_type: TimestampType::LogAppendTime, ..args() };
     for codec in Codec::ALL {
         let mut batch = sent(codec);
@@ -159,7 +159,7 @@ fn log_append_time_sets_the_max_timestamp_and_keeps_the_records() {
 }
 
 #[test]
-fn log_append_time_batch_matches_kafka() {
+fn batch_stamped_with_log_append_time_matches_kafka_byte_for_byte() {
     let header = BatchHeader::parse(APPEND_TIME).unwrap();
     let raw = RawBatch { position: 0, bytes: APPEND_TIME };
     let newest = raw.records().unwrap().map(|r| r.unwrap().timestamp_delta).max().unwrap();
@@ -346,7 +346,7 @@ fn compressed_batch_with_nonconsecutive_offset_deltas_is_rewritten() {
 }
 
 #[test]
-fn coordinator_may_append_several_batches_and_markers_stay_uncompressed() {
+fn coordinator_append_of_a_marker_and_a_data_batch_compresses_only_the_data_batch() {
     let coordinator = ValidateArgs { origin: AppendOrigin::Coordinator, ..args() };
     let mut marker = BatchBuilder::new(0).producer(1, 0, -1).transactional(true).control();
     marker.push_pair(NOW, Some(&[0, 0, 0, 1]), Some(&[0; 6]));
@@ -362,7 +362,7 @@ fn coordinator_may_append_several_batches_and_markers_stay_uncompressed() {
 }
 
 #[test]
-fn produce_request_needs_one_v2_batch_and_version_7_for_zstd() {
+fn produce_request_is_rejected_without_exactly_one_v2_batch_or_with_zstd_before_version_7() {
     let request = |version, batch: &[u8]| check_request(version, batch).map_err(|error| error.code());
     let (plain, zstd) = (sent(Codec::None), sent(Codec::Zstd));
     assert_eq!(request(3, &plain), Ok(()));

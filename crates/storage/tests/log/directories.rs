@@ -24,7 +24,7 @@ fn locked_directory_cannot_be_opened_again() {
 }
 
 #[test]
-fn clean_shutdown_marker_stays_until_it_is_removed() {
+fn clean_shutdown_marker_can_be_read_repeatedly_until_it_is_removed() {
     let temp = super::temp_dir();
     let dir = LogDir::open(temp.path()).unwrap();
     assert_eq!(dir.clean_shutdown().unwrap(), None);

@@ -73,7 +73,7 @@ fn a_batch_with_a_damaged_epoch_is_reported_and_left_unchanged() {
 }
 
 #[test]
-fn deferred_epoch_is_checkpointed_only_with_its_first_append() {
+fn leader_epoch_noted_in_memory_is_written_to_the_checkpoint_by_the_first_append() {
     let temp = temp_dir();
     let (mut log, _) = open(&temp.path().join("t-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
     follow(&mut log, 0);

@@ -11,14 +11,15 @@ use super::{LEADER, NOW, append, batch, open, read_all};
 const CHILD: &str = "MINIKAFKA_FULL_DISK_DIR";
 const CHILD_WITHOUT_FILES: &str = "MINIKAFKA_NO_FILES_DIR";
 
-/// Runs [`full_disk`] in a process whose files cannot grow beyond 64 KiB. Its writes first
+/// Runs [`child_appends_until_a_write_fails`] in a process whose files cannot grow beyond 64 KiB. Its writes first
 /// become short and then fail.
 #[test]
 fn full_disk_fails_appends_without_corrupting_the_log() {
     let temp = super::temp_dir();
     let binary = std::env::current_exe().unwrap();
     // An ignored signal stays ignored across exec. So the write fails, and the process is not killed.
-    let script = "trap '' XFSZ; ulimit -f 128; exec \"$0\" --exact failures::full_disk --ignored --nocapture";
+    let script = "trap '' XFSZ; ulimit -f 128; exec \"$0\" --exact \
+                  failures::child_appends_until_a_write_fails --ignored --nocapture";
     let output =
         Command::new("sh").arg("-c").arg(script).arg(binary).env(CHILD, temp.path()).output().unwrap();
     let text =
@@ -38,7 +39,7 @@ fn full_disk_fails_appends_without_corrupting_the_log() {
 
 #[test]
 #[ignore = "run by full_disk_fails_appends_without_corrupting_the_log"]
-fn full_disk() {
+fn child_appends_until_a_write_fails() {
     let temp = std::path::PathBuf::from(std::env::var_os(CHILD).unwrap());
     let (mut log, _) = open(&temp.join("t-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
     let error = loop {
@@ -98,7 +99,7 @@ fn flush_started_before_a_truncation_does_not_advance_the_recovery_point() {
 
 /// During the flush the log moves to another directory, and its old folder is removed.
 #[test]
-fn flush_of_a_replaced_log_does_not_affect_its_replacement() {
+fn failed_flush_from_before_a_replica_move_does_not_affect_the_log_in_the_new_directory() {
     let temp = super::temp_dir();
     let [old, new] = ["a", "b"].map(|dir| temp.path().join(dir).join("t-0"));
     let [mut before, mut log] = [&old, &new].map(|dir| {
@@ -115,12 +116,12 @@ fn flush_of_a_replaced_log_does_not_affect_its_replacement() {
     assert_eq!((log.recovery_point(), log.poisoned()), (0, None));
 }
 
-/// Runs [`no_files`] in its own process, because it uses up all file descriptors.
+/// Runs [`child_runs_out_of_file_descriptors`] in its own process, because it uses up all file descriptors.
 #[test]
 fn log_stays_usable_after_running_out_of_file_descriptors() {
     let temp = super::temp_dir();
-    let script =
-        "ulimit -n 64; exec \"$0\" --exact failures::no_files --ignored --nocapture --test-threads 1";
+    let script = "ulimit -n 64; exec \"$0\" --exact \
+                  failures::child_runs_out_of_file_descriptors --ignored --nocapture --test-threads 1";
     let mut command = Command::new("sh");
     command.arg("-c").arg(script).arg(std::env::current_exe().unwrap());
     let output = command.env(CHILD_WITHOUT_FILES, temp.path()).output().unwrap();
@@ -131,7 +132,7 @@ fn log_stays_usable_after_running_out_of_file_descriptors() {
 
 #[test]
 #[ignore = "run by log_stays_usable_after_running_out_of_file_descriptors"]
-fn no_files() {
+fn child_runs_out_of_file_descriptors() {
     let dir = std::path::PathBuf::from(std::env::var_os(CHILD_WITHOUT_FILES).unwrap()).join("t-0");
     let config = LogConfig { segment_bytes: 4000, ..LogConfig::default() };
     let (mut log, _) = open(&dir, &config, OpenArgs::new_log(NOW));

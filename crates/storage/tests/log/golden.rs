@@ -126,30 +126,30 @@ fn empty_log_has_the_same_files_as_in_kafka() {
 }
 
 #[test]
-fn rolling_by_size_writes_kafkas_segments_and_indexes() {
+fn rolling_by_size_writes_the_same_segments_and_indexes_as_kafka() {
     rewrite("bytes-0", "bytes", true);
     rewrite("bytes-0", "bytes", false);
 }
 
 #[test]
-fn rolling_by_time_writes_kafkas_segments_and_indexes() {
+fn rolling_by_time_writes_the_same_segments_and_indexes_as_kafka() {
     rewrite("times-0", "times", true);
 }
 
 #[test]
-fn a_metadata_log_is_the_same_byte_for_byte() {
+fn metadata_log_matches_kafka_byte_for_byte() {
     rewrite("__cluster_metadata-0", "__cluster_metadata", false);
 }
 
 #[test]
-fn idempotent_and_plain_batches_are_the_same_byte_for_byte() {
+fn logs_with_idempotent_and_plain_batches_match_kafka_byte_for_byte() {
     rewrite("plain-0", "plain", true);
     rewrite("auto-created-0", "auto-created", true);
     rewrite("plain-0", "plain", false);
 }
 
 #[test]
-fn compressed_batches_are_the_same_byte_for_byte() {
+fn logs_with_compressed_batches_match_kafka_byte_for_byte() {
     for partition in 0..4 {
         rewrite(&format!("codecs-{partition}"), "codecs", true);
     }

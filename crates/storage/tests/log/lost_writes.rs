@@ -17,7 +17,7 @@ fn zero_the_rest(segment: &Path) {
 }
 
 #[test]
-fn the_log_ends_at_the_first_lost_write() {
+fn recovery_truncates_the_log_at_the_first_write_that_did_not_reach_the_disk() {
     type Harm = fn(&Path);
     let harms: [(Harm, usize); 4] = [
         (|segment| cut(segment, 0), 0),
@@ -64,7 +64,7 @@ fn recovery_distinguishes_a_gap_copied_from_the_leader_from_a_lost_write() {
 }
 
 #[test]
-fn a_page_of_zeros_ends_the_log_only_above_the_recovery_point() {
+fn recovery_truncates_at_a_page_of_zeros_only_above_the_recovery_point() {
     for (recovery_point, log_end) in [(0, 4096 / size() as i64), (100, 100)] {
         let temp = temp_dir();
         let dir = temp.path().join("t-0");

@@ -40,7 +40,7 @@ fn marker(commit: bool) -> BytesMut {
 }
 
 #[test]
-fn duplicates_get_their_original_offsets_before_and_after_a_crash() {
+fn duplicate_append_returns_the_original_offsets_before_and_after_a_crash() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let (mut log, _) = open(&dir, &small(), OpenArgs::new_log(NOW));
@@ -86,7 +86,7 @@ fn duplicates_get_their_original_offsets_before_and_after_a_crash() {
 }
 
 #[test]
-fn restarts_do_not_pile_up_snapshots() {
+fn producer_snapshots_from_earlier_shutdowns_are_deleted_at_startup() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let snapshots = || {
@@ -162,7 +162,7 @@ fn last_stable_offset_and_aborted_transactions_survive_recovery_and_truncation()
 }
 
 #[test]
-fn aborted_transactions_are_known_after_all_indexes_were_removed() {
+fn aborted_transactions_are_rebuilt_from_the_log_after_all_index_files_are_deleted() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let (mut log, _) = open(&dir, &small(), OpenArgs::new_log(NOW));
@@ -257,7 +257,7 @@ fn active_producer_with_old_timestamps_does_not_expire() {
 
 /// Records of a follower below the log start of its new leader may never have been committed.
 #[test]
-fn producers_below_the_log_start_stay_forgotten_after_a_crash() {
+fn producers_removed_for_having_no_records_above_the_log_start_do_not_reappear_after_a_crash() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let of = |producer_id, sequence| {

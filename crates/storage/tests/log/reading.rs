@@ -80,7 +80,7 @@ fn reads_respect_the_upper_bound_and_max_bytes() {
 }
 
 #[test]
-fn slice_stays_readable_after_its_segment_is_deleted() {
+fn result_of_a_read_stays_readable_after_its_segment_is_deleted() {
     let temp = super::temp_dir();
     let (mut log, _) = open(&temp.path().join("t-0"), &small(), OpenArgs::new_log(NOW));
     append(&mut log, 3, 50);

@@ -117,7 +117,7 @@ fn corrupt_batch_in_the_middle_is_removed_and_quarantined() {
 }
 
 #[test]
-fn missing_records_are_reported_at_each_startup_until_cleared() {
+fn missing_records_are_reported_at_each_startup_until_forget_missing_is_called() {
     let temp = super::temp_dir();
     let (dir, _, size) = written(temp.path());
     let first = &segments(&dir)[0];
@@ -135,7 +135,7 @@ fn missing_records_are_reported_at_each_startup_until_cleared() {
 }
 
 #[test]
-fn corrupt_end_of_a_sealed_segment_keeps_the_later_segments() {
+fn recovery_keeps_the_later_segments_if_the_last_batch_of_a_sealed_segment_is_corrupt() {
     let temp = super::temp_dir();
     let (dir, all, size) = written(temp.path());
     let first = &segments(&dir)[0];
@@ -163,7 +163,7 @@ fn corrupt_last_batch_below_the_recovery_point_is_quarantined_not_truncated() {
 }
 
 #[test]
-fn corrupted_base_offset_removes_only_that_batch() {
+fn recovery_removes_only_the_batch_whose_base_offset_is_corrupted() {
     let temp = super::temp_dir();
     let (dir, all, size) = written(temp.path());
     let first = &segments(&dir)[0];
@@ -279,7 +279,7 @@ fn metadata_log_with_missing_or_damaged_records_fails_to_open() {
 }
 
 #[test]
-fn producer_state_is_rebuilt_from_the_batches_after_a_corrupt_one() {
+fn rebuilding_the_producer_state_skips_a_corrupt_batch_and_replays_the_later_ones() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let (mut log, _) = open(&dir, &config(), OpenArgs::new_log(NOW));
@@ -331,7 +331,7 @@ fn missing_indexes_are_rebuilt_and_stray_files_removed() {
 
 /// After a clean stop or a crash, there is a file with a segment's name that begins below the log end.
 #[test]
-fn stray_last_segment_is_removed_and_hides_no_records() {
+fn stray_segment_file_below_the_log_end_is_removed_without_losing_records() {
     for (clean_shutdown, content) in
         [(true, vec![]), (true, vec![0xee; 700]), (false, vec![]), (false, vec![0xee; 700])]
     {
@@ -410,7 +410,7 @@ fn offsets_near_the_maximum_do_not_overflow() {
 }
 
 #[test]
-fn a_log_that_ends_below_its_start_is_emptied() {
+fn log_that_ends_below_its_checkpointed_start_offset_is_emptied() {
     let temp = super::temp_dir();
     let (dir, ..) = written(temp.path());
     let args = OpenArgs { log_start_offset: 100, clean_shutdown: false, ..OpenArgs::new_log(NOW) };

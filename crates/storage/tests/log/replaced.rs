@@ -31,7 +31,7 @@ fn refetching(temp: &Path, subfolder: &str, fetched_to: i64) -> (PathBuf, Vec<u8
 }
 
 #[test]
-fn the_old_segments_come_back_if_the_new_ones_are_incomplete() {
+fn interrupted_refetch_restores_the_old_segments_if_the_new_ones_are_incomplete() {
     for fetched_to in [20, 23, 35] {
         let temp = temp_dir();
         let (dir, old) = refetching(temp.path(), "replaced", fetched_to);
@@ -42,7 +42,7 @@ fn the_old_segments_come_back_if_the_new_ones_are_incomplete() {
 }
 
 #[test]
-fn the_old_segments_are_deleted_if_the_new_ones_are_synced() {
+fn interrupted_refetch_deletes_the_old_segments_if_the_new_ones_are_complete_and_synced() {
     for subfolder in ["replaced", "replaced.done"] {
         let temp = temp_dir();
         let (dir, old) = refetching(temp.path(), subfolder, 40);
@@ -52,7 +52,7 @@ fn the_old_segments_are_deleted_if_the_new_ones_are_synced() {
 }
 
 #[test]
-fn a_crash_while_the_segments_move_loses_none() {
+fn segments_that_were_being_moved_aside_during_a_crash_are_moved_back() {
     let temp = temp_dir();
     let dir = written(temp.path());
     let moving = dir.join("replaced.moving");
@@ -64,7 +64,7 @@ fn a_crash_while_the_segments_move_loses_none() {
 }
 
 #[test]
-fn old_records_that_may_not_be_replaced_are_quarantined() {
+fn interrupted_refetch_quarantines_the_old_segments_if_the_new_ones_are_not_synced() {
     let temp = temp_dir();
     let (dir, _) = refetching(temp.path(), "replaced", 45);
     let log = assert_whole(&dir, &config(), OpenArgs { recovery_point: 0, ..stopped(false) });

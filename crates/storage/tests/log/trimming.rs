@@ -8,7 +8,7 @@ use protocol::batch::BatchBuilder;
 use super::{LEADER, NOW, append, batch, open, read_all};
 
 #[test]
-fn segments_are_rolled_by_size_time_index_and_offset_range() {
+fn segment_is_rolled_at_its_limit_for_size_age_index_size_or_offset_range() {
     let temp = super::temp_dir();
     let base = LogConfig { segment_bytes: 1000, ..LogConfig::default() };
     let (mut log, _) = open(&temp.path().join("size-0"), &base, OpenArgs::new_log(NOW));
@@ -104,7 +104,7 @@ fn a_follower_indexes_every_batch_of_a_fetch() {
 }
 
 #[test]
-fn truncation_at_the_log_end_drops_an_epoch_that_wrote_nothing() {
+fn truncation_at_the_log_end_drops_a_leader_epoch_without_records() {
     let temp = super::temp_dir();
     let (mut log, _) = open(&temp.path().join("t-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
     append(&mut log, 5, 1);

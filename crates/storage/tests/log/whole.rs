@@ -80,7 +80,7 @@ pub(super) fn assert_whole(dir: &Path, config: &LogConfig, args: OpenArgs) -> Lo
 }
 
 #[test]
-fn truncated_or_missing_middle_segment_is_reported_until_cleared() {
+fn truncated_or_missing_middle_segment_is_reported_until_forget_missing_is_called() {
     type Harm = fn(&Path);
     let harms: [(Harm, i64); 4] = [
         (|dir| cut(&path(dir, FileKind::Log, 10), 6 * size()), 16),
@@ -182,7 +182,7 @@ fn emptied_oldest_segments_are_not_reported_as_missing() {
 }
 
 #[test]
-fn missing_range_is_dropped_once_the_log_starts_after_it() {
+fn lost_offset_range_is_not_reported_once_it_is_below_the_log_start_offset() {
     let temp = temp_dir();
     let dir = written(temp.path());
     remove_segment(&dir, 10);
@@ -343,7 +343,7 @@ fn stale_manifest_does_not_truncate_the_log() {
 }
 
 #[test]
-fn filler_segments_and_missing_markers_of_earlier_formats_are_accepted() {
+fn empty_segments_and_lost_record_marker_files_from_older_releases_are_accepted() {
     let temp = temp_dir();
     let dir = written(temp.path());
     fs::remove_file(dir.join(MANIFEST_FILE)).unwrap();
@@ -375,7 +375,7 @@ fn epoch_checkpoint_that_contradicts_the_batches_is_rebuilt() {
 }
 
 #[test]
-fn corrupted_batch_epoch_is_rewritten_only_when_the_loss_is_cleared() {
+fn corrupted_leader_epoch_of_a_batch_is_repaired_on_disk_only_by_forget_missing() {
     for (base_offset, wrong, is_clean) in [(30, 258, true), (30, 258, false), (30, 0, true), (10, 258, true)]
     {
         let temp = temp_dir();
@@ -397,7 +397,7 @@ fn corrupted_batch_epoch_is_rewritten_only_when_the_loss_is_cleared() {
 }
 
 #[test]
-fn epoch_newer_than_the_metadata_is_kept_if_several_batches_have_it() {
+fn leader_epoch_above_the_one_in_the_metadata_is_kept_if_several_batches_carry_it() {
     let temp = temp_dir();
     let mut log = assert_whole(&written(temp.path()), &config(), stopped(true));
     assert_eq!([2, 1].map(|epoch| log.check_epochs(epoch, false).unwrap()), [None, None]);
@@ -473,7 +473,7 @@ fn intact_transaction_indexes_are_not_rebuilt() {
 }
 
 #[test]
-fn an_empty_transaction_index_is_rebuilt_without_a_manifest_too() {
+fn empty_transaction_index_is_rebuilt_even_if_there_is_no_manifest() {
     let temp = temp_dir();
     let dir = with_transactions(temp.path()).dir().to_owned();
     fs::remove_file(dir.join(MANIFEST_FILE)).unwrap();
@@ -525,7 +525,7 @@ fn without_a_manifest_only_an_unsynced_gap_is_reported_as_missing() {
 
 /// The segments were copied before a cleaning, and the manifest after it. The cleaning removed the transaction indexes.
 #[test]
-fn backup_taken_during_compaction_rebuilds_its_transaction_indexes() {
+fn transaction_indexes_are_rebuilt_in_a_backup_taken_during_compaction() {
     let [original, copy] = [temp_dir(), temp_dir()];
     let log = RefCell::new(with_transactions(original.path()));
     log.borrow_mut().set_high_watermark(40);
@@ -538,7 +538,7 @@ fn backup_taken_during_compaction_rebuilds_its_transaction_indexes() {
 
 /// The second segment was copied before a cleaning merged the first three, and the first one afterwards.
 #[test]
-fn backup_with_a_merged_segment_and_some_old_ones_keeps_all_records() {
+fn no_records_are_lost_from_a_backup_in_which_a_compacted_segment_overlaps_old_segments() {
     for recovery_point in [0, 40] {
         let temp = temp_dir();
         let dir = written(temp.path());
