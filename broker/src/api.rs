@@ -3,10 +3,12 @@
 //!
 //! A new API needs a file with its handler and a row in the table. CONTRIBUTING.md lists the steps.
 //!
-//! While a Fetch is waiting for records, later Produce and Fetch requests on its connection are still processed. Other
-//! requests wait their turn, so that a response never shows older state than the one before it. Any other waiting
-//! request blocks the whole connection, as in Kafka. A waiting Fetch or ShareFetch is cancelled when its client
-//! disconnects, and acquires no records.
+//! A request that waits blocks the later requests on its connection, as in Kafka. The exception is a Fetch
+//! that waits for records: later Produce and Fetch requests are processed meanwhile. Requests of other APIs
+//! still wait for that Fetch, so that a response never shows older state than the response before it.
+//!
+//! If a client disconnects, its waiting Fetch or ShareFetch is cancelled. A cancelled ShareFetch acquires no
+//! records.
 
 pub(crate) mod admin;
 pub(crate) mod api_versions;
@@ -93,10 +95,11 @@ impl Work {
 }
 
 enum Handler {
-    /// Like `ByHand`, but the handler also validates the request's bytes and applies injected errors itself.
+    /// Like `ByHand`, but two steps are left to the handler: checking that the request is well-formed, and
+    /// applying injected errors.
     InPlace(fn(Request<'_>, &mut Outbox) -> RequestOutcome),
-    /// Reads the request in the connection's buffer, writes the response field by field, and records its
-    /// error codes.
+    /// The handler parses the request directly from the connection's buffer, and writes the response field by
+    /// field. It also records the response's error codes for the metrics.
     ByHand(fn(Request<'_>, &mut Outbox) -> RequestOutcome),
     /// Takes a decoded request, and returns a response to encode.
     Decoded(fn(Call, &mut Outbox) -> RequestOutcome),
@@ -121,10 +124,11 @@ enum Handler {
 ///    - `control` (ZooKeeper mode) passes the components that apply control requests.
 ///    - `controller_here` (ZooKeeper mode) forwards the frame to the controller in this process.
 ///    - `by_hand` and `in_place` bypass [`Call`]. See [`Handler`].
-/// 5. The error codes of the response for the metrics, which are the ones that Apache Kafka counts.
+/// 5. A closure that lists the error codes of the response, for the metrics. It lists the same codes that
+///    Apache Kafka counts.
 ///
-/// To fail a whole request with an injected error, a row uses the constant in [`injected_errors`] that is named
-/// after its key.
+/// Fault injection can also fail a whole request. The error response for that comes from the constant in
+/// [`injected_errors`] that has the same name as the API key.
 macro_rules! apis {
     ($(#[$doc:meta])* $table:ident: $(
         $key:ident, $work:ident, [$($needs:tt)+],
@@ -457,8 +461,8 @@ pub(crate) fn is_early(frame: &[u8]) -> bool {
     frame.first_chunk().is_none_or(|key| SERVED_BEFORE_READY.contains(&i16::from_be_bytes(*key)))
 }
 
-/// The table row of an API, or `None` if it is not served. Produce and Fetch come first, as they are the most
-/// frequent.
+/// Returns the table row of an API, or `None` if it is not served. The search is linear, so the table starts
+/// with Produce and Fetch, which are the most frequent.
 pub(crate) fn served(key: i16) -> Option<&'static Api> {
     APIS.iter().find(|api| api.key == key)
 }
@@ -487,7 +491,8 @@ pub(crate) fn dispatch(
         return dispatch_old(Request { ctx, connection, header: &header, frame }, out);
     };
 
-    // Expensive requests take turns, and must not hold up the other connections of this worker.
+    // Run expensive requests in a limited number of slots on other threads, so that they do not hold up the
+    // other connections of this worker thread.
     if api.work.is_heavy(frame.len()) {
         return ctx.heavy.run(|| api.answer(ctx, connection, &header, frame, out));
     }
@@ -498,8 +503,8 @@ pub(crate) fn dispatch(
     api.answer(ctx, connection, &header, frame, out)
 }
 
-/// Handles a request in a version that Kafka 4 has removed, or closes the connection if it is not supported
-/// at all.
+/// Handles a request whose version Kafka 4 does not support. If it is one of the old versions that this
+/// broker still serves, it gets a response. Otherwise the connection is closed.
 #[cold]
 fn dispatch_old(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let ctx = request.ctx;
@@ -546,8 +551,9 @@ impl Api {
             Err(e) => return old_versions::malformed(header, e),
         };
 
-        // JoinGroup and SyncGroup are charged to the memory budget for group members instead. A rebalance
-        // cannot be completed early, so they must not be ended when request memory runs short.
+        // Do not charge JoinGroup and SyncGroup to the request memory. When that memory runs short, waiting
+        // requests are completed early, which is impossible during a rebalance. These two are charged to the
+        // memory budget for group members instead.
         let is_rebalance = matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP);
         connection.kept = Kept::bytes(if is_rebalance { 0 } else { kept_bytes });
 

@@ -6,7 +6,8 @@
 //!
 //! A broker with very many logs may open most of them while it serves (`replica/manager/unopened.rs`).
 //!
-//! In ZooKeeper mode, the listeners open after the registration, and clients wait ([`crate::limits::startup_gate`]).
+//! In ZooKeeper mode, the listeners open right after the registration, because the metadata arrives through
+//! them. Requests of clients are held back until the broker is ready ([`crate::limits::startup_gate`]).
 
 pub(crate) mod probe;
 
@@ -73,20 +74,22 @@ use crate::verification::TransactionVerifier;
 /// How long a stopping broker waits for its tasks to end.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 
-/// How long a starting broker waits for its groups to load. Most are ready by then, so their members see no
-/// error. The limit keeps a large `__consumer_offsets` log from delaying all other clients.
+/// How long a starting broker waits for the group coordinator to load its groups before it serves clients.
+/// Most groups load within this time, so their members see no error. The wait is limited so that a large
+/// `__consumer_offsets` log does not delay all other clients.
 const GROUP_LOAD_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// How long a broker with many logs waits for the metadata that says which of them it must open before it
-/// registers.
+/// How long a broker with many logs waits for metadata at startup. It needs the metadata to tell which logs
+/// must be opened before it registers, and which can be opened later.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 /// Extends [`METADATA_TIMEOUT`] for each unopened log, by about the time that it would take to open it.
 const TIMEOUT_PER_LOG: Duration = Duration::from_micros(200);
 
-/// Fetch sessions may hold one partition per this many bytes of the request memory budget. A partition
-/// actually uses about a tenth of that.
+/// Limits the total number of partitions in fetch sessions to the request memory budget divided by this
+/// number of bytes. A partition in a session actually uses about a tenth of this.
 const SESSION_PARTITION_SHARE: usize = 4096;
-/// The lower bound of that limit, for machines with little memory.
+/// Fetch sessions may always hold at least this many partitions in total, even on a machine with little
+/// memory.
 const MIN_SESSION_PARTITIONS: usize = 100_000;
 
 /// At shutdown, up to this many logs are synced individually. Syncing the whole file system is faster for
@@ -187,10 +190,11 @@ pub struct NodeServices {
     pub channel: Arc<dyn ControllerChannel>,
     /// The committed metadata.
     pub metadata: Box<dyn MetadataSource>,
-    /// In ZooKeeper mode, the state that the controller's control requests update, which also feeds
-    /// `metadata`. `None` in KRaft mode.
+    /// In ZooKeeper mode, the cluster state that LeaderAndIsr, UpdateMetadata and StopReplica requests
+    /// update. It is also the source of `metadata`. `None` in KRaft mode.
     pub zk_metadata: Option<ZkMetadata>,
-    /// The runtime for heartbeats. A stalled data disk does not block it, so the broker keeps its session.
+    /// The runtime for heartbeats. A stalled data disk cannot block this runtime, so the broker's session
+    /// with the controller does not expire.
     pub control: Handle,
     /// Shows the progress of the start.
     pub probe: Arc<Probe>,
@@ -278,8 +282,9 @@ impl Broker {
             () = cancel.cancelled() => Err(StartError::Cancelled),
         };
 
-        // Undo a partial startup. The logs are unchanged until metadata has been applied, so before that only
-        // the broker epoch in the clean shutdown markers needs an update.
+        // Undo a partial startup. If metadata has been applied, the logs may have changed, so close them as
+        // in a normal shutdown. Otherwise the logs are untouched and the clean shutdown markers still exist.
+        // Then it is enough to write the broker's new epoch into the markers.
         if started.is_err() {
             begun.serving.stop(STOP_GRACE).await;
             begun.background.stop(STOP_GRACE).await;
@@ -408,7 +413,8 @@ impl Broker {
         // The sender lives as long as `self`.
         let _ = failures.wait_for(|_| self.ctx.replicas.dirs().iter().all(DirState::is_offline)).await;
 
-        // If fault injection wants the node to survive, it gives up its partitions and keeps running.
+        // If the injected disk failure is configured to keep the node alive, move the leaderships to other
+        // brokers and never complete.
         if self.ctx.replicas.stall_detector().faults.get().is_some_and(|faults| faults.spares_node()) {
             self.hand_over().await;
             std::future::pending::<()>().await;
@@ -418,8 +424,9 @@ impl Broker {
     /// Performs a controlled shutdown: moves the leaderships to other brokers while this one still serves
     /// clients.
     ///
-    /// Returns false if `controlled.shutdown.enable` is off, or if no other broker is alive. A sole broker
-    /// closes its connections first, which clients handle better than partitions without a leader.
+    /// Returns false without doing anything if `controlled.shutdown.enable` is off, or if no other broker is
+    /// alive. In the second case the partitions would be left without a leader, which clients handle worse
+    /// than a closed connection.
     pub async fn hand_over(&self) -> bool {
         self.probe.enter(Stage::Stopping);
 
@@ -461,12 +468,14 @@ impl Broker {
     }
 }
 
-/// Reads metadata until it covers the partitions of all unopened logs, or until the timeout.
+/// Reads metadata, without applying it, until the image contains the partition of every unopened log or the
+/// timeout expires.
 async fn look_ahead(loaded: &Loaded, source: &mut dyn MetadataSource) -> Backlog {
     let mut backlog = Backlog::default();
 
-    // The timeout bounds the total wait, because a busy cluster's metadata never pauses. Existing records
-    // arrive at once, so they use up very little of it.
+    // The timeout applies to all reads together. A timeout for each read would never expire in a busy
+    // cluster, where new metadata keeps arriving. Records that already exist arrive at once, so they use very
+    // little of the time.
     let logs = u32::try_from(loaded.unopened.len()).unwrap_or(u32::MAX);
     let mut remaining = METADATA_TIMEOUT + TIMEOUT_PER_LOG * logs;
     while !backlog.image().is_some_and(|image| loaded.is_known_to(image)) {
@@ -497,7 +506,8 @@ async fn open(
     let log_config = settings_source.default_topic().log;
     let mut loaded = tokio::task::block_in_place(|| load_logs(&dirs, &log_config, zk_metadata.is_none()));
 
-    // If some logs were left unopened, use the metadata to find those that cannot wait.
+    // If some logs were left unopened, read the metadata and open those that are needed before the
+    // registration, such as replicated logs.
     let mut backlog = Backlog::default();
     if !loaded.unopened.is_empty() && loaded.unknown_format.is_none() {
         let looked = node.cancel.run_until_cancelled(look_ahead(&loaded, &mut *node.metadata));
@@ -546,8 +556,8 @@ fn transaction_coordinator(
     let log = Arc::new(InternalTopic::new(TRANSACTION_STATE_TOPIC, replicas.clone(), &metadata.leniency));
     let (transactions, orders) = TransactionCoordinator::new(config, log);
     if replicas.is_metadata_restored {
-        // A transactional id keeps its producer id even if no partition has seen it, so that id must not be
-        // reused.
+        // Report the producer id of every transactional id that is loaded, so that it is not assigned again.
+        // The partitions' logs may not contain that producer id, but the transactional id still owns it.
         let replicas = replicas.clone();
         transactions.on_loaded_id(move |id| replicas.note_producer_id(id));
     }
@@ -657,10 +667,11 @@ fn shares(
     (states, SharePartitions::new(dependencies))
 }
 
-/// Applies the metadata up to `offset`, the broker's own registration, as a single delta.
+/// Applies all metadata up to `offset` as a single delta. In KRaft mode, `offset` is that of this broker's
+/// registration.
 ///
-/// Intermediate states may contradict the logs on this broker. For example, replaying an old leader epoch
-/// would make a replica discard the later epochs of its log.
+/// The deltas are not applied one by one, because intermediate states may contradict the logs on this broker.
+/// For example, replaying an old leader epoch would make a replica discard the later epochs of its log.
 async fn catch_up(
     ctx: &Arc<Context>,
     source: &mut dyn MetadataSource,
@@ -675,7 +686,8 @@ async fn catch_up(
 
     if let Some(change) = backlog.into_change() {
         tokio::task::block_in_place(|| {
-            // Until now, the logs have not changed since the last shutdown.
+            // Applying metadata is the first thing that can modify the logs, so remove the clean shutdown
+            // markers now.
             remove_shutdown_markers(&ctx.replicas);
             applier::apply(ctx, &change);
         });
@@ -741,7 +753,8 @@ fn start_background(
     }
     background.spawn(maintenance::flush_by_time(ctx.clone(), background.cancelled()));
 
-    // Heartbeats use the control runtime, so that a stalled data disk cannot cost the broker its session.
+    // Heartbeats run on the control runtime, so that a stalled data disk cannot make the broker's session
+    // expire.
     let lifecycle = lifecycle.clone();
     let cancelled = background.cancelled();
     background.spawn_on(async move { lifecycle.keep_alive(cancelled).await }, control);
@@ -775,7 +788,8 @@ const DIR_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Flushes and closes every log, and then writes the clean shutdown marker to every online directory.
 fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
-    // A stalled directory may never respond again, and must not get a clean shutdown marker.
+    // Take directories that stay stalled offline. They may never respond again, and must not get a clean
+    // shutdown marker.
     for at in 0..replicas.dirs().len() {
         if replicas.stall_detector().hangs(at, DIR_STALL_TIMEOUT) {
             replicas.dir_failed(at, &"it does not respond");
@@ -800,7 +814,8 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
         }
     }
 
-    // The marker comes last, because it vouches for the logs and the checkpoints.
+    // Write the clean shutdown marker last, because it tells the next startup that the logs and the
+    // checkpoints are complete.
     replicas.write_last_checkpoints();
     in_each_dir(replicas, |dir| dir.write_clean_shutdown(broker_epoch));
 }
@@ -809,8 +824,8 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
 fn remove_shutdown_markers(replicas: &ReplicaManager) {
     in_each_dir(replicas, LogDir::remove_clean_shutdown);
     if replicas.has_lost_records {
-        // Lower the recovery points now. Otherwise new records at the lost offsets would be considered
-        // synced.
+        // Some logs are shorter than their checkpointed recovery points, so write the lower values now.
+        // Otherwise new records at the lost offsets would be considered synced after a crash.
         replicas.write_checkpoints();
     }
 }
@@ -843,7 +858,8 @@ fn close_dir(dir: &LogDir, partitions: &[&Arc<Partition>]) -> Result<(), DirErro
     for partition in partitions {
         let log = &mut partition.lock().log;
         if log.has_unsynced_files() && log.dir().is_symlink() {
-            // The link may lead to another file system, which the sync below would miss.
+            // Sync this log on its own. Its folder is a symbolic link that may lead to another file system,
+            // which the sync below would miss.
             log.close()?;
         } else {
             log.seal()?;

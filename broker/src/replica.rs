@@ -8,10 +8,12 @@
 //!
 //! # Log start offset
 //!
-//! A follower cannot compare its records below a new leader's log start offset with the leader's. It therefore discards
-//! its producer state for that range, and joins the ISR only once its log starts where the leader's does. A new log
-//! start offset is on disk before any client or follower learns that records were deleted. Leader epoch entries are
-//! kept for as long as their segment files exist.
+//! A follower cannot compare its records below a new leader's log start offset with the leader's records. So
+//! it discards its producer state for that range, and it joins the ISR only once its own log start offset has
+//! reached the leader's.
+//!
+//! A new log start offset is written to disk before any client or follower learns that records were deleted.
+//! Leader epoch entries are kept for as long as their segment files exist.
 //!
 //! # Disk errors
 //!
@@ -22,9 +24,9 @@
 //!
 //! # Hung disks
 //!
-//! The holder of a partition's lock may be blocked on a hung disk, so **never wait for that lock without a timeout**.
-//! Use `Partition::enter` or `try_enter`. A thread that is about to write hands its connections over first if no other
-//! worker is free (`StallDetector::write_inside`).
+//! The thread that holds a partition's lock may be blocked on a hung disk, so **never wait for that lock
+//! without a timeout**. Use `Partition::enter` or `try_enter`. If the last free worker thread is about to
+//! write, it first passes its connections to another thread (`StallDetector::write_inside`).
 //!
 //! While a directory is stalled, Produce requests wait for it and Fetch responses omit its partitions. Other requests
 //! wait for up to one second, in case the disk is merely slow, and then fail (`Partition::enter_soon`).

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! A large tokio runtime serves the connections and their file IO. Heartbeats, Raft and the controller's
-//! event loop have small runtimes of their own, so a slow data disk cannot cost the node its session or its
-//! quorum leadership.
+//! event loop have small runtimes of their own. So a slow data disk cannot make the broker's session expire,
+//! or make the node lose the leadership of the quorum.
 
 pub(crate) mod controller_role;
 pub(crate) mod dashboard_feed;
@@ -216,7 +216,8 @@ async fn serve(
     let (member, zk_metadata) = member.unzip();
     observer.iter().for_each(|observer| observer.set_controller(handle.clone()));
 
-    // The broker takes over the directory locks. A node that is only a controller keeps them here.
+    // The broker takes over the locks of the log directories. On a node without a broker, `held` keeps them
+    // until the shutdown.
     let OpenDirs { dirs, separate_metadata_dir, .. } = dirs;
     let mut ended = handle.ended();
     let mut broker = None;
@@ -227,7 +228,8 @@ async fn serve(
         let cancel = CancellationToken::new();
         let context = NodeServices { channel, metadata, zk_metadata, control, probe, cancel: cancel.clone() };
 
-        // Boxed, because the startup future is larger than everything that comes after it.
+        // Box the startup future, so that its memory is freed after the startup. It is larger than the state
+        // that this function needs afterwards.
         let starting = Box::pin(Broker::start(broker_config, bound, locked, context));
         match start_broker(starting, cancel, &mut stops, &mut ended).await? {
             ControlFlow::Continue(started) => broker = Some(started),
@@ -250,8 +252,9 @@ async fn serve(
     };
 
     if let Some(broker) = broker {
-        // In ZooKeeper mode, other nodes treat closed connections as a sign that this node has died, and take
-        // over its roles. So it must give up its roles before it closes its connections.
+        // In ZooKeeper mode, move the leaderships away and stop the controller before the broker closes its
+        // connections. Other nodes would take closed connections as a sign that this node has died, and would
+        // take over its roles.
         if member.is_some() && broker.hand_over().await {
             // Any error is returned again by the second call below.
             let _ = stop_controller(&handle, member.as_ref()).await;
@@ -349,8 +352,8 @@ async fn control_with_raft(
     Ok(ControllerParts { handle, channel, metadata, tasks, member: None })
 }
 
-/// Waits until the broker has started. Returns `Break` if the node must stop before that, once the broker has
-/// closed its directories cleanly.
+/// Waits until the broker has started. If a signal arrives or the controller fails first, cancels the startup
+/// and returns `Break`. The broker has closed its log directories cleanly by then.
 async fn start_broker(
     mut starting: Pin<Box<impl Future<Output = Result<Broker, broker::StartError>>>>,
     cancel: CancellationToken,
@@ -521,7 +524,7 @@ fn serve_controller(
 }
 
 /// Logs the startup lines that tools such as Testcontainers wait for, and then the bootstrap address. Under
-/// `dev`, the address is reported to the slot instead, and logged once for the whole cluster.
+/// `dev`, the address is passed to `slot` instead, so that one line can be logged for the whole cluster.
 fn announce(
     config: &NodeConfig,
     broker: Option<&Broker>,

@@ -54,15 +54,15 @@ use crate::replica::stall_wait;
 use crate::replica::waiters::{Wait, WaitsFor};
 use crate::wire::{PartitionKey, TopicKey};
 
-/// The limit for the records in one response, whatever the request allows. The size field of a frame has only
-/// 31 bits.
+/// The maximum size of the records in one response, even if the request allows more. It keeps the response
+/// within the 31 bits of a frame's size field.
 pub(super) const MAX_ANSWER_BYTES: usize = 1 << 30;
 
 /// The approximate size of a partition's fields in a response, which is charged to the consumer's quota.
 const PARTITION_BYTES: usize = 60;
 
-/// The first version with a size limit for the whole response (KIP-74). From this version on, clients rotate
-/// their partitions.
+/// The first version with a size limit for the whole response (KIP-74). From this version on, clients change
+/// the order of the partitions between requests, so that no partition is starved.
 const TAKES_TURNS: i16 = 3;
 
 /// Requests with up to this many partitions are not checked for duplicates.
@@ -86,7 +86,8 @@ struct Fetch {
     min_bytes: usize,
     /// The consumer's principal and client id, if client quotas are enabled.
     limited: Option<(Arc<Principal>, String)>,
-    /// Whether a new high watermark ends the wait. This is so for a follower that serves consumers (KIP-392).
+    /// Whether the fetch also stops waiting when the high watermark advances. True for a follower's fetch if
+    /// consumers may read from followers (KIP-392), because that follower needs the high watermark promptly.
     awaits_commits: bool,
     /// Set for a version before 4.
     conversion: Option<Box<Conversion>>,
@@ -102,7 +103,8 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     }
 }
 
-/// Handles a Fetch request of a version before 4. The guard has not checked it yet.
+/// Handles a Fetch request of a version before 4. The caller has not checked that the request is well-formed,
+/// so this function translates it to version 4 and runs the request guard on that.
 pub(crate) fn answer_old(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let header = request.header;
     let decoded = Translation::of_request(request.frame, &|_| None).and_then(|(_, frame)| {
@@ -151,7 +153,8 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
         }
     };
 
-    // Without a session, the leader does not know which high watermark the follower has seen.
+    // Waking a follower for a new high watermark requires a session, because only the session records which
+    // high watermark the follower has already received.
     let awaits_commits = follower.is_some() && session.session.is_some() && has_selector(ctx);
     let fetch = Fetch {
         ctx: ctx.clone(),
@@ -173,8 +176,8 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
     let may_wait = !max_wait.is_zero() && (fetch.session.has_idle || !fetch.session.partitions.is_empty());
     let is_due = !may_wait || is_enough(&results, min_bytes);
 
-    // If every partition is in a stalled directory, an empty response would claim that there are no
-    // records, although the disk may only be slow.
+    // If every partition is in a stalled log directory, wait briefly for the directory before responding. The
+    // disk may only be slow, and an empty response would wrongly suggest that there are no records.
     let all_stalled = is_due && !fetch.session.has_idle && results.iter().all(|result| result.is_stalled);
     let stalled = results.first().filter(|_| all_stalled).map(|result| result.key.clone());
 
@@ -195,7 +198,8 @@ fn to_size(bytes: i32) -> usize {
     usize::try_from(bytes).unwrap_or(0)
 }
 
-/// How much a request may read, and up to which offset. `limited` is the consumer, if client quotas apply to it.
+/// Computes how many bytes a request may read, and up to which offset. `limited` is the consumer's principal
+/// and client id if client quotas apply to it.
 fn read_limits(
     ctx: &Context,
     request: &FetchRequest,
@@ -234,14 +238,16 @@ fn resolve(
     match Refused::take(refusal, &mut session, limits.version) {
         Ok(refused) => Ok((session, forbidden, Some(refused))),
         Err(error) => {
-            // A response with a top-level error has no session id, so the client would never use the session.
+            // Close the session. A response with a top-level error carries no session id, so the client would
+            // never use this session again.
             ctx.sessions.close(session.session_id);
             Err(error)
         }
     }
 }
 
-/// Whether the response can be sent now: there are enough bytes, or the client must know something at once.
+/// Whether the response can be sent now. That is so if there are at least `min_bytes` of records, or if a
+/// partition's result must not be delayed, such as an error.
 fn is_enough(results: &[ReadResult], min_bytes: usize) -> bool {
     let bytes: usize = results.iter().map(ReadResult::len).sum();
     bytes >= min_bytes || results.iter().any(ReadResult::is_urgent)
@@ -249,7 +255,7 @@ fn is_enough(results: &[ReadResult], min_bytes: usize) -> bool {
 
 impl Fetch {
     /// Delays the fetch until there is enough data or `deadline` has passed. If `stalled` names a partition,
-    /// the fetch first waits briefly for its directory.
+    /// the fetch first waits briefly for that partition's log directory to respond again.
     fn park(
         mut self,
         wait: Arc<Wait>,
@@ -286,8 +292,8 @@ impl Fetch {
         }))
     }
 
-    /// Reads again whenever the partitions change, until there is enough data, the timer fires, or the wait
-    /// is ended.
+    /// Reads the partitions again after each change. Returns the results when there is enough data, when the
+    /// timer fires, or when something else has called [`Wait::end`].
     async fn wait(&mut self, wait: &Arc<Wait>, mut timer: Pin<&mut Sleep>) -> Vec<ReadResult> {
         let events: &[WaitsFor] = match self.limits.follower {
             Some(_) if self.awaits_commits => &[WaitsFor::Appends, WaitsFor::Commits],
@@ -299,11 +305,13 @@ impl Fetch {
         let mut registrations = Vec::new();
         let mut registered = 0;
         loop {
-            // From here on, any new byte wakes this fetch, so nothing is missed between the read and the sleep.
+            // Ask to be woken by any new byte. Doing this before the read ensures that records which arrive
+            // between the read and the sleep are not missed.
             wait.expect(0);
 
-            // Register with the partitions that are new to this fetch: all of them at first, and later the
-            // idle partitions of the session that have changed.
+            // Register as a waiter on each partition that this fetch has not registered with yet. In the
+            // first iteration, that is all of them. In later ones, it is the session's idle partitions that
+            // have changed.
             self.session.add_changed(wait);
             let new = self.session.partitions[registered..].iter();
             for partition in new.filter_map(|p| self.ctx.replicas.find(&p.key.0, p.key.1).ok()) {
@@ -356,8 +364,9 @@ impl Fetch {
         let offsets =
             |requests: &[PartitionRequest]| requests.iter().map(|p| p.fetch_offset).collect::<Vec<_>>();
 
-        // Only the first partition with records is guaranteed to return some. Older clients always send their
-        // partitions in the same order, so start at a random one to avoid starving the others.
+        // Start the conversion at a random partition if the client is older than version 3. Only the first
+        // partition with records is guaranteed to return some. These clients always list their partitions in
+        // the same order, so the later ones could starve.
         let first = match self.version {
             TAKES_TURNS.. => 0,
             _ => RandomState::new().hash_one(()) as usize % self.session.partitions.len().max(1),
@@ -384,22 +393,24 @@ impl Fetch {
         results
     }
 
-    /// How much longer the response may wait for records, if the follower needs a new high watermark for its
-    /// consumers. Otherwise `None`.
+    /// Returns how much longer the response may wait for records, if it has a new high watermark for a
+    /// follower that serves consumers. Returns `None` in all other cases, where the normal timeout applies.
     fn commit_linger(&self, results: &[ReadResult]) -> Option<Duration> {
         if !self.awaits_commits {
             return None;
         }
         let session = self.session.session.as_ref()?.lock();
 
-        // Look only at the offsets. `replica.fetch.min.bytes` decides how long records wait.
+        // Consider only changed offsets here, and ignore new records. How long those are delayed is governed
+        // by `replica.fetch.min.bytes`.
         let has_new_offsets = results.iter().filter(|result| !result.is_stalled).any(|result| {
             session.is_news(&result.key, FoundInPartition { is_noteworthy: false, ..found(result) })
         });
         has_new_offsets.then(|| session.high_watermark_delay.linger())
     }
 
-    /// Drops the results of partitions that the client has lost the permission to read during the wait.
+    /// Authorizes the partitions again after the ACLs have changed during the wait. Drops the results of
+    /// those that the client may not read any more.
     fn check_again(&mut self, access: &Access, results: &mut Vec<ReadResult>) {
         let image = self.ctx.metadata.image();
         let is_follower = self.limits.follower.is_some();
@@ -409,9 +420,11 @@ impl Fetch {
         self.forbidden.extend(lost);
     }
 
-    /// Refines UNKNOWN_TOPIC_ID for a topic that was deleted during the session. As in Kafka, it gets the
-    /// error of a lookup by name, or INCONSISTENT_TOPIC_ID if this broker hosts a new topic with that name.
-    /// Clients handle these errors differently.
+    /// Replaces UNKNOWN_TOPIC_ID with a more specific error if the topic was deleted during the session, as
+    /// Kafka does. Clients handle these errors differently.
+    ///
+    /// The partition is looked up by the name that its topic had. If that lookup fails, its error is
+    /// returned. If it succeeds, the topic was recreated, and the error is INCONSISTENT_TOPIC_ID.
     fn explain_deleted_topics(&self, results: &mut [ReadResult]) {
         for result in results.iter_mut().filter(|result| result.error == ErrorCode::UNKNOWN_TOPIC_ID) {
             if let Some(name) = self.session.topic_name(&result.key) {
@@ -440,8 +453,8 @@ impl Fetch {
             }
             let mut session_id = self.session.session_id;
             if !self.session.incremental {
-                // A client ignores a new session in an empty response, so the session would stay unused until
-                // it is evicted.
+                // Close the session that this request has just opened. A client ignores the session id in an
+                // empty response, so the session would occupy the cache until it is evicted.
                 self.ctx.sessions.close(session_id);
                 session_id = NO_SESSION;
             }
@@ -488,7 +501,8 @@ impl Fetch {
                 .answered(results.iter().any(|result| result.len() > 0), Instant::now());
         }
 
-        // Marking partitions as idle locks them, which is not allowed while the session is locked.
+        // Release the session's lock first. `mark_idle` locks partitions, and no partition may be locked
+        // while a session is locked.
         drop(session);
         if !quiet.is_empty() {
             idle::mark_idle(&self.ctx, &self.session, &self.limits, &quiet);

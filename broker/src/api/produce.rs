@@ -70,11 +70,13 @@ struct Appending<'a> {
     produced: &'a mut Produced,
     acks: i16,
     has_transactional_id: bool,
-    /// One permit per partition. `None` if the request has no transactional id and no partition is denied.
+    /// For each partition, whether its batch may be appended. `None` means that all may: the request has no
+    /// transactional id, and no partition is denied.
     permits: Option<std::vec::IntoIter<Permit>>,
     /// The transaction verification guard for the current batch.
     guard: Option<VerificationGuard>,
-    /// `None` until a batch has to wait for its commit or its sync.
+    /// Collects the results of the batches that wait for replication or an fsync. `None` until there is such
+    /// a batch.
     ack: Option<Arc<PendingAck>>,
 }
 
@@ -111,8 +113,8 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     handle(ctx, received, produced, out)
 }
 
-/// Appends the batches of a request and responds. Records in `produced` which partitions have waiters to wake
-/// afterwards.
+/// Appends the batches of a request and responds. Waiting fetches are not woken here: the partitions that
+/// have some are added to `produced`, and the caller wakes them afterwards.
 fn handle(
     ctx: &Arc<Context>,
     received: Received<'_>,
@@ -160,7 +162,8 @@ fn handle(
     let deadline = tokio::time::Instant::now() + request.timeout;
     RequestOutcome::Pending(Box::pin(async move {
         if acks == 1 {
-            // As in Kafka, the timeout is for replication only. The stall detector limits the wait for a sync.
+            // With acks=1, only an fsync is pending. Wait without a timeout, because in Kafka the request's
+            // timeout applies only to replication. If the disk hangs, the stall detector ends the wait.
             ack.settled().await;
         } else {
             // Batches that are still waiting at the deadline get REQUEST_TIMED_OUT.
@@ -217,8 +220,8 @@ impl Appending<'_> {
         // Authorization comes before the lookup, so that the error does not reveal whether the topic exists.
         if let Some(Permit::Forbidden(error)) = permit {
             result.error = error;
-            // A code of NONE means that fault injection discards the records. They are acknowledged at the
-            // offset that they would have had.
+            // The code NONE means that fault injection discards the records. The response reports success,
+            // with the offset that the records would have had.
             if !error.is_error()
                 && let Ok(partition) = find(ctx, topic, result.index)
             {
@@ -261,8 +264,8 @@ impl Appending<'_> {
             Some(Permit::Forbidden(_)) | None => None,
         };
 
-        // Conversions and large writes are slow, so another thread takes over this worker's connections
-        // meanwhile.
+        // Conversions and large writes are slow. Run them as blocking work, so that another thread takes over
+        // this worker's other connections meanwhile.
         let bytes = records.len();
         if header.api_version < BATCHES {
             aside(|| self.append_messages(&partition, records, result));
@@ -280,7 +283,8 @@ impl Appending<'_> {
     #[cold]
     fn append_messages(&mut self, partition: &Arc<Partition>, set: &mut [u8], result: &mut PartitionResult) {
         if set.is_empty() {
-            // These versions allow it. There is nothing to append, and no offset.
+            // Versions before 3 allow an empty message set. Nothing is appended, and the response has no
+            // offset.
             return;
         }
 
@@ -366,7 +370,8 @@ impl Appending<'_> {
         };
         reserve.record_write(info.bytes);
 
-        // If a sync is due, it wakes the followers itself, once for all appends that share it.
+        // Do not wake the followers' fetches if the log needs a sync. The sync task wakes them when it
+        // starts, once for all the appends that the sync covers.
         let wakes_followers = state.replicas.len() > 1 && !state.needs_sync();
 
         // Register for the acknowledgement under the lock, so that no commit or leader change is missed.
@@ -378,7 +383,8 @@ impl Appending<'_> {
         };
         drop(state);
 
-        // Delayed fetches are woken later by the connection, once for a run of appends to this partition.
+        // Note that this partition has fetches to wake. The connection wakes them later, so that consecutive
+        // appends to the same partition cause only one wake-up.
         let has_waiters = wakes_followers || partition.waiters.has_deferred_wakeup();
         if has_waiters && !self.produced.grown.last().is_some_and(|last| Arc::ptr_eq(last, partition)) {
             self.produced.grown.push(partition.clone());
@@ -417,7 +423,7 @@ fn find(ctx: &Context, topic: &ProducedTopic, index: i32) -> Result<Arc<Partitio
     }
 }
 
-/// The log start offset in an error response. As in Kafka, it is -1 for common errors.
+/// The log start offset to put in an error response. As in Kafka, it is -1 for the errors listed here.
 fn log_start_for_error(error: ErrorCode, partition: &Partition) -> i64 {
     match error {
         ErrorCode::CORRUPT_MESSAGE
@@ -449,7 +455,8 @@ impl PartitionResult {
         ));
     }
 
-    /// Records a validation error. As in Kafka, it has a message only if individual records were rejected.
+    /// Records a validation error in this result. As in Kafka, the response has an error message only if
+    /// individual records were rejected.
     fn refuse(&mut self, refused: &ValidateError, partition: &Partition) {
         self.error = refused.code();
         self.log_start_offset = log_start_for_error(self.error, partition);

@@ -16,7 +16,8 @@ use protocol::ErrorCode;
 use smallvec::SmallVec;
 use tokio::sync::Notify;
 
-/// One request with the results of its batches.
+/// The results of the batches of one Produce request, which are filled in as the batches are committed or
+/// fail.
 #[derive(Debug, Default)]
 pub(crate) struct PendingAck {
     verdicts: Mutex<Verdicts>,
@@ -70,7 +71,8 @@ pub(crate) struct AckQueue {
 #[derive(Debug, Default)]
 struct Waiting {
     next: u64,
-    /// Keyed by the high watermark that commits the batch, and a sequence number to keep the keys unique.
+    /// The key is the high watermark at which the batch is committed, plus a sequence number that keeps the
+    /// keys unique. The value is the request and the index of the batch in it.
     batches: BTreeMap<(i64, u64), (Arc<PendingAck>, usize)>,
 }
 

@@ -31,8 +31,9 @@ pub(crate) struct DirState {
     replicas: AtomicUsize,
     /// Limits the threads that read data from the disk.
     readers: Arc<Semaphore>,
-    /// Present only on a case-insensitive file system. It is held from [`DirState::name_clash`] until the
-    /// replica's directory has been created or renamed.
+    /// A lock that exists only on a case-insensitive file system. It is held from the check in
+    /// [`DirState::name_clash`] until the replica's folder has been created or renamed, so that no other
+    /// thread can take the name in between.
     pub(crate) naming: Option<Mutex<()>>,
 }
 
@@ -68,15 +69,15 @@ impl DirState {
         }
     }
 
-    /// Enables `log.dir.reserved.space` and measures the free space, so that it applies to the first append.
-    /// This blocks.
+    /// Enables `log.dir.reserved.space`. Also measures the free space right away, so that the setting is
+    /// enforced from the first append on. This blocks.
     pub(crate) fn with_reserve(mut self, setting: ReservedSpace) -> Self {
         self.reserve = Reserve::new(setting);
         self.update_reserve();
         self
     }
 
-    /// Measures the volume if the directory has a reserve. This blocks.
+    /// Measures the free space of the volume, if `log.dir.reserved.space` is enabled. This blocks.
     pub(crate) fn update_reserve(&self) -> Option<VolumeSpace> {
         if !self.reserve.is_enabled() {
             return None;
@@ -155,9 +156,11 @@ impl DirState {
         Some((signed(space.total), signed(space.usable)))
     }
 
-    /// Reads the checkpoints and the clean shutdown marker, which stays in place until a log is modified. An
-    /// unreadable checkpoint is treated as empty and the shutdown as unclean, so that it is rebuilt from the
-    /// logs.
+    /// Reads the checkpoint files and the clean shutdown marker. The marker is not removed here, but only
+    /// just before a log is modified.
+    ///
+    /// If a checkpoint file is unreadable, it is treated as empty and the shutdown is treated as unclean.
+    /// Recovery then rebuilds the offsets from the logs.
     pub(crate) fn last_state(&self) -> Result<LastState, DirError> {
         let mut clean_shutdown = self.dir.clean_shutdown()?.map(|mark| mark.broker_epoch);
 
@@ -189,9 +192,9 @@ impl LastState {
         all.map(|(name, _)| name)
     }
 
-    /// The arguments for opening the copy of a replica that is moving to this directory. The copy has a
-    /// recovery point only if it was closed cleanly. Its other offsets are taken from the replica when the
-    /// move resumes.
+    /// The arguments for opening a future log, the copy of a replica that is moving to this directory. The
+    /// checkpoint has a recovery point for the copy only if the copy was closed cleanly. Its other offsets
+    /// are taken from the replica when the move resumes.
     pub(crate) fn copy_args(&self, partition: &TopicPartition, now_ms: i64) -> OpenArgs {
         let recovery_point = self.recovery_points.get(partition).copied();
         OpenArgs {

@@ -13,12 +13,13 @@ pub(crate) struct FollowOrder {
 
 /// The offset to which a follower must truncate, given that `epoch` ends at `end_offset` in the leader's log.
 ///
-/// `log_end` is the follower's log end offset, and `own` is its latest epoch that is not above `epoch`, with
-/// that epoch's end offset.
+/// `log_end` is the follower's log end offset. `own` is the result of looking `epoch` up in the follower's
+/// log: the largest epoch there that is not above `epoch`, and the offset at which it ends.
 pub(crate) fn divergence_offset(own: Option<(i32, i64)>, log_end: i64, epoch: i32, end_offset: i64) -> i64 {
     let diverges_at = match own {
         Some((own, end)) if own == epoch => end.min(end_offset),
-        // This log does not have `epoch`. The next request asks the leader for the epoch before it.
+        // The follower's log does not have `epoch`, so truncate to the end of its preceding epoch. The next
+        // fetch then compares that epoch with the leader's log.
         Some((_, end)) => end,
         None => end_offset,
     };

@@ -1,9 +1,11 @@
 //! What a leader knows about its followers, from which it derives the high watermark and changes to the ISR.
 //!
 //! The code is pure: the time, the leader's offsets, and whether a broker may join the ISR are arguments. The
-//! partition holds the committed ISR, and this module holds the pending one until the controller responds.
-//! The high watermark uses the union of the two, Kafka's "maximal ISR": a new member is included as soon as
-//! it is proposed, and a removed member until its removal is committed.
+//! partition holds the committed ISR. This module holds a proposed ISR until the controller responds.
+//!
+//! The high watermark is computed from the union of the two, Kafka's "maximal ISR". So a new member counts as
+//! soon as it is proposed, and a member that is being removed counts until the controller has committed its
+//! removal.
 //!
 //! Source: Kafka's `Partition` and `Replica`; KIP-497, KIP-841, KIP-903, KIP-966.
 
@@ -72,8 +74,8 @@ pub(crate) struct Leadership {
     followers: BTreeMap<i32, Follower>,
     /// The ISR that was proposed to the controller, until the controller responds.
     pending_isr: Option<Vec<i32>>,
-    /// Caught-up followers whose fetch sessions skip this partition, each with the time of its session's last
-    /// fetch.
+    /// The caught-up followers in whose fetch sessions this partition is idle, so that their fetches are not
+    /// recorded here. Each has the time of the last fetch in its session.
     idle: Vec<(i32, Arc<AtomicI64>)>,
 }
 
@@ -127,11 +129,11 @@ impl Leadership {
         true
     }
 
-    /// Marks a follower as idle: from now on, every fetch in its session implies that its log still covers
-    /// `log`.
+    /// Records that this partition is idle in a follower's fetch session. From now on, every fetch in that
+    /// session counts as a report that the follower's log still has the offsets in `log`.
     ///
-    /// Returns false if its last recorded fetch reported other offsets. That can happen because fetches are
-    /// not recorded while the log directory is stalled.
+    /// Returns false if the last fetch that was recorded for the follower reported other offsets. That can
+    /// happen because fetches are not recorded while the log directory is stalled.
     pub(crate) fn set_idle(&mut self, id: i32, log: Range<i64>, last_fetch_ms: &Arc<AtomicI64>) -> bool {
         let Some(follower) = self.followers.get(&id) else { return false };
         if (follower.log_start_offset..follower.log_end_offset) != log {
@@ -143,8 +145,8 @@ impl Leadership {
         true
     }
 
-    /// Called after an append. Idle followers stop being idle, and were caught up as of their session's last
-    /// fetch.
+    /// Called after an append, which ends the idle state of all followers. Each idle follower is recorded as
+    /// having been caught up at the time of the last fetch in its session.
     pub(crate) fn appended(&mut self) {
         while let Some((id, last_fetch_ms)) = self.idle.pop() {
             if let Some(follower) = self.followers.get_mut(&id) {
@@ -184,8 +186,9 @@ impl Leadership {
                 continue;
             }
 
-            // Also wait for a caught-up follower that is eligible for the ISR. Otherwise the high watermark
-            // could stay ahead of it for as long as records arrive, and it would never qualify.
+            // Wait for the members of the maximal ISR, and also for a follower outside it that is caught up
+            // and eligible. A follower must reach the high watermark to join the ISR. Under constant load it
+            // might never do so if the high watermark did not wait for it.
             let must_wait = self.is_in_maximal_isr(isr, id)
                 || (follower.is_caught_up(leader_end, now_ms, lag_max_ms)
                     && may_join(id, follower.broker_epoch));
@@ -214,10 +217,12 @@ impl Leadership {
     ) -> Option<Vec<i32>> {
         let follower = self.followers.get(&id)?;
 
-        // The previous leader may have committed records up to the start of this epoch, even if this
-        // leader's high watermark has not got there yet.
+        // The follower must have reached both the high watermark and the start of this leader epoch. The
+        // previous leader may have committed records up to the epoch's start, even if this leader's high
+        // watermark is still lower.
         let has_committed_records = follower.log_end_offset >= committed.end.max(self.epoch_start_offset);
-        // Below the leader's log start offset, the follower may have records that were never committed.
+        // The follower must also have reached the leader's log start offset. Its records below that offset
+        // cannot be compared with the leader's, and may never have been committed.
         let has_log_start = follower.log_start_offset >= committed.start;
         let is_in_sync =
             (has_committed_records && has_log_start) || planted::is(planted::Bug::EarlyIsrExpansion);

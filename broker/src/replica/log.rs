@@ -9,7 +9,8 @@ use std::sync::atomic::AtomicU64;
 use storage::leader_epochs::LeaderEpochs;
 use storage::{AppendArgs, AppendError, AppendInfo, DoomedFiles, Log, LogConfig, StorageError};
 
-/// The records that a log may have lost since its node stopped. A loss lasts until the replica leads or rejoins the ISR.
+/// Which records a replica's log may have lost while its node was down, for example in a crash. The value is
+/// kept until the replica becomes the leader or rejoins the ISR.
 #[cfg_attr(
     not(feature = "simulation"),
     expect(unreachable_pub, reason = "only a simulation brings a log of its own")
@@ -20,14 +21,15 @@ pub enum Loss {
     None,
     /// The log may have lost records that were not on the disk yet, because the node did not stop cleanly.
     Possible,
-    /// Other replicas probably have committed records after the end of this log.
+    /// The log has probably lost its last records: other replicas may have committed records beyond its end.
     Tail,
     /// Records are missing or damaged from this offset on, and the log continues after them.
     Hole(i64),
 }
 
 impl Loss {
-    /// The loss of a log that ends at `log_end` and lacks the record at `offset`.
+    /// Classifies a missing record at `offset` in a log that ends at `log_end`: a hole if the log continues
+    /// after it, and otherwise a lost tail.
     #[cfg_attr(
         not(feature = "simulation"),
         expect(unreachable_pub, reason = "only a simulation brings a log of its own")
@@ -45,7 +47,8 @@ impl Loss {
         }
     }
 
-    /// Whether there is more evidence of a loss than an unclean shutdown.
+    /// Whether there is concrete evidence that records are missing. An unclean shutdown alone is not such
+    /// evidence.
     pub(crate) fn is_known(self) -> bool {
         matches!(self, Self::Tail | Self::Hole(_))
     }
@@ -96,7 +99,7 @@ replica_log! {
         fn latest_epoch(&self) -> Option<i32>;
         /// The leader epoch of the record at `offset`.
         fn epoch_for_offset(&self, offset: i64) -> Option<i32>;
-        /// Whether records are missing inside the log, but only below `offset`.
+        /// Whether the log has a hole, and all the records that are missing from it are below `offset`.
         fn lacks_only_below(&self, offset: i64) -> bool;
         /// The largest known epoch that is not above `epoch`, and its end offset.
         fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)>;
@@ -146,13 +149,13 @@ replica_log! {
         /// # Errors
         /// The disk failed.
         fn quarantine_from(&mut self, offset: i64) -> Result<(), StorageError>;
-        /// Like `quarantine_from`, but only if the copy and `kept_bytes` together need a small share of the
-        /// free space.
+        /// Like `quarantine_from`, but makes the copy only if there is plenty of free space. The copy is
+        /// measured together with `kept_bytes`, the size of the copies that were made earlier.
         ///
         /// # Errors
         /// The disk failed.
         fn quarantine_if_small(&mut self, offset: i64, kept_bytes: &AtomicU64) -> Result<(), StorageError>;
-        /// Deletes what recovery has quarantined from beyond the log end.
+        /// Deletes the damaged records that log recovery has cut off the end of the log and set aside.
         ///
         /// # Errors
         /// The disk failed.
@@ -164,7 +167,8 @@ replica_log! {
         /// # Errors
         /// The disk failed.
         fn forget_producers_below_start(&mut self) -> Result<(), StorageError>;
-        /// Forgets that records were missing: the log has them again, or no replica has them.
+        /// Clears the log's note that records are missing. Called when the log has them again, or when no
+        /// replica has them.
         ///
         /// # Errors
         /// The disk failed.

@@ -1,8 +1,9 @@
 //! The replicas on this node, which are looked up by topic name or id ([`hosted`]) and follow the metadata
 //! ([`apply`]).
 //!
-//! Only the metadata applier adds and removes replicas ([`ReplicaManager::apply`]). All other code only looks
-//! them up, although a lookup may open a log that was left closed at startup ([`unopened`]).
+//! Only the applier, the thread that applies metadata changes, adds and removes replicas
+//! ([`ReplicaManager::apply`]). All other code only looks them up, although a lookup may open a log that was
+//! left closed at startup ([`unopened`]).
 //!
 //! Invariant: if the log directory of an in-sync replica is missing, the broker never creates a new, empty
 //! log for it, unless an administrator requests an unclean election.
@@ -86,7 +87,8 @@ pub(crate) struct ReplicaManager {
     /// colliding keys.
     by_name: DashMap<Arc<str>, Arc<HostedTopic>, foldhash::fast::RandomState>,
     by_id: DashMap<Uuid, Arc<HostedTopic>, foldhash::fast::RandomState>,
-    /// The logs that were found on disk and that no replica has claimed yet.
+    /// The logs that were found on disk and have not been matched to a replica in the metadata yet. These are
+    /// called unclaimed logs.
     pub(super) found: Mutex<HashMap<TopicPartition, Vec<FoundLog>>>,
     /// Whether the startup found that records which had been on disk are missing.
     pub(crate) has_lost_records: bool,
@@ -107,7 +109,8 @@ pub(crate) struct ReplicaManager {
     pub(super) settings: Arc<SettingsSource>,
     checkpoints: Checkpoints,
     pub(super) task_senders: TaskSenders,
-    /// Copies that were found on the disk. They belong to interrupted moves between directories.
+    /// The future logs that were found on disk at startup. Each is the partial copy from an interrupted move
+    /// between directories.
     pub(super) copies: Mutex<HashMap<TopicPartition, ClosedLog>>,
     /// Replicas that are moving to another directory.
     pub(super) moves: Mutex<HashMap<(Uuid, i32), Arc<Move>>>,
@@ -119,20 +122,22 @@ pub(crate) struct ReplicaManager {
     /// Whether the administrator has announced that the metadata is from a backup.
     pub(crate) is_metadata_restored: bool,
     announcement: Option<Announcement>,
-    /// The last id of each block of producer ids that was found in the logs at startup.
+    /// The blocks of producer ids that appear in the logs found at startup. Each block is represented by its
+    /// last id.
     used_producer_ids: watch::Sender<BTreeSet<i64>>,
     /// The number of directories that have failed.
     dir_failures: watch::Sender<usize>,
     /// Whether the error about too many open files or too little memory has been logged.
     is_shortage_logged: AtomicBool,
-    /// The number of the applier's current turn. See [`Turn`].
+    /// Identifies the thread that may currently apply metadata. See [`Turn`].
     turn: AtomicU64,
     /// Changes of leadership that are not reported yet.
     changes: Mutex<Vec<LeadershipChange>>,
 }
 
-/// An applier thread's permission to apply metadata. If the thread hangs, another one begins a new turn,
-/// which fences it.
+/// A thread's permission to apply metadata. Only the latest turn is valid. If the thread hangs on a disk, a
+/// replacement thread begins a new turn. When the old thread resumes, it sees that its turn is over and
+/// stops.
 pub(crate) struct Turn<'a> {
     current: &'a AtomicU64,
     mine: u64,
@@ -219,14 +224,15 @@ impl ReplicaManager {
         millis(self.settings.default_topic().replica_lag_max_ms)
     }
 
-    /// Begins a turn to apply metadata. The previous turn ends.
+    /// Gives the caller the permission to apply metadata, and revokes that of the previous thread.
     pub(crate) fn begin_turn(&self) -> Turn<'_> {
         Turn { current: &self.turn, mine: self.turn.fetch_add(1, Ordering::AcqRel) + 1 }
     }
 
     /// Makes a follower's fetcher retry at once, instead of finishing its backoff.
     pub(crate) fn follow_at_once(&self, partition: &Arc<Partition>) {
-        // Send under the lock, so that this order cannot arrive after the order for a later leader.
+        // Send while holding the partition's lock. Otherwise this message could reach the fetchers after the
+        // message for a later leader, and override it.
         if let Some(state) = partition.try_enter().filter(|state| state.role.is_follower()) {
             let leader = Some((state.leader, state.leader_epoch));
             // The receiver is dropped only at shutdown.

@@ -11,7 +11,8 @@ use crate::replica::log::ReplicaLog;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{Partition, PartitionState};
 
-/// Appends a validated batch. Returns its place in `ack`, unless it is committed at once.
+/// Appends a validated batch. Returns a handle from which the batch's result can be read once `ack` has
+/// completed, or `None` if the batch is committed already.
 pub(crate) fn append_for_all(
     replicas: &Arc<ReplicaManager>,
     partition: &Arc<Partition>,

@@ -86,7 +86,8 @@ pub(crate) struct PartitionState<L = Log> {
     is_being_added: bool,
     pub(crate) replicas: Brokers,
     pub(crate) settings: Arc<TopicSettings>,
-    /// The number of truncations so far. A reader compares it to detect that the data it located may be gone.
+    /// The number of truncations so far. Code that reads records without the lock compares this before and
+    /// after the read, to detect that the records may have been truncated meanwhile.
     pub(crate) truncations: u64,
     /// The last leader epoch in which this replica, as a follower, confirmed that its log matches the
     /// leader's.
@@ -94,13 +95,15 @@ pub(crate) struct PartitionState<L = Log> {
     /// The time of the last sync, for `flush.ms`.
     pub(crate) flushed_at_ms: i64,
     sync: SyncState,
-    /// The end of the last fetched batch whose tombstones or marker expire soon ([`syncing`]).
+    /// The end offset of the last fetched batch with tombstones or a transaction marker that the cleaner may
+    /// remove soon. The log must be synced up to here ([`syncing`]).
     expiring_end: i64,
     /// The records that the log may have lost. Cleared when the replica leads, or has caught up as a follower.
     loss: Loss,
     /// Whether the replica has rejoined the ISR, but `loss` has not been cleared yet.
     has_rejoined: bool,
-    /// How often a truncation has removed a hole ([`repair`]).
+    /// How many times the log was truncated to repair a hole, which is a range of missing or damaged records
+    /// ([`repair`]).
     pub(crate) repairs: u32,
     /// A new high watermark to pass to the [`Partition::on_commit`] callback once the lock is released.
     unreported_commit: Option<i64>,
@@ -138,11 +141,13 @@ pub(crate) struct Partition<L = Log> {
     pub(crate) topic_id: Uuid,
     /// The index of the log directory that has the replica.
     log_dir: AtomicUsize,
-    /// The index of the directory to which the holder of the lock may write. See [`Partition::write_elsewhere`].
+    /// The index of the directory that the thread holding the partition's lock writes to. It differs from
+    /// `log_dir` only during a move. See [`Partition::write_elsewhere`].
     written_dir: AtomicUsize,
     /// Locked while files of the log are replaced, by compaction or by a move to another directory.
     pub(crate) files: Mutex<()>,
-    /// Locked during a sync of the log. The kernel reports a failed write to only one of two concurrent syncs.
+    /// Locked during a sync of the log, so that two syncs never overlap. The kernel would report a failed
+    /// write to only one of them, and the other would appear to succeed.
     pub(crate) syncing: Mutex<()>,
     home: NodeShared,
     state: Mutex<PartitionState<L>>,
@@ -158,7 +163,7 @@ pub(crate) struct Partition<L = Log> {
     unwritten_truncations: AtomicUsize,
     offline: AtomicBool,
     is_marked_deleted: AtomicBool,
-    /// The segment of the last damage that was logged. -1 if there was none.
+    /// The base offset of the last segment whose corruption was logged. -1 if there was none.
     logged_damage: AtomicI64,
     pub(crate) waiters: Arc<Waiters>,
     acks: Arc<AckQueue>,
@@ -302,9 +307,11 @@ impl<L: ReplicaLog> Partition<L> {
 
     /// Marks the replica as deleted from this node.
     ///
-    /// If its directory is stalled, the replica keeps its role, so the caller must call
-    /// [`Partition::lose_role`] before it removes the files. Delayed requests are completed later, once the
-    /// deletion is visible in the metadata cache ([`Partition::complete_delayed_requests`]).
+    /// This also removes the replica's role, unless its directory is stalled. The caller must therefore call
+    /// [`Partition::lose_role`] before it removes the files.
+    ///
+    /// Delayed requests are not completed here. That happens once the deletion is visible in the metadata
+    /// cache ([`Partition::complete_delayed_requests`]).
     pub(crate) fn mark_deleted(&self) {
         self.is_marked_deleted.store(true, Ordering::Release);
         if let Some(mut state) = self.try_enter() {
@@ -323,8 +330,8 @@ impl<L: ReplicaLog> Partition<L> {
         self.is_marked_deleted.load(Ordering::Acquire)
     }
 
-    /// Whether corruption in this segment has yet to be logged. Readers keep retrying, but one log line is
-    /// enough.
+    /// Returns true if corruption in this segment should be logged, and false if it was the last one logged.
+    /// Clients keep retrying the same read, and one log line is enough.
     pub(crate) fn is_new_damage(&self, segment: i64) -> bool {
         self.logged_damage.swap(segment, Ordering::Relaxed) != segment
     }
@@ -336,8 +343,8 @@ impl<L: ReplicaLog> Partition<L> {
         self.waiters.wake_all();
     }
 
-    /// Gives up the role, which stops appends. If the lock is stuck on a failed disk, nobody can append
-    /// anyway.
+    /// Gives up the leader or follower role, which stops appends. Does nothing if the lock's holder is hung
+    /// on a failed disk, because nobody can append then anyway.
     pub(crate) fn lose_role(&self) {
         if let Ok(mut state) = self.enter() {
             state.role = Role::None;
@@ -352,7 +359,8 @@ impl<L: ReplicaLog> Partition<L> {
     /// Applies the partition's state from the metadata, and returns how the replica's role has changed.
     pub(crate) fn apply(&self, registration: &PartitionRegistration) -> Result<Applied, StorageError> {
         let Ok(mut state) = self.enter() else {
-            // The lock is stuck on a failed disk, so the replica is out of service whichever broker leads.
+            // The lock's holder is hung on a failed disk, so the state cannot be updated. The replica is out
+            // of service in any case.
             return Ok(if registration.leader == self.home.node_id {
                 Applied::Unchanged
             } else {
@@ -361,7 +369,8 @@ impl<L: ReplicaLog> Partition<L> {
         };
         let state = &mut *state;
 
-        // An AlterPartition response can arrive before the metadata, so this registration may be stale.
+        // Ignore a stale registration. The response to AlterPartition can bring a newer partition epoch
+        // before the metadata does.
         if registration.partition_epoch < state.partition_epoch {
             return Ok(Applied::Unchanged);
         }
@@ -370,7 +379,8 @@ impl<L: ReplicaLog> Partition<L> {
         state.partition_epoch = registration.partition_epoch;
         state.replicas = Brokers::from_slice(&registration.replicas);
 
-        // The metrics and `joins_isr` compare against the previous ISR, so they come before it is replaced.
+        // Update the metrics and call `joins_isr` before `state.isr` is replaced, because both compare the
+        // new ISR with the previous one.
         if state.is_leader() && registration.leader == self.home.node_id {
             let has_shrunk = state.isr.iter().any(|id| !registration.isr.contains(id));
             let has_expanded = registration.isr.iter().any(|id| !state.isr.contains(id));
@@ -423,7 +433,8 @@ impl<L: ReplicaLog> Partition<L> {
     fn follow(&self, state: &mut PartitionState<L>, leader: i32, new_epoch: NewEpoch) -> Applied {
         let was_leader = state.is_leader();
         if was_leader {
-            // Uncommitted records will be truncated if the next leader does not have them.
+            // Fail the Produce requests that wait for a commit. Their records will be truncated if the next
+            // leader does not have them.
             self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
 
@@ -449,7 +460,8 @@ impl<L: ReplicaLog> Partition<L> {
         state.has_rejoined = false;
 
         match &mut state.role {
-            // A handover is under way: this replica has added its successor to the ISR.
+            // This replica is handing the leadership over, and has already added its successor to the ISR. It
+            // stays in recovery until the successor is elected.
             Role::Recovering(_) if state.isr.len() > 1 => Ok(Applied::Unchanged),
             Role::Recovering(recovery)
                 if new_epoch != NewEpoch::Leader && recovery.continues(registration) =>
@@ -482,8 +494,9 @@ impl<L: ReplicaLog> Partition<L> {
     fn begin_to_lead(&self, state: &mut PartitionState<L>, now_ms: i64) -> Result<(), StorageError> {
         let start = state.log.log_end_offset();
         if state.replicas.len() == 1 {
-            // Defer the write until the next append. An epoch without records matters only when several
-            // replicas compare their logs after a crash.
+            // With a single replica, record the epoch only in memory, and write it to disk with the next
+            // append. An epoch without records matters only when several replicas compare their logs after a
+            // crash.
             state.log.note_leader_epoch(state.leader_epoch, start);
         } else if let Err(error) = state.log.assign_leader_epoch(state.leader_epoch, start)
             && !is_shortage(&error)
@@ -493,7 +506,8 @@ impl<L: ReplicaLog> Partition<L> {
             return Err(error);
         }
 
-        // This log is now the authoritative one, so any records that it lacks are given up.
+        // The leader's log is authoritative, so records that are missing from it are lost for good. Stop
+        // tracking them.
         state.log.forget_missing()?;
         let leadership = Leadership::new(self.home.node_id, start, &state.replicas, &state.isr, now_ms);
         state.role = Role::Leader(leadership);
@@ -538,8 +552,8 @@ impl<L: ReplicaLog> Partition<L> {
             self.sync_appended(state);
         }
 
-        // The write may have blocked for so long that the directory went offline. Another replica may
-        // lead by now without this batch, so it must not be acknowledged.
+        // Fail the append if the directory went offline while the write was blocked. Another replica may be
+        // the leader by now and lack this batch, so the batch must not be acknowledged.
         if self.is_offline() {
             let reason = io::Error::other("the log directory was taken offline during the write");
             return Err(StorageError::of("append to", self.name.to_string())(reason).into());
@@ -550,8 +564,9 @@ impl<L: ReplicaLog> Partition<L> {
 
         self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
         if self.advance_high_watermark(state) {
-            // The number of newly readable bytes is known only for a client's batch on a sole replica.
-            // A transaction marker, for example, makes earlier records readable too.
+            // Tell waiting consumers how many bytes have become readable. That is the size of this batch only
+            // if a client wrote it and there are no followers. Otherwise the number is unknown: a transaction
+            // marker, for example, makes earlier records readable too.
             let is_size_known = state.replicas.len() <= 1 && origin == AppendOrigin::Client;
             self.waiters.readable_soon(if is_size_known { info.bytes as i64 } else { i64::MAX });
         }
@@ -564,8 +579,9 @@ impl<L: ReplicaLog> Partition<L> {
     }
 
     /// Makes `ack` wait until the high watermark reaches `offset`, the end of a batch that was just appended.
-    /// Returns `None` if it already has. The unused state argument proves that the caller still holds the
-    /// lock.
+    /// Returns `None` if the high watermark is there already.
+    ///
+    /// `_appended` is not used. It only proves that the caller still holds the partition's lock.
     pub(crate) fn await_commit(
         &self,
         _appended: &PartitionState<L>,
@@ -578,7 +594,8 @@ impl<L: ReplicaLog> Partition<L> {
     fn enqueue(&self, queue: &Arc<AckQueue>, offset: i64, ack: &mut Option<Arc<PendingAck>>) -> AckPlace {
         let place = queue.add(offset, ack.get_or_insert_default());
 
-        // `set_offline` does not take the lock, so it may have drained the queue just before this entry was added.
+        // Check for an offline replica after adding the entry. `set_offline` does not take the partition's
+        // lock, so it may have failed all entries just before this one was added.
         if self.is_offline() {
             self.fail_acks(ErrorCode::KAFKA_STORAGE_ERROR);
         }
@@ -590,7 +607,8 @@ impl<L: ReplicaLog> Partition<L> {
         let min_isr = state.min_isr();
         let Role::Leader(leadership) = &state.role else { return false };
 
-        // KIP-966: nothing is committed below `min.insync.replicas`, not even records with acks=1.
+        // The high watermark does not advance while the ISR is smaller than `min.insync.replicas`, not even
+        // for records written with acks=1 (KIP-966).
         if state.isr.len() < min_isr && !planted::is(planted::Bug::CommitBelowMinIsr) {
             return false;
         }
@@ -619,9 +637,10 @@ impl<L: ReplicaLog> Partition<L> {
         true
     }
 
-    /// Applies new topic settings and tries to advance the high watermark, which a change in the live brokers
-    /// or in `min.insync.replicas` may allow. Does nothing if the directory is stalled, and must be called
-    /// again when it recovers.
+    /// Applies the latest topic settings, and tries to advance the high watermark. A change of the live
+    /// brokers or of `min.insync.replicas` may have made that possible.
+    ///
+    /// Does nothing if the directory is stalled, so it must be called again when the directory recovers.
     pub(crate) fn commit(&self) {
         let Some(mut state) = self.try_enter() else { return };
 
@@ -664,7 +683,8 @@ impl<L: ReplicaLog> Partition<L> {
         self.log_start_in_checkpoint.store(offset.unwrap_or(-1), Ordering::Release);
     }
 
-    /// How many truncations have gone below the checkpointed offsets since the checkpoints were last written.
+    /// The number of truncations that the checkpoint files do not reflect yet. Only truncations below the log
+    /// start offset or the recovery point are counted.
     pub(crate) fn unwritten_truncations(&self) -> usize {
         self.unwritten_truncations.load(Ordering::Acquire)
     }
@@ -676,11 +696,13 @@ impl<L: ReplicaLog> Partition<L> {
         let _ = self.unwritten_truncations.compare_exchange(count, 0, Ordering::AcqRel, Ordering::Acquire);
     }
 
-    /// The log start offset that a restart would find on disk. A crash could bring back the records between
-    /// this offset and the current log start offset, so their deletion must not be reported yet.
+    /// The log start offset that a restart would find on disk, which may be below the current one. A crash
+    /// would bring back the records between the two offsets, so their deletion must not be reported to anyone
+    /// yet.
     pub(crate) fn log_start_on_disk(&self, state: &PartitionState<L>) -> i64 {
         let in_checkpoint = self.log_start_in_checkpoint.load(Ordering::Acquire);
-        // The first segment's file name also persists a lower bound.
+        // Even without a checkpoint entry, the log cannot start below the base offset in the first segment's
+        // file name.
         let on_disk = in_checkpoint.max(state.log.first_segment_base_offset());
         on_disk.min(state.log.log_start_offset())
     }
@@ -746,9 +768,10 @@ impl<L: ReplicaLog> PartitionState<L> {
 
 /// The recovery point to write to the checkpoint file for a log.
 ///
-/// If a fully synced log has lost its tail but the replica is still electable, the result is just past the log
-/// end. The next startup then reports an unclean shutdown, so the replica is not elected before it has caught
-/// up.
+/// This is normally the log's own recovery point. But if a fully synced log has lost its tail and the
+/// controller may still elect the replica, the result is one more than the log end offset. The next startup
+/// then sees that records are missing, and reports an unclean shutdown. That keeps the replica from being
+/// elected before it has caught up.
 pub(crate) fn recovery_point(log: &impl ReplicaLog, loss: Loss, may_be_elected: bool) -> i64 {
     let on_disk = log.recovery_point();
     let must_report = loss == Loss::Tail && may_be_elected && on_disk == log.log_end_offset();

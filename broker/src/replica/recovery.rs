@@ -6,9 +6,10 @@
 //! the leader where the follower's log ends. Once all followers have fetched, the leader either starts
 //! serving or hands the leadership over to a replica that has more records.
 //!
-//! Invariant: the leadership never passes to a replica that lacks the leader's newest records. Those may be
-//! committed, because a checkpointed high watermark is only a lower bound. A follower that could fill a hole
-//! in the leader's log must fetch them first.
+//! Invariant: the leadership never passes to a replica that lacks the leader's newest records. Those records
+//! may be committed even if they are above the checkpointed high watermark, which is only a lower bound. So a
+//! follower that has the records of a hole in the leader's log must first fetch the leader's newest records,
+//! and can take over only then.
 //!
 //! The handover uses only Kafka's protocol, so the controller and the followers can be Apache Kafka's. It
 //! usually takes a fraction of a second, and is bounded by the timeouts below. After a timeout, records that
@@ -21,11 +22,11 @@
 
 use crate::replica::log::ReplicaLog;
 
-/// How long a leader waits for a live broker, or for any broker if its own log is known to be missing
-/// records.
+/// How long a recovering leader waits for the fetch of a replica whose broker is alive. If the leader knows
+/// that its own log is missing records, it waits this long for the replicas on dead brokers too.
 const LIVE_REPLICA_TIMEOUT_MS: i64 = 30_000;
-/// How long a leader otherwise waits for a broker that is not live. That broker may be starting up, and
-/// registers only after it has opened its logs.
+/// How long a recovering leader waits for a replica whose broker is not alive, if the leader's own log has no
+/// known loss. That broker may be starting up, and it registers only after it has opened its logs.
 const STARTING_MS: i64 = 2_000;
 
 /// The end of a follower's log.
@@ -56,18 +57,18 @@ impl<L: ReplicaLog> OwnLog<'_, L> {
         }
     }
 
-    /// Whether this log is missing records that may be committed, given that a follower's log ends at
-    /// `offset` in an `epoch` later than this log's last one.
+    /// Whether the leader's log lacks records that may be committed. The caller has found a follower whose
+    /// log ends at `offset` in `epoch`, which is later than the last epoch in the leader's log.
     fn lacks_epoch(&self, epoch: i32, offset: i64) -> bool {
-        // If this replica knew of that epoch before it restarted, it may have had those records and lost
-        // them.
+        // If the leader's log listed `epoch` before the restart, the leader may have had that epoch's records
+        // and lost them.
         let before = self.log.epochs_before_open().entries();
         if before.iter().any(|entry| entry.epoch == epoch) {
             return true;
         }
 
-        // If it knew of a later epoch but not of this one, a later leader was elected without those
-        // records, so they were never committed.
+        // If the leader's log listed a later epoch but not `epoch`, then the leader of the later epoch was
+        // elected without the follower's records. So those records were never committed.
         if before.iter().any(|entry| entry.epoch > epoch) {
             return false;
         }
@@ -83,10 +84,11 @@ impl<L: ReplicaLog> OwnLog<'_, L> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Comparison {
     HasNoMore,
-    /// It has all records that are missing inside the leader's log, but not yet the leader's newest ones.
+    /// The follower has all records of the hole in the leader's log, but does not have the leader's newest
+    /// records yet.
     CanFillHole,
-    /// It has records that the leader lacks, and either has the leader's newest records or is in a later
-    /// epoch.
+    /// The follower has records that the leader lacks, and may take over. It either has the leader's newest
+    /// records too, or its log ends in a later epoch.
     HasMore,
 }
 
@@ -96,14 +98,16 @@ impl LogEnd {
         let own_end = own.log.log_end_offset();
         let latest = own.log.latest_epoch();
 
-        // Offsets alone say nothing if the follower has records from a later epoch.
+        // If the follower has records from a later epoch than the leader's last one, comparing offsets is
+        // meaningless. Decide by the epochs instead.
         if latest.is_some_and(|latest| self.epoch > latest) {
             let has_more = own.lacks_epoch(self.epoch, self.offset);
             return if has_more { Comparison::HasMore } else { Comparison::HasNoMore };
         }
 
-        // The leader has lost its whole log, so any follower that knows an epoch is better. Its offset is
-        // ignored, because a follower with a hole at the start of its log reports offset 0.
+        // If the leader has lost its whole log, any follower that reports a leader epoch has more. The
+        // follower's offset is ignored, because a follower with a hole at the start of its log reports offset
+        // 0 although it has records.
         if latest.is_none() && own_end == 0 && self.epoch >= 0 && own.lost_from.is_some() {
             return Comparison::HasMore;
         }
@@ -123,8 +127,8 @@ impl LogEnd {
         } else if own.log.lacks_only_below(valid_end) {
             Comparison::CanFillHole
         } else {
-            // The follower's log ends inside the hole, so fetching from this leader would copy the rest of
-            // the gap.
+            // The follower's log ends inside the leader's hole. It could not become complete by fetching from
+            // this leader, because it would copy the rest of the hole.
             Comparison::HasNoMore
         }
     }
@@ -182,8 +186,8 @@ pub(crate) fn next_action(peers: &[Peer], missing: MissingRecords, waited_ms: i6
         }
     }
 
-    // A leader that has lost everything would make the others truncate their logs, so it waits without a
-    // timeout until at least one of them has fetched.
+    // If the leader has lost all its records, wait without a timeout until at least one follower has fetched.
+    // Leading with an empty log would make the followers truncate theirs.
     let is_alone = !peers.is_empty() && peers.iter().all(|peer| peer.reported.is_none());
     if missing == MissingRecords::Everything && is_alone {
         return RecoveryAction::Wait;

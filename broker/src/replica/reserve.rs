@@ -1,8 +1,8 @@
 //! Stops ordinary topics from using the space that `log.dir.reserved.space` reserves in a log directory.
 //!
-//! A background task measures the free space ([`crate::tasks::free_space`]). Between measurements, appends
-//! subtract their size from the headroom. This needs no system call, and a fast producer cannot overrun the
-//! reserve.
+//! A background task measures the free space ([`crate::tasks::free_space`]). Between measurements, each
+//! append subtracts its size from the last measured value. This needs no system call, and it stops a fast
+//! producer from filling the reserved space before the next measurement.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 

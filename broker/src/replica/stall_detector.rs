@@ -1,13 +1,19 @@
 //! Detects log directories whose disk hangs.
 //!
-//! A disk may hang instead of failing: a write does not return, and the threads that wait for the writer's lock hang too.
-//! So a thread *enters* a directory when it locks one of its partitions, and is counted until it unlocks. There are two
-//! counters, or generations, so that new threads do not hide an old one. If a thread that entered before the previous check
-//! has not left, the directory is *stalled*. Other threads then avoid it until it responds again.
+//! A disk may hang instead of failing: a write does not return, and the threads that wait for the writer's
+//! lock hang too. To detect this, a thread *enters* a directory when it locks one of its partitions, and is
+//! counted until it unlocks the partition. A periodic check looks at the count. If a thread that entered
+//! before the previous check has still not left, the directory is *stalled*. Other threads then avoid it
+//! until it responds again.
 //!
-//! Long file operations, such as the creation of a log, are tracked separately. They do not make a directory stalled, but
-//! they reveal a hung disk while no thread appends to it. The exception is a sync that requests wait for: it holds no
-//! lock, so it may be slow, but after [`HUNG_AFTER`] it stalls its directory.
+//! Each directory has two counters, called generations, and the checks switch between them. With a single
+//! counter, a hung thread could not be told apart from a steady flow of new ones.
+//!
+//! Long file operations, such as the creation of a log, are tracked separately. They do not make a directory
+//! stalled, but they reveal a hung disk even if no thread is appending to it.
+//!
+//! One kind of long operation can stall a directory: a sync that requests are waiting for. It holds no lock,
+//! so it is allowed to be slow, and stalls the directory only after [`HUNG_AFTER`].
 //!
 //! The cost is one addition and one subtraction for each lock of a partition. The task that runs the checks
 //! ([`crate::tasks::stalled_dirs`]) sleeps while no directory is in use.
@@ -29,12 +35,14 @@ pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) const HUNG_AFTER: Duration = Duration::from_secs(1);
 /// See [`StallDetector::grace`].
 const STEERED_GRACE: Duration = Duration::from_secs(5);
-/// A directory that this many threads have entered is stalled at once. Otherwise all threads could hang in it.
+/// If this many threads are inside one directory, it is marked as stalled without waiting for the next check.
+/// Otherwise all threads of the process could end up hung in it.
 const MAX_THREADS_PER_DIR: usize = 256;
 /// The maximum number of threads that wait in [`StallDetector::responds_soon`]. The others are needed for
 /// healthy directories.
 const WAITING_THREADS: usize = 64;
-/// The checks pause after this many have found no activity, so that an idle node rarely wakes up.
+/// The checks pause after this many consecutive checks have found no activity, so that an idle node rarely
+/// wakes up.
 const QUIET_CHECKS: u32 = 1;
 
 /// The checks are paused.
@@ -46,7 +54,7 @@ const BUSY: u8 = 2;
 /// The state of one directory.
 #[derive(Default)]
 struct DirProgress {
-    /// 0 or 1: the generation of threads that enter now.
+    /// The index into `inside`, 0 or 1, of the counter that threads increment when they enter now.
     generation: AtomicUsize,
     inside: [AtomicUsize; 2],
     /// How long the directory has been stalled, in microseconds. 0 if it is not.
@@ -83,7 +91,7 @@ struct Works {
 
 struct Operation {
     dir: usize,
-    /// Its start or its last progress, in [`StallDetector::awake_us`].
+    /// When the operation started or last made progress, on the clock [`StallDetector::awake_us`].
     since: u64,
     is_sync: bool,
 }
@@ -165,12 +173,13 @@ impl StallDetector {
         DirGuard { stall_detector: self, progress, generation }
     }
 
-    /// Runs `work`, which writes to a directory that the caller has entered. If this could block the last
-    /// free worker, another thread takes over this one's connections first, so that hung disks never block
-    /// all of them.
+    /// Runs `work`, which writes to a directory that the caller has entered.
+    ///
+    /// If all other worker threads are inside directories too, another thread first takes over this worker's
+    /// connections. That way hung disks can never block all workers.
     pub(crate) fn write_inside<T>(&self, dir: usize, work: impl FnOnce() -> T) -> T {
-        // Each thread has counted itself before it reads the total, so two threads cannot both miss each
-        // other.
+        // Every thread increments its counter before it reads this sum. So if two threads get here at once,
+        // at least one of them sees the other.
         if self.dirs.iter().map(DirProgress::inside).sum::<usize>() < self.serving {
             work()
         } else {
@@ -183,7 +192,8 @@ impl StallDetector {
     pub(crate) fn hand_over<T>(&self, dir: usize, work: impl FnOnce() -> T) -> T {
         let progress = &self.dirs[dir];
 
-        // Stall a crowded directory now, because waiting for the next check would let more threads pile up.
+        // If too many threads are inside the directory, mark it as stalled now. Waiting for the next check
+        // would let more threads pile up.
         if progress.is_crowded() && progress.stalled_us.fetch_max(1, Ordering::Relaxed) == 0 {
             // The next check recomputes this count.
             self.stalled.fetch_add(1, Ordering::Relaxed);
@@ -260,8 +270,9 @@ impl StallDetector {
         self.is_stalled(dir)
     }
 
-    /// Whether a directory responds. If it is stalled, this blocks until it recovers or reaches [`HUNG_AFTER`]: the disk may
-    /// just be slow, or a thread may be waiting for a processor.
+    /// Returns whether a directory responds. If it is stalled, this blocks until it recovers or has been
+    /// stalled for [`HUNG_AFTER`]. A short stall may only mean that the disk is slow, or that a thread is
+    /// waiting for a CPU.
     pub(crate) fn responds_soon(&self, dir: usize) -> bool {
         if !self.is_stalled(dir) {
             return true;
@@ -316,7 +327,8 @@ impl StallDetector {
             return false;
         }
 
-        // This fails if a thread has entered a directory since the test above.
+        // The exchange fails, and the checks continue, if a thread has entered a directory since `is_idle`
+        // was computed.
         self.activity.compare_exchange(QUIET, ASLEEP, Ordering::SeqCst, Ordering::SeqCst).is_ok()
     }
 
@@ -353,8 +365,8 @@ impl DirProgress {
     }
 
     fn check(&self, us: u64, sync_hangs: bool) -> DirHealth {
-        // Switch generations once the older one is empty. Any thread left in it has been there for a whole
-        // interval.
+        // Switch generations once all threads of the older one have left. A thread that is still counted
+        // there entered before the previous check, so it has been inside for at least a whole interval.
         let generation = self.generation.load(Ordering::Relaxed);
         let before = 1 - generation;
         let have_left = self.inside[before].load(Ordering::SeqCst) == 0;

@@ -32,7 +32,7 @@ pub(crate) struct Wait {
     after: Mutex<After>,
 }
 
-/// The requests that are woken after this one. See [`wake_in_turn`].
+/// The requests that this request must wake when it runs. See [`wake_in_turn`].
 #[derive(Default)]
 struct After {
     /// Whether this request has stopped waiting, and so cannot pass a wake-up on.
@@ -79,7 +79,7 @@ impl Wait {
         Arc::new(Self::default())
     }
 
-    /// Sets how many more bytes the fetch needs before it is woken.
+    /// Sets how many more bytes must become readable before the fetch is woken.
     pub(crate) fn expect(&self, missing: i64) {
         self.missing.store(missing, Ordering::Relaxed);
     }
@@ -93,8 +93,8 @@ impl Wait {
         wake_in_turn(waits);
     }
 
-    /// Returns a guard that a follower's fetch must hold while it waits, so that the wake-up chain continues
-    /// if the fetch ends.
+    /// Returns a guard that a follower's fetch must hold while it waits. If the fetch ends, dropping the
+    /// guard wakes the requests that this fetch was supposed to wake (see [`wake_in_turn`]).
     pub(crate) fn turn(self: &Arc<Self>) -> Turn {
         Turn(self.clone())
     }
@@ -131,7 +131,7 @@ impl Wait {
     }
 }
 
-/// Passes a request's pending wake-ups on when it is dropped.
+/// A guard for a waiting request. Dropping it wakes the requests that this one was supposed to wake.
 pub(crate) struct Turn(Arc<Wait>);
 
 impl Drop for Turn {
@@ -177,8 +177,8 @@ pub(crate) enum WaitsFor {
     Commits,
     /// A follower waits for an append.
     Appends,
-    /// DeleteRecords waits for the log start offsets of all replicas. A fetcher waits to report a new one to
-    /// its leader.
+    /// A change of a replica's log start offset. DeleteRecords waits for this on all replicas. A follower's
+    /// fetcher waits for it too, in order to report the new offset to the leader.
     LogStarts,
 }
 
@@ -207,8 +207,11 @@ impl Waiters {
         }
     }
 
-    /// Records that consumers can read `bytes` more, without waking them yet. A woken task runs next on the
-    /// same thread, so it would hang if that thread went on to write to a hung directory.
+    /// Records that consumers can read `bytes` more, but does not wake them until [`Waiters::wake_consumers`]
+    /// is called.
+    ///
+    /// The runtime runs a woken task next on the same thread. If this thread went on to write to a hung
+    /// directory, that task would hang with it.
     pub(crate) fn readable_soon(&self, bytes: i64) {
         if self.count.load(Ordering::SeqCst) > 0 {
             self.deferred_bytes.fetch_add(bytes.min(i64::from(i32::MAX)), Ordering::Relaxed);
@@ -227,8 +230,8 @@ impl Waiters {
         }
     }
 
-    /// Wakes the consumers for which `bytes` more readable bytes are enough. `i64::MAX` means an unknown
-    /// number.
+    /// Reports that `bytes` more bytes are readable, and wakes the consumer fetches that now have their
+    /// minimum. `i64::MAX` stands for an unknown number, and wakes all of them.
     pub(crate) fn readable(&self, bytes: i64) {
         if self.count.load(Ordering::SeqCst) > 0 {
             for wait in self.fetches.lock().iter() {

@@ -33,7 +33,8 @@ pub(crate) type Key = (Uuid, i32);
 /// The identity of a fetcher: the leading broker and the log directory.
 type FetcherId = (i32, usize);
 
-/// Routes orders to the fetchers, and starts fetchers as needed. Runs until cancelled.
+/// Passes each [`FollowOrder`], which names the leader that a replica must follow, to the fetcher for that
+/// leader. Starts fetchers as needed, and runs until cancelled.
 pub(crate) async fn run(ctx: Arc<Context>, mut orders: mpsc::UnboundedReceiver<FollowOrder>, tasks: Tasks) {
     let cancelled = tasks.cancelled();
     let mut fetchers: HashMap<FetcherId, mpsc::UnboundedSender<Input<Log>>> = HashMap::new();
@@ -48,7 +49,7 @@ pub(crate) async fn run(ctx: Arc<Context>, mut orders: mpsc::UnboundedReceiver<F
         let log_dir = order.partition.log_dir();
         let next = order.leader.map(|(leader, _)| (leader, log_dir));
 
-        // Remove the partition from its previous fetcher, if that changes.
+        // If the partition moves to another fetcher or stops following, remove it from its previous fetcher.
         if let Some(old) = leaders.remove(&key).filter(|old| Some(*old) != next)
             && let Some(fetcher) = fetchers.get(&old)
         {

@@ -20,9 +20,9 @@ pub(super) fn may_follow(access: &Access) -> bool {
 
 /// Finds or opens the session of a request. Also returns the partitions that the client may not read.
 ///
-/// A client assumes that every partition it has sent is in its session, and does not send it again. So a
-/// request with a forbidden partition gets no session, or ends the one that it has. The next request is then
-/// a full fetch, and is authorized again.
+/// If the request has a forbidden partition, no session is opened, and an existing session is closed. A
+/// client assumes that every partition it has sent is in its session, and would not send the forbidden one
+/// again. Without a session, its next request is a full fetch, in which every partition is authorized again.
 pub(super) fn session(
     ctx: &Context,
     access: Option<&Access>,
@@ -36,7 +36,8 @@ pub(super) fn session(
     let image = ctx.metadata.image();
     let mut refused = forbidden(&image, access, is_follower, &mut asked.partitions);
 
-    // Unknown topic ids pass without any permission, so they alone must not be enough to open a session.
+    // Open a session only if at least one partition was really authorized. A partition with an unknown topic
+    // id has passed the check above without needing any permission, so it does not count.
     let is_authorized = asked.partitions.iter().any(|partition| match &partition.key.0 {
         TopicKey::Id(id) => is_follower || image.topics.by_id(*id).is_some(),
         TopicKey::Name(_) => true,
@@ -53,7 +54,8 @@ pub(super) fn session(
             fetch.partitions.retain(|partition| !named.contains(&partition.key));
         }
 
-        // Also check the session's partitions that this request omits. Idle ones were checked against the same ACLs.
+        // Also authorize the partitions that are in the session but not in this request. Idle partitions need
+        // no check, because they stop being idle when the ACLs change.
         refused.extend(forbidden(&image, access, is_follower, &mut fetch.partitions));
     }
     Ok((fetch, refused))
@@ -75,7 +77,7 @@ pub(super) fn forbidden(
         return if may_follow { Vec::new() } else { std::mem::take(partitions) };
     }
 
-    // Authorize each run of partitions of the same topic once.
+    // Authorize a topic only once for all its consecutive partitions.
     let topic = |partition: &PartitionRequest| partition.key.0.clone();
     let counts: Vec<(TopicKey, usize)> =
         partitions.chunk_by(|a, b| a.key.0 == b.key.0).map(|of| (topic(&of[0]), of.len())).collect();

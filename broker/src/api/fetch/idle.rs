@@ -1,8 +1,11 @@
 //! Decides which partitions of a fetch session are idle: the client has all their records and their current offsets.
 //!
-//! Requests skip an idle partition until the client names it or the partition notifies the session of a change. All
-//! partitions are checked again when the ACLs change or a different kind of reader uses the session. A follower counts
-//! as caught up on an idle partition as of the latest fetch in its session.
+//! Requests skip an idle partition until the client lists it in a request, or until the partition notifies
+//! the session of a change. All partitions are read again if the ACLs change, or if the session is used by a
+//! different kind of reader, for example one with another isolation level.
+//!
+//! Although an idle partition is not read, every fetch in a follower's session counts as proof that the
+//! follower is still caught up on that partition.
 //!
 //! Invariant: any change to a partition's offsets, role or ISR must notify its `waiters`.
 
@@ -13,7 +16,8 @@ use crate::replica::log::ReplicaLog;
 use crate::replica::partition::{Partition, PartitionState, Role};
 use crate::replica::waiters::{IdleRegistration, WaitsFor};
 
-/// Marks those of the unchanged partitions that are idle, so that later requests of the session skip them.
+/// Marks partitions as idle, so that later requests of the session skip them. The candidates in `quiet` had
+/// nothing new in this fetch, and each is checked again under its partition's lock.
 pub(super) fn mark_idle(ctx: &Context, fetch: &FetchContext, limits: &Limits, quiet: &[Quiet]) {
     let places = quiet.iter().filter_map(|quiet| {
         let request = &quiet.request;
@@ -53,14 +57,16 @@ pub(crate) fn place<L: ReplicaLog>(
     }
 
     let is_idle = match (&mut state.role, limits.follower) {
-        // A follower's fetches still matter while the high watermark can move or the follower can join the ISR.
+        // For a follower, the partition is idle only if all records are committed and the follower is in the
+        // ISR. Until then, the leader needs its fetches to advance the high watermark or to expand the ISR.
         (Role::Leader(leadership), Some(follower)) => {
             let follower_log = request.log_start_offset..offsets.log_end;
             offsets.high_watermark == offsets.log_end
                 && state.isr.contains(&follower.id)
                 && leadership.set_idle(follower.id, follower_log, &session.last_fetch_ms)
         }
-        // A follower's first fetch may make it the preferred read replica of this consumer.
+        // For a consumer with a rack, the partition is idle only once every ISR member has fetched. A
+        // follower's first fetch may make it this consumer's preferred read replica.
         (Role::Leader(leadership), None) => limits.rack.is_none() || leadership.have_all_fetched(&state.isr),
         _ => true,
     };
@@ -71,7 +77,8 @@ pub(crate) fn place<L: ReplicaLog>(
     let waits_for = if limits.follower.is_some() { WaitsFor::Appends } else { WaitsFor::Commits };
     let registration = partition.waiters.add_idle(&session.idle, request.key.clone(), waits_for);
 
-    // These flags change without the lock, so they must be checked after registering.
+    // Check for an offline or deleted replica only after registering. Both can happen without the partition's
+    // lock, so an earlier check could miss the change and its notification.
     if partition.is_offline() || partition.is_deleted() {
         return None;
     }

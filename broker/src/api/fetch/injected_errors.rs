@@ -15,7 +15,7 @@ use crate::wire::PartitionKey;
 /// The first version with fetch sessions and a top-level error code.
 const SESSIONS: i16 = 7;
 
-/// Partitions and their error.
+/// The partitions of a fetch that get an injected error, and the error code.
 pub(super) struct Refused {
     code: ErrorCode,
     keys: HashSet<PartitionKey>,
@@ -55,8 +55,8 @@ impl Refused {
 
     /// Puts the errors into the results of the fetch.
     pub(super) fn add_to(&self, results: &mut Vec<ReadResult>) {
-        // An idle partition with an injected error may have changed during the fetch, and been read after
-        // all.
+        // Discard any real results of these partitions. `take` has removed them from the fetch, but an idle
+        // one is added back and read if it changes during the wait.
         results.retain(|result| !self.keys.contains(&result.key));
         let mut keys: Vec<_> = self.keys.iter().cloned().collect();
         keys.sort_unstable();

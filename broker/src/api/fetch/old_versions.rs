@@ -2,9 +2,11 @@
 //! and to error codes that old clients know.
 //!
 //! Records are converted in memory, one partition at a time, on threads that do not serve other requests. A
-//! response holds little more than [`MAX_BYTES`], which are charged to the client's share of the request
-//! memory. As in Apache Kafka 3.9, such a consumer gets no headers and no transaction markers, and does get
-//! the records of aborted transactions.
+//! response holds little more than [`MAX_BYTES`], and that memory is charged to the client's part of the
+//! request memory budget.
+//!
+//! As in Apache Kafka 3.9, a consumer of these versions receives no record headers and no transaction
+//! markers. It does receive the records of aborted transactions.
 
 use std::collections::HashMap;
 use std::io;
@@ -36,13 +38,14 @@ pub(super) const BATCHES: i16 = 4;
 /// The first version whose clients know KAFKA_STORAGE_ERROR.
 pub(super) const STORAGE_ERROR: i16 = 6;
 
-/// When a response has this many bytes of messages, the other partitions get none.
+/// Once a response has this many bytes of converted messages, its remaining partitions return no records.
 const MAX_BYTES: usize = 8 * 1024 * 1024;
 /// Replaces [`MAX_BYTES`] while memory is short.
 const FEW_BYTES: usize = 1024 * 1024;
-/// The corresponding limit for the bytes that are decompressed for one response.
+/// Once this many bytes have been decompressed for a response, its remaining partitions return no records.
 const MAX_OPENED_BYTES: usize = 8 * MAX_BYTES;
-/// How many times a response asks for memory, and the pause between attempts. If all fail, it has no records.
+/// How many times a fetch tries to reserve memory for the conversion, and the pause between attempts. If all
+/// attempts fail, the response has no records.
 const MEMORY_TRIES: usize = 20;
 const MEMORY_PAUSE: Duration = Duration::from_millis(50);
 
@@ -52,7 +55,7 @@ pub(super) fn hide_storage_errors(results: &mut [ReadResult]) {
     failed.for_each(|result| result.error = ErrorCode::NOT_LEADER_OR_FOLLOWER);
 }
 
-/// The converted records of one response, and what they cost.
+/// The converted records of one response, with the memory and the time that the conversion has used.
 pub(super) struct Conversion {
     sets: HashMap<PartitionKey, BytesMut>,
     memory: Reservation,
@@ -71,8 +74,9 @@ impl Conversion {
     /// Converts the records in `results`, which has one entry for each of `requests`. Afterwards each slice
     /// has the length of its converted messages, for quotas and metrics.
     ///
-    /// A consumer that gets no message fetches the same offset again. So the request's offset is moved past
-    /// batches that convert to nothing, such as transaction markers.
+    /// Some batches, such as transaction markers, convert to no messages. This function advances the
+    /// request's fetch offset past them and reads again. Otherwise the consumer would receive nothing, and
+    /// would fetch the same offset forever.
     pub(super) async fn convert(
         &mut self,
         ctx: &Context,
@@ -169,8 +173,8 @@ impl Conversion {
             Some(light_part(&log)).filter(|part| !part.is_empty()).map(convert).transpose()
         };
 
-        // Convert everything if a decompression slot is free. Otherwise convert only the leading batches that
-        // are cheap, and wait for a slot only if there are none.
+        // Convert all batches if a decompression slot is free. Otherwise convert only the leading batches
+        // that are cheap to convert. If even the first batch is expensive, wait for a decompression slot.
         if let Ok(_turn) = ctx.unpackers.take() {
             return aside(|| self.timed(whole));
         }
@@ -187,8 +191,8 @@ impl Conversion {
         done
     }
 
-    /// Charges the conversion time to the client's `request_percentage`, which otherwise misses work done
-    /// after parking.
+    /// Charges the conversion time to the client's `request_percentage` quota. The usual accounting misses
+    /// this time, because the conversion runs after the fetch has been parked.
     pub(super) fn count_time(&self, ctx: &Context, client: Consumer<'_>) {
         let percent = self.took.as_secs_f64() * 100.0;
         self.mute(
@@ -197,8 +201,8 @@ impl Conversion {
         );
     }
 
-    /// Mutes the connection for the throttle time. This must be explicit, because a version 0 response has no
-    /// throttle time field.
+    /// Mutes the connection for the throttle time. For other requests, muting follows from the response's
+    /// throttle time field, but a version 0 response has no such field.
     pub(super) fn mute(&self, ctx: &Context, throttle_ms: u64) {
         if throttle_ms > 0 {
             ctx.client_quotas.mute(&self.muting, throttle_ms);
@@ -253,7 +257,8 @@ fn stored(result: &ReadResult, room: usize) -> Result<Vec<u8>, ErrorCode> {
     result.slice.as_ref().map_or(Ok(Vec::new()), |slice| read(slice, room)).map_err(failed)
 }
 
-/// Reads `room` bytes of a slice, or its first batch if that is larger. Messages are rarely smaller than their batches.
+/// Reads the first `room` bytes of a slice, or its whole first batch if that is larger. That is usually
+/// enough for `room` bytes of messages, because messages are rarely smaller than the batches they come from.
 fn read(slice: &LogSlice, room: usize) -> io::Result<Vec<u8>> {
     let start =
         |len: usize| LogSlice { segment: slice.segment.clone(), len: len.min(slice.len), ..*slice }.read();

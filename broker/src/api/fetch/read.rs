@@ -59,9 +59,11 @@ pub(crate) struct ReadResult {
     pub(crate) slice: Option<LogSlice>,
     /// The replica that owns the records.
     pub(crate) owner: Option<Owner>,
-    /// Whether the response must not wait for more data. Either the fetch offset is in an older segment,
-    /// which cannot grow, or the reader is a follower that must learn the log start offset before it can join
-    /// the ISR.
+    /// Whether the response must be sent without waiting for more data. There are two cases:
+    ///
+    /// - The fetch offset is in an older segment, which cannot grow.
+    /// - The reader is a follower that cannot join the ISR until it has learned the leader's log start
+    ///   offset.
     pub(crate) behind: bool,
     /// The partition's directory does not respond, so nothing is known about the partition now.
     pub(crate) is_stalled: bool,
@@ -136,14 +138,14 @@ impl ReadResult {
     }
 }
 
-/// The pass over the partitions of a request.
+/// Which time the partitions of a request are being read. A fetch may read them several times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadPass {
     /// The first pass also records a follower's fetch offsets, which cannot change in later passes.
     First,
-    /// A later pass, after a wait or after cold data was loaded.
+    /// A later pass, after the fetch has waited or after data was loaded into the page cache.
     Again,
-    /// This pass waits for the disk if necessary.
+    /// The last resort: this pass reads from the disk even if that blocks the thread.
     Blocking,
 }
 
@@ -169,15 +171,16 @@ pub(crate) fn read_all(
                     ReadResult::failed(request.key.clone(), error)
                 })
             }
-            // As in Kafka, the list of aborted transactions is empty
-            // if nothing was read. After a failed read, it is null.
+            // Return an empty list of aborted transactions for a partition that is not on this broker, as
+            // Kafka does. For a read that has failed, Kafka returns null instead.
             Err(error) => {
                 ctx.replicas.elsewhere.add(Flow::FetchRequests, 1);
                 ReadResult { aborted: Some(Vec::new()), ..ReadResult::failed(request.key.clone(), error) }
             }
         };
 
-        // Cold data will be returned by the next pass, so it already counts toward the limit.
+        // If the records are not in the page cache, the next pass will return them. Subtract the partition's
+        // maximum from the response limit already, to leave room for them.
         let taken = if result.cold.is_some() { request.max_bytes.max(0) as usize } else { result.len() };
         left = left.saturating_sub(taken);
         is_first &= result.len() == 0;
@@ -186,8 +189,9 @@ pub(crate) fn read_all(
     results
 }
 
-/// How many times a request loads its cold data into the page cache. If the data has been evicted again after
-/// that, memory is short, and the request reads from the disk on its own thread.
+/// How many times a request tries to load its records into the page cache on another thread. If they keep
+/// being evicted before they are read, memory is short. The request then reads from the disk on its own
+/// thread.
 const MAX_COLD_LOADS: usize = 8;
 
 /// Reads all partitions again. Data that is not in the page cache is loaded on other threads, so that no
@@ -225,7 +229,7 @@ struct ReadOne {
     pass: ReadPass,
 }
 
-/// The reader and its position.
+/// Describes who is fetching a partition and from which position, for the replica's checks.
 pub(crate) fn reader(request: &PartitionRequest, limits: &Limits) -> Reader {
     Reader {
         current_leader_epoch: request.current_leader_epoch,
@@ -236,8 +240,8 @@ pub(crate) fn reader(request: &PartitionRequest, limits: &Limits) -> Reader {
     }
 }
 
-/// Checks whether this replica may serve the request. A recovering leader first records where the follower's
-/// log ends.
+/// Checks whether this replica may serve the request. Before the check, a leader that is in recovery records
+/// the follower's log end, which it needs even if it then rejects the request.
 fn admit(
     state: &mut PartitionState,
     request: &PartitionRequest,

@@ -17,7 +17,8 @@ use crate::wire::{LeaderHint, Leaders, TopicKey, begin_response, put_node_endpoi
 /// The first version with compact fields and tagged fields.
 const FLEXIBLE: i16 = 12;
 
-/// Records are copied into the response while it is no larger than this, and sent with `sendfile` after that.
+/// Records are copied into the response buffer as long as the response stays within this size. Beyond it,
+/// they are sent with `sendfile`.
 ///
 /// In measurements, copying was 10 to 20 % cheaper than `sendfile` for a few new batches, as followers fetch
 /// them, and 10 % cheaper for consumer fetches of 16 KiB. For 1 MiB it was several times more expensive.
@@ -185,8 +186,8 @@ pub(crate) fn encode_records(result: &ReadResult, out: &mut Outbox, flexible: bo
     let read = slice.segment.read_at(&mut buffer[start..], slice.position);
     let n = *read.as_ref().unwrap_or(&0);
 
-    // After a short or failed read, rewrite the length prefix. It may be a varint, so the records may have to
-    // move.
+    // If the read was short or failed, correct the length prefix. The prefix may be a varint whose size
+    // changes, so the records are written again after it.
     if n < slice.len {
         let found = buffer[start..start + n].to_vec();
         buffer.truncate(field);

@@ -25,7 +25,8 @@ pub(super) fn decide(
     let codes = access.map(|access| check_acls(ctx, access, received)).unwrap_or_default();
     let Some(refusal) = refusal else { return codes };
 
-    // An injected error overrides the authorization result. Discarding applies only to authorized partitions.
+    // An injected error replaces the result of the authorization. If the injected fault is to discard the
+    // records, it applies only to authorized partitions, and the others keep their authorization error.
     let mut acl_codes = codes.into_iter();
     let mut codes = Vec::new();
     for topic in &received.request.topics {

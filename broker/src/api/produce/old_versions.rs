@@ -1,4 +1,5 @@
-//! Schedules Produce requests before version 3. Their records must be converted, so they run as blocking work.
+//! Schedules Produce requests before version 3. Their records must be converted to batches, which is slow, so
+//! only a limited number of these requests run at a time.
 
 use net::RequestOutcome;
 
@@ -9,7 +10,8 @@ use crate::limits::conversion::are_light;
 use crate::limits::heavy_requests::aside;
 use crate::verification::permits::Permit;
 
-/// Calls `handle` in a free slot for blocking work, or makes the request wait for one.
+/// Calls `handle` as blocking work if a decompression slot is free. Otherwise the request waits for a slot,
+/// unless it is cheap to convert.
 #[cold]
 pub(super) fn in_turn<'a>(
     ctx: &Context,
@@ -31,7 +33,8 @@ pub(super) fn in_turn<'a>(
             return handle(received, produced);
         }
 
-        // The request is retried whenever a slot is freed, so remember that it is expensive.
+        // Remember that this request is expensive, so that it is not examined again. It is retried every time
+        // a slot becomes free.
         produced.unpacking.expect_heavy();
         wait
     })

@@ -1,8 +1,8 @@
 //! Parses a Produce request. It is parsed completely before anything is appended, so a malformed request
 //! writes nothing.
 //!
-//! No other API has a parser of its own. The request guard ([`protocol::guard`]) and the generated decoder
-//! would add about a tenth to the time that a small batch takes.
+//! Produce is the only API with a hand-written parser. Using the request guard ([`protocol::guard`]) and the
+//! generated decoder instead would make a request with a small batch about 10 % slower.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -60,7 +60,8 @@ pub(crate) struct PartitionResult {
 }
 
 impl ProduceRequest {
-    /// Parses a request. Returns `None` if it is malformed, or would need too much memory for its size.
+    /// Parses a request. Returns `None` if it is malformed, or if the parsed form would need far more memory
+    /// than the request's size justifies.
     pub(crate) fn read(header: &HeaderView, frame: &[u8]) -> Option<Self> {
         let version = header.api_version;
         let form = Form { version, flexible: version >= FLEXIBLE };

@@ -29,7 +29,8 @@ pub(super) fn wait(
         return None;
     }
 
-    // Parked requests may use only part of the memory budget. The rest is kept for clients of other disks.
+    // Close the connection instead of waiting if a directory is hung and parked requests already use much of
+    // the memory budget. The remaining memory is needed for clients of the healthy disks.
     let hangs = |partition: &Arc<Partition>| {
         ctx.replicas.stall_detector().stalled_for(partition.log_dir()) >= HUNG_AFTER
     };

@@ -19,8 +19,8 @@ use crate::context::Context;
 use crate::verification::permits::{Asked, Permit, Permits};
 use crate::verification::{OpenTransaction, Protocol};
 
-/// Determines which batches may be appended, and stores the permits in `produced`. If the coordinator must be
-/// asked, returns a wait, after which the request is handled again.
+/// Determines which batches may be appended, and stores the result in `produced.permits`. Returns `Some` if
+/// the request must first wait for the transaction coordinator. It is handled again after that wait.
 ///
 /// `decide` returns the authorization error or injected error of each partition. Partitions with an error are
 /// not added to the transaction.
@@ -30,7 +30,8 @@ pub(super) fn check(
     produced: &mut Produced,
     decide: impl FnOnce() -> Vec<ErrorCode>,
 ) -> Option<RequestOutcome> {
-    // If the coordinator has already given its final response, the permits are complete.
+    // If this request has been here before and the coordinator has given a final response, the stored permits
+    // are complete, so return `None`. Otherwise keep the retry state of the earlier attempt.
     let earlier_retries = match &produced.permits {
         Some(permits) => Some(permits.unanswered()?),
         None => None,
@@ -59,7 +60,8 @@ pub(super) fn check(
         return None;
     };
 
-    // Ask the coordinator about them. Its response is stored in `codes`, which the permits share.
+    // Ask the coordinator whether these partitions are in the transaction. Its response is stored in `codes`,
+    // where the permits can read it.
     let (places, partitions) = unknown.into_iter().unzip();
     let retries = earlier_retries.unwrap_or_else(|| ctx.verifier.retries(protocol));
     let answer = ctx.verifier.ask(transaction, partitions, protocol);
@@ -91,7 +93,7 @@ struct Verification<'a> {
     ctx: &'a Context,
     protocol: Protocol,
     transactional_id: String,
-    /// Known from the first transactional batch.
+    /// The producer's transaction. `None` until the first transactional batch of the request has been seen.
     transaction: Option<OpenTransaction>,
     /// The partitions to verify, each with its position in the request.
     unknown: Vec<(usize, TopicPartition)>,

@@ -20,8 +20,8 @@ use crate::replica::partition::{Applied, FoundLog, Partition};
 impl ReplicaManager {
     /// Updates the replicas to match the metadata. This blocks on file operations.
     ///
-    /// Returns all leadership changes that have not been reported yet, including those of an earlier applier
-    /// that was fenced. It is safe to call this again with the same delta.
+    /// Returns all leadership changes that have not been reported yet. They include the changes made by an
+    /// earlier applier thread that hung and was replaced. It is safe to call this again with the same delta.
     pub(crate) fn apply(&self, delta: &MetadataDelta, turn: &Turn<'_>) -> Vec<LeadershipChange> {
         let mut local = delta.local_changes(self.node_id);
         self.leave_out_unopened(&mut local, delta);
@@ -56,7 +56,8 @@ impl ReplicaManager {
                 }
                 Ok(change) => {
                     self.unavailable.lock().remove(mine.topic_id, mine.partition);
-                    // If this thread hung meanwhile, its successor may have deleted the replica.
+                    // Skip the change if the replica is deleted. This thread may have hung on a disk, and the
+                    // thread that replaced it may have deleted the replica meanwhile.
                     let mut changes = self.changes.lock();
                     changes.extend(change.filter(|change| !change.partition.is_deleted()));
                 }
@@ -112,7 +113,8 @@ impl ReplicaManager {
         };
         self.report_dir(mine, &partition);
 
-        // Do not touch a stalled directory. Wait for it, unless it has gone offline.
+        // Do not access a stalled directory. If it is still online, return an error so that this replica is
+        // retried later.
         if self.is_skipped(partition.log_dir()) {
             if !partition.is_offline() {
                 return Err(ReplicaError::StallProbe);
@@ -122,8 +124,8 @@ impl ReplicaManager {
             return Ok(Some(LeadershipChange { partition, leads: false, is_deleted: false }));
         }
 
-        // After a restore of older metadata, the replica takes no role until its leader epoch has been
-        // raised.
+        // If the metadata was restored from a backup and is older than the log, ask the controller to raise
+        // the leader epoch. The replica neither leads nor follows until that has happened.
         if let Some(epoch) = self.awaited_epoch(&partition, &mine.state) {
             self.report_epoch(partition, epoch);
             return Ok(None);
@@ -138,7 +140,8 @@ impl ReplicaManager {
         };
         self.follow(&partition, applied, &mine.state);
 
-        // A follower that has lost records must not stay electable.
+        // If this follower has lost records but could still be elected, report it as lost, so that the
+        // controller stops considering it.
         if partition.is_electable_despite_loss(&mine.state) {
             self.report_lost(&partition);
         }
@@ -176,14 +179,15 @@ impl ReplicaManager {
         }
     }
 
-    /// Whether the replica is offline although its directory is not, because a move to another directory hung
-    /// while holding its lock.
+    /// Whether the replica is offline although its own directory is online. That happens if a thread hung in
+    /// the target directory of a move while it held the replica's lock.
     fn is_locked_out(&self, partition: &Partition) -> bool {
         partition.is_offline() && !self.dirs[partition.log_dir()].is_offline()
     }
 
-    /// Reports a replica that is missing records as lost, which makes the controller move its leadership and
-    /// remove it from the ISR. This broker then reports the real directory again.
+    /// Tells the controller that a replica is missing records, by assigning it to the special directory
+    /// `LOST`. The controller then moves the leadership away and removes the replica from the ISR. When this
+    /// broker applies that change, it reports the real directory again.
     pub(crate) fn report_lost(&self, partition: &Partition) {
         let assignment = DirAssignment {
             topic_id: partition.topic_id,
@@ -204,7 +208,8 @@ impl ReplicaManager {
             self.by_id.get(&mine.topic_id).map_or_else(|| (*mine.topic).into(), |topic| topic.name.clone());
         let name = TopicPartition { topic, partition: mine.partition };
 
-        // Wait if an existing log may be in a stalled directory, or if a hung thread may still create one.
+        // Retry later if the replica may already have a log in a stalled directory, or if a hung thread may
+        // still create a log for it. Creating another log now would leave two.
         let strays = self.strays.lock().of(mine);
         let is_skipped = |log: &FoundLog| self.must_wait_for(log.log_dir);
         if self.is_reserved(&name)
@@ -232,8 +237,8 @@ impl ReplicaManager {
         Ok(Partition::new(name, mine.topic_id, found, self.home.clone(), settings))
     }
 
-    /// Takes the replica's log from those found at startup. If there are several, it prefers the one in the
-    /// assigned directory, and marks the others as strays.
+    /// Takes the replica's log out of the logs that were found at startup. If several directories have one,
+    /// the log in the assigned directory is preferred, and the others are marked as strays.
     fn claim(&self, mine: &LocalPartition, name: &TopicPartition) -> Option<FoundLog> {
         let mut found = self.found.lock().remove(name)?;
 
@@ -265,17 +270,22 @@ impl ReplicaManager {
         claimed
     }
 
-    /// Whether the replica keeps a log with a different topic id, because the metadata has lost the original
-    /// id. This excludes a replica that a reassignment is adding, since its log may be left over from a
-    /// deleted topic.
+    /// Whether the replica may use a log that has a different topic id. That is allowed if the metadata has
+    /// lost the topic's original id, and has derived a new one from the name.
+    ///
+    /// It is not allowed for a replica that a reassignment is still adding, because its log may be left over
+    /// from a deleted topic.
     fn keeps_log_with_other_id(&self, mine: &LocalPartition) -> bool {
         is_derived_topic_id(&mine.topic, mine.topic_id)
             && (mine.state.isr.contains(&self.node_id) || !mine.state.adding_replicas.contains(&self.node_id))
     }
 
-    /// Whether the metadata should be applied again. That is so if changes are waiting for a stalled
-    /// directory, or if a missing log may be created now: a shortage may have ended, a clashing folder may be
-    /// gone, or other brokers may have started.
+    /// Whether the metadata should be applied again although it has not changed. The reasons are:
+    ///
+    /// - Changes or deletions are waiting for a stalled directory.
+    /// - A log could not be created for lack of file descriptors or memory, which may be available now.
+    /// - A folder whose name clashed with that of a new log may be gone.
+    /// - Enough other brokers are alive for a replica whose directory is missing to get a new log.
     pub(crate) fn needs_retry(&self) -> bool {
         let is_worth_a_retry = self.unavailable.lock().is_worth_a_retry();
         let is_behind = self.stall_probe.lock().has_work();

@@ -3,8 +3,9 @@
 //! Each file is written once after startup, because it may list replicas that have been deleted. After that
 //! it is written only if an offset has changed, so an idle node writes nothing.
 //!
-//! A write normally collects offsets only from active replicas. It visits all replicas after one has left the
-//! directory, and while the directory has logs without a replica.
+//! A write normally collects offsets only from the active replicas, because those of idle replicas do not
+//! change. It collects them from all replicas in two cases: after a replica has left the directory, and while
+//! the directory has logs that belong to no replica.
 //!
 //! A deleted replica's offsets may stay in a file until its next write. [`Checkpoints::forget`] removes them
 //! before another log gets that name.
@@ -23,14 +24,15 @@ use crate::replica::partition::{Partition, PartitionState};
 /// How long a thread waits for another thread that writes to the same directory.
 const WRITE_LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The checkpoints that must be lowered after a truncation, before the log gets new records. After a crash,
-/// records below these offsets would be considered deleted, already recovered, or already compacted.
+/// The checkpoints that must be rewritten after a truncation, before the log gets new records. If they kept
+/// their higher offsets, a restart after a crash would treat the new records as deleted, as already
+/// recovered, or as already compacted.
 pub(super) const NEVER_TOO_HIGH: [Checkpoint; 3] =
     [Checkpoint::LogStart, Checkpoint::RecoveryPoint, Checkpoint::Cleaner];
 
 type Offsets = HashMap<TopicPartition, i64>;
 
-/// What to do if a directory is stalled. Even a healthy disk can stall for about 40 ms.
+/// What a checkpoint write does if the directory is stalled. Even a healthy disk can stall for about 40 ms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stalled {
     /// Skip it. Its files will be written again soon.
@@ -53,8 +55,9 @@ pub(super) struct File {
     offsets: Option<Offsets>,
     /// The pending changes to `offsets`. `None` removes a replica from the file.
     changes: HashMap<TopicPartition, Option<i64>>,
-    /// The generation of the last full write. While it is current, only active replicas can have other
-    /// offsets than `offsets` and `changes` show.
+    /// The value of `Checkpoints::generation` when the offsets were last collected from all replicas. As long
+    /// as the generation is the same, `offsets` and `changes` are correct for all idle replicas, and a write
+    /// needs to look only at the active ones.
     complete_in: Option<u64>,
     /// Whether this process has written the whole file.
     is_written: bool,
@@ -115,8 +118,10 @@ impl Checkpoints {
         Ok(())
     }
 
-    /// If the replica may become idle, records its offsets for the next writes and then runs `rest`. Gives up
-    /// rather than wait for a lock that may be stuck on a disk.
+    /// Checks whether the replica may become idle. If so, records its offsets for the next checkpoint writes,
+    /// which will skip it, and then runs `rest` under the partition's lock.
+    ///
+    /// Returns `None` instead of waiting for a lock, because the lock's holder may be hung on a disk.
     pub(super) fn if_may_become_idle<T>(
         &self,
         partition: &Partition,
@@ -192,8 +197,8 @@ impl ReplicaManager {
         log_dirs.iter().copied().filter(|at| !self.persist_log_starts_in(*at)).collect()
     }
 
-    /// Persists the log start offsets in one directory. After a truncation, it writes all of
-    /// [`NEVER_TOO_HIGH`].
+    /// Persists the log start offsets in one directory. If a log there was truncated below its checkpointed
+    /// offsets, this writes all the checkpoints in [`NEVER_TOO_HIGH`].
     fn persist_log_starts_in(&self, at: usize) -> bool {
         let here = self.active().into_iter().filter(|partition| partition.log_dir() == at);
         let counted = here.map(|partition| (partition.unwritten_truncations(), partition));
@@ -269,7 +274,8 @@ impl Writer<'_> {
     fn write_all(&self, file: &mut File, generation: u64) -> Option<()> {
         let Self { replicas, at, kind, .. } = *self;
 
-        // Unopened logs come first, so that one that is opened meanwhile is found among the replicas below.
+        // Collect the unopened logs before the open replicas. In this order, a log that is opened in between
+        // appears in at least one of the two lists.
         let mut offsets: Offsets = replicas.unopened_offsets(kind, WRITE_LOCK_TIMEOUT)?;
 
         let here: Vec<_> = replicas.all().into_iter().filter(|p| p.log_dir() == at).collect();
@@ -280,8 +286,8 @@ impl Writer<'_> {
             };
         }
 
-        // Add the copies of moving replicas and the unclaimed logs. Their changes are not tracked, so while
-        // there are any, every write must be a full one.
+        // Add the future logs of moving replicas, and the logs that no replica has claimed. Changes to their
+        // offsets are not tracked, so as long as there are any, every write must collect all offsets again.
         let copies = replicas.moves().into_iter().filter(|copy| copy.to == at);
         let copies = copies.filter_map(|copy| Some((copy.partition.name.clone(), copy.checkpoint(kind)?)));
         let others: Vec<_> = copies.chain(replicas.unclaimed_offsets(at, kind)).collect();
@@ -308,7 +314,8 @@ impl Writer<'_> {
         written.map_err(|error| self.replicas.io_failed(self.at, &error)).ok()
     }
 
-    /// The offset of a replica. The inner `None` leaves it out of the file.
+    /// The offset of a replica for this checkpoint. Returns `Some(None)` if the replica needs no entry in the
+    /// file, and `None` if its directory does not respond.
     fn offset(&self, partition: &Partition) -> Option<Option<i64>> {
         if self.kind == Checkpoint::HighWatermark {
             return Some(Some(partition.high_watermark()));
@@ -334,9 +341,11 @@ pub(super) fn offset_of(log: &Log, kind: Checkpoint) -> Option<i64> {
     let start = log.log_start_offset();
     match kind {
         Checkpoint::HighWatermark | Checkpoint::RecoveryPoint => None,
-        // As in Kafka, this is written only if the name of the first segment does not show the log start.
+        // As in Kafka, the log start offset needs an entry only if it is above the base offset of the first
+        // segment. Otherwise the segment's file name already records it.
         Checkpoint::LogStart => (start > log.first_segment_base_offset()).then_some(start),
-        // Kept even if compaction is turned off, because it explains the gaps in the offsets below it.
+        // Write the cleaner's offset even if compaction has been turned off. Recovery needs it to know that
+        // gaps below this offset come from compaction.
         Checkpoint::Cleaner => Some(log.clean_offset()).filter(|offset| *offset > 0),
     }
 }

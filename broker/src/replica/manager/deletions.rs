@@ -20,19 +20,20 @@ use crate::replica::partition::Partition;
 
 /// A folder that must be renamed.
 pub(super) enum Folder {
-    /// Its replica is deleted.
+    /// The folder of a deleted replica.
     Deleted(Arc<Partition>),
-    /// Its replica belongs to an earlier topic, whose name a new topic has taken.
+    /// The folder of a replica of an earlier topic, whose name a new topic has taken. It becomes a stray.
     Displaced(Arc<Partition>),
-    /// Its log was deleted before a replica claimed it.
+    /// The folder of a deleted partition whose log was found on disk, but never became an open replica.
     Unclaimed(TopicPartition, PathBuf),
 }
 
 /// The deletions that are not finished.
 pub(super) struct Deletions {
-    /// By directory.
+    /// The folders that wait to be renamed, for each log directory.
     folders: Vec<VecDeque<Folder>>,
-    /// Deleted replicas, with their topic ids, whose logs a hung thread may still be creating.
+    /// Deleted replicas whose logs a hung thread may still be creating, each with its topic id. Their logs
+    /// are deleted once that thread has returned.
     awaited: HashSet<(Uuid, TopicPartition)>,
     /// Directories in which folders were renamed, and which are not synced yet.
     unsynced: BTreeSet<usize>,
@@ -68,7 +69,8 @@ impl Deletions {
 }
 
 impl ReplicaManager {
-    /// Takes deleted replicas out of service. [`ReplicaManager::rename_folders`] must follow.
+    /// Takes deleted replicas out of service, and queues their folders for renaming. The caller must call
+    /// [`ReplicaManager::rename_folders`] afterwards.
     pub(super) fn drop_replicas(&self, dropped: &[DroppedReplica]) {
         let mut unclaimed = std::mem::take(&mut self.deletions.lock().awaited);
         for dropped in dropped {
@@ -80,7 +82,8 @@ impl ReplicaManager {
             }
         }
 
-        // These have no open replica, but may have a log on disk.
+        // The remaining partitions have no open replica, but may have a log on disk. Delete that log, unless
+        // a hung thread may still be creating it.
         for (topic_id, name) in unclaimed {
             if self.is_reserved(&name) {
                 self.deletions.lock().awaited.insert((topic_id, name));
@@ -90,8 +93,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Turns the replicas of an earlier topic with this name into strays. This broker has missed that topic's
-    /// deletion.
+    /// If this broker has replicas of an earlier topic with the same name as `mine`, turns them into strays.
+    /// That happens if the broker has missed the deletion of the earlier topic.
     pub(super) fn displace(&self, mine: &LocalPartition) {
         let earlier = self.by_name.get(&*mine.topic).map(|topic| topic.value().clone());
         let Some(earlier) = earlier.filter(|topic| topic.id != mine.topic_id) else { return };
@@ -106,7 +109,8 @@ impl ReplicaManager {
     fn retire(&self, topic_id: Uuid, name: &TopicPartition, folder: fn(Arc<Partition>) -> Folder) -> bool {
         let ongoing = self.moves.lock().get(&(topic_id, name.partition)).cloned();
         if let Some(ongoing) = ongoing {
-            // The task that moves the replica removes the copy. This thread must not wait for the other directory.
+            // Only unregister the move, and leave the removal of the copy to the move's task. Removing it
+            // here could block this thread on the target directory.
             self.forget_move(&ongoing);
         }
 
@@ -169,11 +173,13 @@ impl ReplicaManager {
         let written_dir = partition.written_dir();
         let has_failed = || [written_dir, partition.log_dir()].iter().any(|at| self.dirs[*at].is_offline());
         if has_failed() {
-            // A directory failure is propagated only to replicas that are still in the lookup tables.
+            // Mark the replica as offline here. `dir_failed` has missed it, because it had already been
+            // removed from the lookup tables.
             partition.set_offline();
         }
 
-        // After this, nothing can append to the log or move it to another directory.
+        // Remove the replica's role and detach its log. After that, nothing can append to the log or move it
+        // to another directory.
         let _visit = self.begin_visit(written_dir, [name], turn);
         partition.lose_role();
         if let Ok(mut state) = partition.enter() {
@@ -183,7 +189,9 @@ impl ReplicaManager {
         let at = partition.log_dir();
         self.dirs[at].remove_replica();
 
-        // If a move completed meanwhile, a new log in that directory may have turned this folder into a stray.
+        // Do not rename the folder if it now belongs to a new replica of the same name. That can happen if a
+        // move completed meanwhile: creating the new log in that directory has then already turned the old
+        // folder into a stray.
         let is_replaced = self.hosted_as(name).is_some_and(|new| new.log_dir() == at);
         if partition.is_offline() || has_failed() || is_replaced {
             return;

@@ -47,7 +47,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Takes a hung directory offline. The last online directory is kept if no other broker is alive.
+    /// Takes a hung directory offline, unless it is the last online directory and no other broker is alive to
+    /// take over its partitions.
     pub(crate) fn give_up_dir(&self, log_dir: usize, after: Duration) {
         let image = self.home.metadata.image();
         let is_last = (0..self.dirs.len()).all(|at| at == log_dir || self.dirs[at].is_offline());
@@ -62,8 +63,11 @@ impl ReplicaManager {
         self.storage_failed_in(partition.log_dir(), partition, error)
     }
 
-    /// Like [`ReplicaManager::storage_failed`], for a long operation during which the replica may have moved
-    /// to another directory. Missing files are not a disk error if the replica was deleted.
+    /// Like [`ReplicaManager::storage_failed`], but the caller names the directory. This is for long
+    /// operations, during which the replica may move to another directory.
+    ///
+    /// If the replica was deleted, the error is not treated as a disk failure, because its files are expected
+    /// to be missing.
     pub(crate) fn storage_failed_in(
         &self,
         log_dir: usize,
@@ -82,8 +86,8 @@ impl ReplicaManager {
 
     /// Handles a failed file operation in a directory, and returns whether the directory is offline.
     ///
-    /// A shortage of file descriptors or memory does not take it offline: the operation may succeed later,
-    /// and the other directories have the same problem.
+    /// A shortage of file descriptors or memory does not take the directory offline. The operation may
+    /// succeed later, and the shortage affects the other directories just as much.
     pub(crate) fn io_failed(&self, log_dir: usize, error: &(dyn Error + 'static)) -> bool {
         if !is_shortage(error) {
             self.dir_failed(log_dir, &error);
@@ -109,8 +113,8 @@ impl ReplicaManager {
         for partition in self.all().iter().filter(|p| p.log_dir() == log_dir || p.written_dir() == log_dir) {
             partition.set_offline();
             if partition.log_dir() != log_dir {
-                // A thread that is hung in the failed directory holds this replica's lock, so another replica
-                // must lead.
+                // This replica is in a healthy directory, but was being moved to the failed one. The thread
+                // that is hung there holds its lock, so report it as lost to make another replica lead.
                 self.report_lost(partition);
             }
         }
@@ -119,8 +123,8 @@ impl ReplicaManager {
         self.home.stall_detector.changed();
     }
 
-    /// Completes [`TAKEOVER_DELAY`] after a hung directory has gone offline. File operations that are still
-    /// running by then are stuck in that directory, and another thread must take over their work.
+    /// Completes if a directory is still hung [`TAKEOVER_DELAY`] after it has gone offline. The threads that
+    /// are blocked in it may never return, so other threads must take over their work.
     pub(crate) fn hangs(&self) -> impl Future<Output = ()> + '_ {
         let mut failures = self.dir_failures();
         async move {

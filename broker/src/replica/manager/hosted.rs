@@ -122,8 +122,8 @@ impl ReplicaManager {
         self.flushed_by_time.set(&replica, is_here && settings.log.flush_ms < i64::MAX);
     }
 
-    /// Under `dev`, records where the log ended at each advance of the clock, and tells the log how old its
-    /// records are.
+    /// Under `dev`, where tests can advance the clock: records this log's end offset for the clock advances
+    /// so far, and tells the log how much older its records have become through them.
     pub(crate) fn note_ages(&self, partition: &Partition) {
         let Some(ages) = self.ages.get() else { return };
         let Ok(mut state) = partition.enter() else { return };

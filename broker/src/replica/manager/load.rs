@@ -29,8 +29,9 @@ use crate::replica::partition::FoundLog;
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// If there are fewer logs than this, the calling thread opens them alone.
 const LOGS_PER_THREAD: usize = 64;
-/// Startup always opens at least this many logs. That is quick, and detects an unknown format that a newer
-/// release has written to all logs.
+/// Startup always opens at least this many logs, even if it could open them lazily. That takes little time.
+/// It also makes the startup fail if a newer release has written all logs in a format that this one cannot
+/// read.
 pub(super) const OPENED_AT_ONCE: usize = 500;
 
 type Logs = HashMap<TopicPartition, Vec<FoundLog>>;
@@ -40,7 +41,8 @@ type Logs = HashMap<TopicPartition, Vec<FoundLog>>;
 pub(crate) struct Loaded {
     /// A partition has several logs only if someone has moved folders by hand.
     pub(crate) logs: Logs,
-    /// Logs that have not been opened yet. Only after a clean shutdown of a node with one directory.
+    /// The logs that have not been opened yet. This is empty unless the node has a single log directory and
+    /// was shut down cleanly.
     pub(crate) unopened: BTreeMap<TopicPartition, ClosedLog>,
     /// Copies from interrupted moves between directories.
     pub(crate) copies: HashMap<TopicPartition, ClosedLog>,
@@ -143,8 +145,10 @@ fn registration<'a>(image: &'a MetadataImage, name: &TopicPartition) -> Option<&
     image.topics.by_name(&name.topic)?.partition(name.partition)
 }
 
-/// Whether a log may stay closed until its first use. A replicated log may not, because the controller must
-/// learn of any loss before it elects a leader. Nor may a coordinator's log, which is read at once.
+/// Whether a log may stay closed until its first use.
+///
+/// A replicated log must be opened at startup, because the controller must learn of any lost records before
+/// it elects a leader. The log of a coordinator must be opened too, because it is read right away.
 pub(super) fn may_wait(image: &MetadataImage, name: &TopicPartition, node_id: i32) -> bool {
     ![GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, SHARE_STATE_TOPIC].contains(&&*name.topic)
         && registration(image, name).is_some_and(|state| state.replicas[..] == [node_id])
@@ -159,7 +163,7 @@ struct Opened {
     has_lost: bool,
     /// The number of logs that were checked after a crash.
     recovered: usize,
-    /// The second of the recovery in which its progress was last logged.
+    /// When the progress was last logged, in whole seconds since the recovery began.
     logged_second: u64,
 }
 
@@ -175,9 +179,10 @@ impl Opened {
     }
 }
 
-/// Opens the logs in the directories, and takes a directory offline if that fails. `is_metadata_early` says
-/// whether metadata is available before the broker registers, in which case some logs may be left for
-/// [`Loaded::open_urgent`].
+/// Opens the logs in the directories. A directory in which that fails is taken offline.
+///
+/// `is_metadata_early` says whether the broker can read metadata before it registers. If so, some logs may be
+/// left unopened, and the caller must call [`Loaded::open_urgent`] once it has the metadata.
 pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_early: bool) -> Loaded {
     let mut folders = Folders::default();
     let mut epochs = Vec::new();
@@ -203,8 +208,8 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_
     let clean_epoch = epochs.into_iter().reduce(|a, b| if a == b { a } else { None }).flatten();
     let Folders { mut replicas, copies, strays } = folders;
 
-    // Lazy opening needs a single directory without copies. Then each partition has one folder, and a slow
-    // open cannot hold up another disk.
+    // Logs are opened lazily only if there is a single directory and no interrupted move. Then each partition
+    // has exactly one folder, and a slow open cannot delay the replicas on another disk.
     let may_leave = is_metadata_early && clean_epoch.is_some() && dirs.len() == 1 && copies.is_empty();
     let kept = if may_leave { OPENED_AT_ONCE.min(replicas.len()) } else { replicas.len() };
     let unopened = replicas.drain(kept..).map(|log| (log.name.clone(), log)).collect();
@@ -214,8 +219,9 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_
     loaded
 }
 
-/// The previous broker epoch to send with the next registration: that of the last shutdown if it was clean
-/// and no records have gone missing since, and otherwise -1.
+/// The previous broker epoch to send with the registration. `clean` is the epoch of the last shutdown, if
+/// that was clean. The result is -1, which means an unclean shutdown, if there is none or if records have
+/// gone missing since.
 pub(crate) fn previous_epoch(clean: Option<i64>, has_lost: bool) -> i64 {
     let has_lost = has_lost && !planted::is(planted::Bug::LossForgotten);
     if has_lost { -1 } else { clean.unwrap_or(-1) }
@@ -348,7 +354,8 @@ fn open(closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(FoundLog, bool),
     let high_watermark = log.high_watermark();
     let end = log.log_end_offset();
     if report.proved_loss && report.missing_from.is_none() {
-        // Persist the loss, because the next checkpoints will overwrite the evidence for it.
+        // Record on disk that the log has lost its tail. The only evidence so far is in the checkpoint files,
+        // which are about to be overwritten.
         log.remember_lost_tail().map_err(OpenError::from)?;
     }
 
@@ -366,7 +373,8 @@ fn open(closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(FoundLog, bool),
 }
 
 impl FoundLog {
-    /// Compares the leader epochs of the log with the metadata.
+    /// Compares the leader epochs of the log with the partition's leader epoch in the metadata. If that
+    /// reveals damaged records, the log is marked as having a hole.
     pub(super) fn check_epochs(&mut self, leader_epoch: i32, is_restored: bool) -> Result<(), StorageError> {
         if let Some(damaged) = self.log.check_epochs(leader_epoch, is_restored)? {
             let known = self.loss.first_offset(self.log.log_end_offset());
@@ -389,8 +397,11 @@ fn log_damage(name: &TopicPartition, end: i64, report: &RecoveryReport) {
     }
 }
 
-/// Whether other replicas have all committed records. The broker has registered with an unclean shutdown, so
-/// the controller has removed it from the electable replicas, unless it was the last one.
+/// Whether the metadata shows that other replicas have all committed records. That is so if the controller
+/// can elect other replicas, but not this one.
+///
+/// This broker has registered with an unclean shutdown. So the controller has already removed this replica
+/// from the electable ones, unless it was the last of them.
 fn others_have_records(state: &PartitionRegistration, node_id: i32) -> bool {
     let is_among = |ids: &[i32]| ids.contains(&node_id);
     match (&state.isr[..], &state.elr[..], &state.last_known_elr[..]) {
@@ -400,19 +411,22 @@ fn others_have_records(state: &PartitionRegistration, node_id: i32) -> bool {
     }
 }
 
-/// Whether a replica whose log directory is missing may get a new, empty log. While the controller could
-/// still elect it, it must wait until another replica leads. Once the controller learns of the new directory,
-/// it stops considering this replica electable.
+/// Whether a replica whose log directory is missing may get a new, empty log.
+///
+/// An empty replica must not be elected. So if the controller could still elect this one, the new log is
+/// allowed only once another replica leads. The broker then reports the new log's directory, which makes the
+/// controller stop considering this replica.
 pub(super) fn may_get_new_log(state: &PartitionRegistration, node_id: i32) -> bool {
     let others_lead = !state.isr.is_empty() && !state.isr.contains(&node_id);
     others_lead || others_have_records(state, node_id)
 }
 
-/// The records that a new, empty log is missing, and whether that loss must be persisted.
+/// Returns which records a new, empty log is missing, and whether that must be recorded on disk.
 ///
-/// If the partition has changed since its creation, this replica may have had records. A follower refetches
-/// them before it can be elected. But if no other replica leads, this one may be elected as it is, even after
-/// another restart.
+/// If the partition has changed since its creation, this replica may once have had records, so the log counts
+/// as having lost its tail. Normally the replica refetches the records as a follower before it can be
+/// elected. But if no other replica leads, it may be elected with the empty log, possibly after another
+/// restart. In that case the loss must be on disk.
 pub(crate) fn loss_of_new_log(state: &PartitionRegistration, node_id: i32) -> (Loss, bool) {
     if state.partition_epoch == 0 {
         return (Loss::None, false);

@@ -1,8 +1,10 @@
 //! Moves replicas between the log directories of a node (KIP-113).
 //!
-//! The replica's log is copied into a folder of its own (`<topic>-<partition>.<id>-future`). Once the copy is
-//! complete, it replaces the log under the partition's lock. An interrupted copy is opened by the task that
-//! resumes the move, because after a crash that checks every byte, and nothing else should wait for it.
+//! The replica's log is copied into a folder of its own (`<topic>-<partition>.<id>-future`). Kafka calls this
+//! copy the future log. Once the copy is complete, it replaces the log under the partition's lock.
+//!
+//! If a restart has interrupted a move, the copy is not opened at startup, but by the task that resumes the
+//! move. After a crash, opening it checks every byte, and nothing else should have to wait for that.
 //!
 //! Invariants:
 //! - The replica does not change until the copy is complete and synced.
@@ -55,7 +57,8 @@ pub(crate) struct Move {
     closed_at: AtomicI64,
     /// Whether the move was aborted. The task that runs it removes the copy.
     is_given_up: AtomicBool,
-    /// The copy's log start offset for the checkpoint. -1 until it is about to replace the replica's log.
+    /// The copy's log start offset, for the checkpoint of the new directory. It is -1 until the copy is about
+    /// to replace the replica's log.
     log_start: AtomicI64,
     /// Whether the new directory may have been reported to the controller.
     pub(crate) was_reported: AtomicBool,
@@ -72,9 +75,10 @@ enum Replacement {
 
 struct FutureLog {
     log: Log,
-    /// The number of truncations of the replica when the copy was last compared with it.
+    /// The replica's truncation count when the copy was last compared with the replica's log. `None` before
+    /// the first comparison.
     compared_at: Option<u64>,
-    /// The replica's number of repairs at that time.
+    /// The replica's repair count when the copy was last compared with the replica's log.
     repairs: u32,
 }
 
@@ -153,7 +157,8 @@ impl Move {
         progress
     }
 
-    /// Opens an interrupted copy. The lock is released meanwhile, so that the move can be aborted.
+    /// Opens the copy if it is left from an interrupted move and still closed. The copy's lock is not held
+    /// while the log is opened, so that the move can be aborted meanwhile.
     fn open(&self) -> Result<(), MoveError> {
         let closed = match &*self.copy.lock() {
             Some(Replacement::Closed(closed)) => closed.clone(),
@@ -224,7 +229,7 @@ impl FutureLog {
     ) -> Result<Progress, MoveError> {
         // Locate the next records under the partition's lock.
         let (slice, truncations) = {
-            // If the lock is not available, the directory has failed. This ends the move.
+            // `enter` fails only if the directory has failed, which also ends the move.
             let Ok(mut state) = partition.enter() else { return Ok(Progress::Copied(0)) };
             partition.write_elsewhere(&mut state, to, |state| self.reconcile(partition, state))?;
             if self.log.log_end_offset() >= state.log.log_end_offset() {
@@ -246,12 +251,13 @@ impl FutureLog {
         Ok(Progress::Copied(records.len()))
     }
 
-    /// Brings the copy in line with the replica, by removing records at either end that the replica has since
-    /// lost.
+    /// Removes records from the copy that the replica's log does not have any more, because that log was
+    /// truncated or its log start offset has advanced.
     fn reconcile(&mut self, partition: &Partition, state: &PartitionState) -> Result<(), MoveError> {
         let current = &state.log;
 
-        // After a repair, start over, because leader epochs do not show which records were refetched.
+        // If the replica has repaired a hole in its log, empty the copy and start over. Comparing leader
+        // epochs would not reveal which records the repair has refetched.
         if std::mem::replace(&mut self.repairs, state.repairs) != state.repairs {
             self.log
                 .truncate_fully_and_start_at(current.log_start_offset())?
@@ -329,8 +335,8 @@ impl ReplicaManager {
         self.moves.lock().values().cloned().collect()
     }
 
-    /// Starts moving a replica to another directory, which must be online. A move to a different directory is
-    /// aborted. This blocks on file operations.
+    /// Starts moving a replica to the directory `to`, which must be online. If the replica is already moving
+    /// to some other directory, that move is aborted first. This blocks on file operations.
     pub(crate) fn begin_move(&self, partition: &Arc<Partition>, to: usize) -> Result<(), MoveError> {
         if let Some(ongoing) = self.move_of(partition) {
             if ongoing.to == to {
@@ -408,13 +414,14 @@ impl ReplicaManager {
         }
     }
 
-    /// Aborts a move. The replica stays in its directory, which is reported to the controller again if
-    /// necessary.
+    /// Aborts a move, and deletes the copy. If the new directory may already have been reported to the
+    /// controller, the replica's current directory is reported again.
     pub(crate) fn give_up(&self, ended: &Move) {
         let partition = &ended.partition;
         ended.is_given_up.store(true, Ordering::Release);
 
-        // A thread that is hung in the new directory holds this lock. The copy then stays until the next startup.
+        // Wait for the copy's lock only briefly, because its holder may be hung in the new directory. If the
+        // wait times out, the copy stays on disk until the next startup.
         let copy = ended.copy.try_lock_for(ABORT_TIMEOUT).and_then(|mut copy| copy.take());
         self.forget_move(ended);
 
@@ -455,7 +462,8 @@ impl ReplicaManager {
         let Some(Replacement::Open(future)) = copy.as_mut() else { return Ok(Progress::Over) };
 
         if self.deletions.lock().has_work_in(ending.to) {
-            // The folder of a deleted replica may have the name that the copy needs.
+            // Retry later. The folder of a deleted replica is still waiting to be renamed, and it may have
+            // the name that the copy needs.
             return Ok(Progress::Copied(0));
         }
 
@@ -471,7 +479,8 @@ impl ReplicaManager {
             return Err(MoveError::NameClash(clash));
         }
         let Some(_files) = partition.files.try_lock() else { return Ok(Progress::Copied(0)) };
-        // A sync that hangs in the old directory would hold back all syncs in the new one.
+        // Wait until no sync of the log is running. If one hung in the old directory, it would keep this
+        // lock, and block all later syncs of the log in the new directory.
         let Some(_syncing) = partition.syncing.try_lock_for(SYNC_TIMEOUT) else {
             return Ok(Progress::Copied(0));
         };
@@ -492,7 +501,8 @@ impl ReplicaManager {
             partition.write_elsewhere(&mut state, to, append)?;
         }
         if Some(future.log.log_start_offset()) != ending.checkpoint(Checkpoint::LogStart) {
-            // Records were deleted meanwhile, and the new directory's checkpoint must show that first.
+            // The log start offset has advanced since it was persisted above. Retry, so that the new
+            // directory's checkpoint has the current value before the swap.
             return Ok(Progress::Copied(0));
         }
 
@@ -507,8 +517,8 @@ impl ReplicaManager {
         self.forget_move(ending);
 
         if partition.is_offline() {
-            // The new directory went offline meanwhile. The old folder may belong to a new topic of the same
-            // name by now.
+            // The new directory went offline meanwhile. Leave the old folder alone, because it may belong to
+            // a new topic of the same name by now.
             return Ok(Progress::Over);
         }
 
@@ -545,7 +555,8 @@ impl ReplicaManager {
     ) -> Result<(), MoveError> {
         let partition = &ending.partition;
 
-        // The last leader epoch may have no records, and then was not copied with them.
+        // Copy the latest leader epoch if the copy lacks it. Epochs are copied along with their records, and
+        // the latest one may not have any records yet.
         if let Some(last) = state.log.leader_epochs().last()
             && future.latest_epoch().is_none_or(|epoch| epoch < last.epoch)
         {

@@ -1,8 +1,8 @@
 //! Creates the logs of new replicas.
 //!
-//! Each new log needs two fsyncs, for `partition.metadata` and for its folder. Logs are created in parallel,
-//! so that these share the writes to the file system's journal instead of each waiting for its own. Hundreds
-//! of logs at once share two syncs of the whole file system.
+//! Each new log needs two fsyncs, one for `partition.metadata` and one for its folder. Logs are created in
+//! parallel, so that the file system can commit many of these fsyncs with one journal write. If hundreds of
+//! logs are created at once, two syncs of the whole file system replace the individual fsyncs.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -26,8 +26,8 @@ use crate::replica::partition::FoundLog;
 
 /// The number of threads that create logs.
 const CREATE_THREADS: usize = 16;
-/// From this many logs on, the whole file system is synced instead. That also waits for the data of all other
-/// logs.
+/// If at least this many logs are created at once, the whole file system is synced instead of each log. That
+/// is not worthwhile for fewer logs, because it also waits for the unsynced data of all other logs.
 const SYNC_TOGETHER: usize = 500;
 
 /// A log that must be created.
@@ -38,8 +38,9 @@ struct NewLog<'a> {
 }
 
 impl ReplicaManager {
-    /// Creates the logs of new replicas in parallel, and adds them to the unclaimed logs. A log that fails is
-    /// skipped: it is retried when its replica is added, which also reports the error.
+    /// Creates the logs of new replicas in parallel, and adds them to the unclaimed logs (`found`). If a log
+    /// cannot be created, the error is ignored here. The creation is tried again when the replica is added,
+    /// and the error is reported then.
     pub(super) fn make_logs(
         &self,
         new: &[&LocalPartition],
@@ -76,11 +77,13 @@ impl ReplicaManager {
         let names: HashSet<_> = orders.iter().map(|order| &order.name).collect();
         let visit = self.begin_visit(log_dir, names.iter().copied(), turn);
         let work = self.stall_detector().work(log_dir);
-        // If this fails, `make_log` repeats it for each log.
+        // Remove the checkpoint entries of earlier logs with these names, all in one write. An error can be
+        // ignored, because `make_log` does the same again for each log.
         let _ = self.checkpoints.forget(log_dir, &self.dirs[log_dir].dir, &names);
         drop((work, names));
 
-        // With several directories the applier must not wait long for any one, which rules out a full sync.
+        // Sync the whole file system only on a node with a single directory. Such a sync can take long, and
+        // would delay metadata changes for the other directories.
         let is_together = orders.len() >= SYNC_TOGETHER && self.dirs.len() == 1 && LogDir::SYNCS_IN_ONE_CALL;
         let next = AtomicUsize::new(0);
         let make = || {
@@ -89,7 +92,8 @@ impl ReplicaManager {
             {
                 let NewLog { mine, name, config } = order;
                 match self.make_log(log_dir, mine, name, config, !is_together) {
-                    // The replica may have a log in another directory by now, and the next start must not find two.
+                    // The directory has gone offline meanwhile, so remove the new log. The replica may have
+                    // got a log in another directory by now, and the next startup must not find two.
                     Ok(made) if self.dirs[log_dir].is_offline() => drop(remove_dir(made.log.dir())),
                     Ok(made) => self
                         .found
@@ -120,7 +124,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Writes the topic ids of the new logs. After an error, each replica retries when it is added.
+    /// Writes the topic ids of the new logs to their `partition.metadata` files. If that fails, each file is
+    /// written again when its replica is added.
     fn write_topic_ids(&self, orders: &[NewLog<'_>]) {
         let dir = &self.dirs[0].dir;
         let made: Vec<_> =
@@ -128,7 +133,8 @@ impl ReplicaManager {
         let folders: Vec<_> =
             made.iter().map(|order| (dir.partition_path(&order.name), order.mine.topic_id)).collect();
 
-        // The stall detector does not track this, because even a healthy disk may take long to sync other data.
+        // Do not register this with the stall detector. It syncs the whole file system, which can take long
+        // even on a healthy disk.
         if let Err(error) = dir.write_topic_ids(&folders) {
             self.io_failed(0, &error);
             return;
@@ -210,8 +216,9 @@ impl ReplicaManager {
         Ok(None)
     }
 
-    /// Chooses the directory for a new log: the assigned one, else the preferred one, else the online one
-    /// with the fewest replicas. A cordoned, nearly full or stalled directory is chosen only as a last
+    /// Chooses the directory for a new log. The first choice is the directory that the metadata assigns, and
+    /// the second is the one requested with AlterReplicaLogDirs. Otherwise it is the online directory with
+    /// the fewest replicas, where cordoned, nearly full and stalled directories are used only as a last
     /// resort.
     fn dir_for(
         &self,
@@ -268,7 +275,8 @@ impl ReplicaManager {
         self.checkpoints.forget(log_dir, dir, &HashSet::from([name]))?;
         let (mut log, _) =
             Log::open(&path, config.clone(), OpenArgs::new_log(clock::now_ms())).inspect_err(|_| {
-                // Remove the folder if it is empty. One with files becomes a stray at the next attempt.
+                // Remove the folder if it is empty. If it has files, the next attempt to create this log
+                // turns it into a stray.
                 let _ = std::fs::remove_dir(&path);
             })?;
         drop(naming);

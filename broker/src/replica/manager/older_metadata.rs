@@ -1,14 +1,16 @@
 //! Logs that are newer than the metadata, because ZooKeeper or the controllers were restored from a backup.
 //!
-//! The administrator announces a restore with [`SIGNAL_FILE`]. A log with a later leader epoch than the
-//! metadata also reveals one. The replica then takes no role until the partition's leader epoch is in the
-//! restore's range ([`metadata::restore`]), which it requests with AlterPartition. The controller elects the
-//! first replica that asks, and that replica compares its log with the others before it serves
-//! ([`crate::replica::recovery`]).
+//! The administrator announces a restore by creating [`SIGNAL_FILE`]. The broker also detects a restore if a
+//! log has a later leader epoch than the metadata.
 //!
-//! Invariant: records written after the restore have higher epochs than all older ones. So a replica that
-//! returns late is an ordinary follower, which truncates where its log diverges and keeps a copy of those
-//! records.
+//! Each restore has a number, and each number has its own range of leader epochs ([`metadata::restore`]).
+//! After a restore, a replica neither leads nor follows until the partition's leader epoch is in that range.
+//! It asks the controller for such an epoch with AlterPartition. The controller elects the first replica that
+//! asks, and that replica compares its log with the others before it serves ([`crate::replica::recovery`]).
+//!
+//! Invariant: records written after the restore have higher leader epochs than all older records. So a
+//! replica that comes back late needs no special handling. It truncates its log where it diverges from the
+//! leader's, like any follower, and keeps a copy of the truncated records.
 //!
 //! The logs may also contain producer ids that the controller would assign again
 //! ([`crate::cluster::producer_ids`]).
@@ -37,8 +39,9 @@ const SIGNAL_FILE: &str = "metadata-restored";
 /// A restore that the administrator has announced.
 pub(super) struct Announcement {
     restore: Restore,
-    /// The restore whose range of producer ids to use: `restore`, or a later one if the logs show that its
-    /// number was used before.
+    /// The restore number that selects the range of new producer ids. It is normally `restore`. It is higher
+    /// if the leader epochs in the logs show that the announced number was already used for an earlier
+    /// restore.
     of_producer_ids: Restore,
     /// Whether the startup has finished, but the signal file has not been removed yet.
     is_ending: AtomicBool,
@@ -56,7 +59,8 @@ impl Announcement {
         tracing::warn!("Found the file {SIGNAL_FILE}: replicas compare their logs before one of them leads");
 
         let epochs = loaded.logs.values().flatten().filter_map(|found| found.log.latest_epoch());
-        // Ignore a corrupt epoch that is so high that no range lies above it.
+        // Find the first restore number above each log's latest epoch. Ignore an epoch that is so high that
+        // no such number exists, because it must be corrupt.
         let later = epochs.map(Restore::after_epoch).filter(|later| later.first_epoch() < i32::MAX);
         Some(Self {
             restore,
@@ -74,7 +78,8 @@ fn signal_files(dirs: &[DirState]) -> impl Iterator<Item = PathBuf> {
 impl ReplicaManager {
     /// The restore that has happened since this log was written, if any.
     fn restore_since(&self, log: &Log, state: &PartitionRegistration) -> Option<Restore> {
-        // A replica that a reassignment is adding has nothing to compare, and must not be elected.
+        // Ignore the announced restore for an empty replica that a reassignment is adding. It has no records
+        // to compare, and it must not ask for the new epoch, which would get it elected.
         let is_added = log.latest_epoch().is_none() && state.adding_replicas.contains(&self.node_id);
         let announced = self.announcement.as_ref().filter(|_| !is_added);
 
@@ -82,9 +87,10 @@ impl ReplicaManager {
         old_epoch.map(Restore::after_epoch).max(announced.map(|announced| announced.restore))
     }
 
-    /// The leader epoch that the partition must reach before this replica takes its first role.
+    /// After a restore of the metadata, returns the leader epoch that the partition must reach before this
+    /// replica may lead or follow. Returns `None` if the replica need not wait.
     pub(super) fn awaited_epoch(&self, partition: &Partition, state: &PartitionRegistration) -> Option<i32> {
-        // Only a replica that has never had a role waits.
+        // A replica that has already been a leader or a follower since startup does not wait.
         let own = partition.enter().ok()?;
         if own.leader_epoch >= 0 {
             return None;
@@ -94,7 +100,8 @@ impl ReplicaManager {
         (epoch > state.leader_epoch).then_some(epoch)
     }
 
-    /// Asks the controller for the awaited epoch.
+    /// Asks the controller to raise the partition's leader epoch above `leader_epoch`, and logs why the
+    /// replica is waiting.
     pub(super) fn report_epoch(&self, partition: Arc<Partition>, leader_epoch: i32) {
         tracing::warn!(
             "{}: the metadata is older than the log. This replica keeps its records, and waits until a minikafka \
@@ -104,8 +111,8 @@ impl ReplicaManager {
         self.raise_epoch_above(partition, leader_epoch);
     }
 
-    /// Reports a leader epoch that the partition may have had. The controller raises its own epoch if that is
-    /// lower.
+    /// Tells the controller, with AlterPartition, that the partition may already have had `leader_epoch`. If
+    /// the partition's epoch in the metadata is lower, the controller raises it.
     pub(crate) fn raise_epoch_above(&self, partition: Arc<Partition>, leader_epoch: i32) {
         self.propose_isr(IsrProposal {
             partition,
@@ -115,7 +122,8 @@ impl ReplicaManager {
         });
     }
 
-    /// Called when the startup has finished, and the broker knows all its replicas. This blocks.
+    /// Allows the signal file of a restore to be removed. Called when the startup has finished, and the
+    /// broker knows all its replicas. This blocks.
     pub(crate) fn end_restore(&self) {
         if let Some(announced) = &self.announcement {
             announced.is_ending.store(true, Ordering::SeqCst);
@@ -123,7 +131,8 @@ impl ReplicaManager {
         self.remove_signal_file();
     }
 
-    /// Removes the [`SIGNAL_FILE`] once no replica awaits its epoch, so that the next start trusts the metadata again.
+    /// Removes the [`SIGNAL_FILE`], so that the next startup trusts the metadata again. Does nothing until
+    /// the startup has finished and no replica is still waiting for a higher leader epoch.
     pub(super) fn remove_signal_file(&self) {
         let Some(Announcement { is_ending, .. }) = &self.announcement else { return };
         let waits = |partition: &Arc<Partition>| partition.enter().is_ok_and(|own| own.leader_epoch < 0);
@@ -141,8 +150,10 @@ impl ReplicaManager {
         }
     }
 
-    /// Marks a log that was found on disk as incomplete if the metadata may be older than it, and records its
-    /// producer ids.
+    /// Checks a log that was found on disk against the metadata. If the metadata may have been restored since
+    /// the log was written, the log is marked as possibly lacking its last records.
+    ///
+    /// Also records the log's producer ids, so that they are not assigned again.
     pub(super) fn compare_with_metadata(&self, found: &mut FoundLog, state: &PartitionRegistration) {
         // A log without epochs may belong to a topic that was created after the restore.
         let is_new = found.log.latest_epoch().is_none() && state.partition_epoch == 0;
@@ -150,7 +161,7 @@ impl ReplicaManager {
         if restore.is_some_and(|restore| !is_new || state.leader_epoch < restore.first_epoch())
             && !found.loss.is_known()
         {
-            // The restored metadata cannot tell whether this replica was in sync.
+            // The restored metadata cannot tell whether this replica was in sync, so assume that it was not.
             found.loss = Loss::Tail;
         }
 
@@ -165,8 +176,8 @@ impl ReplicaManager {
         self.used_producer_ids.send_if_modified(|used| used.insert(last_of_block));
     }
 
-    /// The announced restore, and the last id of each block of producer ids that the logs used before this start. The set
-    /// grows while logs are opened.
+    /// Returns the announced restore, if any, and the blocks of producer ids that the logs used before this
+    /// startup. Each block is represented by its last id. More blocks are added as logs are opened.
     pub(crate) fn used_producer_ids(&self) -> (Option<Restore>, watch::Receiver<BTreeSet<i64>>) {
         (
             self.announcement.as_ref().map(|announced| announced.of_producer_ids),

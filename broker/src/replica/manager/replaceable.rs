@@ -10,7 +10,8 @@ use metadata::partition::{NO_LEADER, PartitionRegistration};
 
 use crate::replica::manager::ReplicaManager;
 
-/// Whether no other replica can be elected before this one returns.
+/// Whether the partition has no leader, and the controller can elect no replica other than the one on
+/// `node_id`.
 pub(super) fn is_awaited(state: &PartitionRegistration, node_id: i32) -> bool {
     let last = match (&state.isr[..], &state.elr[..]) {
         ([], []) => &state.last_known_elr,

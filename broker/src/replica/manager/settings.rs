@@ -6,8 +6,11 @@ use metadata::image::{ConfigResource, MetadataImage};
 
 use crate::config::{SettingsSource, TopicSettings};
 
-/// Computes the settings once for consecutive partitions of a topic, and once for all topics without
-/// overrides. Their replicas then also share the memory.
+/// A cache of topic settings for one metadata image.
+///
+/// It keeps the settings of the most recent topic, because the partitions of a topic are usually processed
+/// one after another. It also keeps the default settings, which all topics without overrides use. Replicas
+/// with the same cached settings share one allocation.
 pub(super) struct SettingsOfTopics {
     source: Arc<SettingsSource>,
     pub(super) image: MetadataImage,

@@ -1,15 +1,21 @@
 //! Keeps the applier, the thread that applies metadata changes, from blocking on a hung log directory.
 //!
-//! A disk can hang while it is idle. The applier would be the first to block on it, and all later changes would wait,
-//! including the fail-over of replicas on other disks. So if there are several directories, a separate thread first probes
-//! each one that a change affects. While a probe has not returned, the applier skips that directory: its replicas keep
-//! their roles, and new logs go elsewhere. The whole metadata is applied again until the directory responds or goes offline
-//! ([`ReplicaManager::needs_retry`]).
+//! A disk can hang while it is idle, and the applier may be the first thread to block on it. All later
+//! metadata changes would then wait, including the failover of replicas on other disks. So if there are
+//! several directories, a separate thread first probes each directory that a change affects, with a small
+//! write.
 //!
-//! A disk can also hang after the probe. So the applier registers each operation in a directory as a [`Visit`]: changing a
-//! role, creating logs, or renaming a folder. If one makes no progress, a new thread replaces the applier. It skips the
-//! directory until the old thread's operation returns, so no later change overtakes that. Until then the folder names of
-//! the operation are reserved: no directory gets a log with such a name.
+//! As long as a probe has not returned, the applier skips that directory: its replicas keep their roles, and
+//! new logs are created elsewhere. The whole metadata is applied again periodically, until the directory
+//! responds or goes offline ([`ReplicaManager::needs_retry`]).
+//!
+//! A disk can also hang after the probe. So the applier registers each of its file operations as a [`Visit`],
+//! for example when it changes a replica's role, creates logs, or renames a folder. If such an operation
+//! makes no progress, a new thread replaces the applier.
+//!
+//! The new thread skips the directory until the hung operation returns, so that changes are not applied out
+//! of order. Until then, the names of the folders that the hung operation may create or rename are reserved:
+//! no log with such a name is created in any directory.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::File;
@@ -25,26 +31,27 @@ use uuid::Uuid;
 
 use crate::replica::manager::{ReplicaManager, Turn};
 
-/// How long a metadata change waits for a directory. Only the first change after the disk has hung pays for
-/// this.
+/// How long a metadata change waits for a directory to respond. Only the first change after a disk has hung
+/// is delayed, because later ones skip the directory.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Receives the result of a probe.
 type ProbeResult = Receiver<Result<(), StorageError>>;
 
-/// An operation of the applier in a directory.
+/// A file operation that the applier, the thread that applies metadata, is running in a log directory. It is
+/// tracked so that a hang can be detected.
 struct Visit {
     log_dir: usize,
     turn: u64,
-    /// When it began, or last made progress.
+    /// When the operation began, or last made progress.
     since: Instant,
-    /// The logs that it creates or deletes.
+    /// The partitions whose logs the operation creates or deletes.
     names: Vec<TopicPartition>,
-    /// Disconnected when the visit ends.
+    /// A channel that is disconnected when the operation returns.
     end: ProbeResult,
 }
 
-/// Ends a [`Visit`] when it is dropped.
+/// A guard that the applier holds during a file operation. Dropping it unregisters the [`Visit`].
 pub(super) struct Visiting<'a> {
     manager: &'a ReplicaManager,
     turn: u64,
@@ -74,9 +81,10 @@ pub(super) struct StallProbe {
     /// The skipped directories, each with the probe or operation that has not returned.
     dirs: Vec<(usize, ProbeResult)>,
     visit: Option<Visit>,
-    /// Replicas whose newest state is not applied.
+    /// The replicas whose latest metadata has not been applied, because their directory was skipped.
     replicas: HashSet<(Uuid, i32)>,
-    /// The folder names of hung operations, each with its directory.
+    /// The partitions whose folders a hung operation may still create or rename, each with the directory of
+    /// that operation.
     reserved: HashMap<TopicPartition, usize>,
 }
 
@@ -99,12 +107,14 @@ impl StallProbe {
 }
 
 impl ReplicaManager {
-    /// Whether the applier must skip a directory.
+    /// Whether metadata changes must skip this directory, because a probe or a file operation in it has not
+    /// returned.
     pub(super) fn is_skipped(&self, log_dir: usize) -> bool {
         self.stall_probe.lock().has_dir(log_dir)
     }
 
-    /// Whether a directory is skipped but not offline, so that it may still recover.
+    /// Whether metadata changes skip this directory although it is not offline. It may still recover, so work
+    /// on it is postponed.
     pub(super) fn must_wait_for(&self, log_dir: usize) -> bool {
         self.is_skipped(log_dir) && !self.dirs[log_dir].is_offline()
     }
@@ -149,7 +159,9 @@ impl ReplicaManager {
         stall_probe.dirs = pending;
     }
 
-    /// Registers an operation of the applier in a directory. It may create or rename the folders with these names.
+    /// Registers a file operation that the applier is about to run in a directory, so that a hang can be
+    /// detected. `names` are the partitions whose folders it may create or rename. Returns `None` on a node
+    /// with a single directory, where hangs are not tracked.
     pub(super) fn begin_visit<'a>(
         &self,
         log_dir: usize,
@@ -167,8 +179,10 @@ impl ReplicaManager {
         Some(Visiting { manager: self, turn: turn.mine, _end: sender })
     }
 
-    /// Completes when a new thread must replace the applier. Only the task that starts that thread may await this, because
-    /// it can fence the current applier.
+    /// Completes when the thread that applies metadata is hung, and must be replaced by a new one.
+    ///
+    /// Awaiting this can revoke the current thread's [`Turn`]. So only the task that starts the replacement
+    /// may await it.
     pub(crate) fn applier_hangs(&self) -> impl Future<Output = ()> + '_ {
         let is_given_up = self.hangs();
         async move {
@@ -179,7 +193,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Completes when an operation has timed out. By then the current applier is fenced, and the directory is skipped.
+    /// Completes when a registered file operation has made no progress for [`PROBE_TIMEOUT`]. Before it
+    /// completes, it revokes the hung thread's [`Turn`], and adds the directory to those that are skipped.
     async fn visit_hangs(&self) {
         loop {
             tokio::time::sleep(PROBE_TIMEOUT / 4).await;
@@ -188,7 +203,8 @@ impl ReplicaManager {
             let current = self.turn.load(Ordering::Acquire);
             let hangs = |visit: &mut Visit| visit.turn == current && visit.since.elapsed() >= PROBE_TIMEOUT;
             if let Some(Visit { log_dir, names, end, .. }) = stall_probe.visit.take_if(hangs) {
-                // Under the lock, so that the old thread sees that it is fenced when its operation returns.
+                // Revoke the hung thread's turn while `stall_probe` is locked. That thread takes the same
+                // lock when its operation returns, so it is sure to see that it has been replaced.
                 self.begin_turn();
                 stall_probe.dirs.push((log_dir, end));
                 stall_probe.reserved.extend(names.into_iter().map(|name| (name, log_dir)));
@@ -207,19 +223,21 @@ impl ReplicaManager {
         );
     }
 
-    /// Starts a probe. Returns `None` if no thread can be started, in which case the directory is used
-    /// unprobed.
+    /// Starts a thread that probes the directory. Returns `None` if no thread can be started, and the
+    /// directory is then used without a probe.
     fn begin_touch(&self, log_dir: usize, syncs: bool) -> Option<ProbeResult> {
         let stall_detector = self.home.stall_detector.clone();
         let path = self.dirs[log_dir].dir.path().to_owned();
         let (done, result) = mpsc::channel();
 
         let work = move || {
-            // Registering the probe gets the directory taken offline if it hangs for long.
+            // Register the probe with the stall detector, which takes the directory offline if the probe
+            // hangs for long.
             let _work = stall_detector.work(log_dir);
             let touched = touch(&path, syncs);
 
-            // Also wait out a stall: the hung thread holds a partition lock that the applier may need.
+            // Do not report a result while the directory is stalled. The thread that is hung there holds a
+            // partition's lock, which the applier may need.
             while stall_detector.hangs(log_dir, PROBE_TIMEOUT) {}
             let _ = done.send(touched);
         };
@@ -236,8 +254,11 @@ impl ReplicaManager {
     }
 }
 
-/// The probe: the smallest possible write to a directory. Only a failed fsync is reported, because the kernel
-/// reports that just once. Any other error will occur again when the change is applied.
+/// Probes a directory with the smallest possible write, an update of its timestamps, and with an fsync if
+/// `syncs` is set.
+///
+/// Only a failed fsync is returned as an error, because the kernel reports that failure just once. Any other
+/// error will occur again when the metadata change is applied.
 fn touch(path: &Path, syncs: bool) -> Result<(), StorageError> {
     let Ok(dir) = File::open(path) else { return Ok(()) };
     let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };

@@ -1,7 +1,8 @@
 //! Stray folders: logs that the metadata does not assign to this broker. They are renamed, and never deleted.
 //!
-//! The metadata may have been wrong, for example after a startup without the metadata log. So a stray is
-//! restored when its topic id is assigned to this broker again, unless a newer log has records.
+//! The metadata may have been wrong, for example after a startup without the metadata log. So if the
+//! partition is assigned to this broker again with the same topic id, its stray folder becomes the replica's
+//! log again. That does not happen if the replica has a newer log with records.
 
 use std::collections::HashSet;
 use std::fs;
@@ -68,14 +69,16 @@ impl ReplicaManager {
                 remove_dir(empty.log.dir())?;
                 self.dirs[empty.log_dir].dir.sync()?;
             }
-            // A newer log may be in a directory that is offline or missing.
+            // Fail if the replica's assigned directory is offline or missing, because it may contain a newer
+            // log than the stray.
             None => _ = self.assigned_dir(mine, settings)?,
         }
         self.restore_stray(&stray, mine, settings).map(Some)
     }
 
-    /// Removes the topic id from a compacted replica's strays, so that they are never restored. The replica
-    /// continues in another log, so they will miss tombstones.
+    /// Removes the topic id from the stray folders of a compacted replica, so that they are never restored.
+    /// The replica continues in another log, so the strays will miss later tombstones. Restoring one would
+    /// bring deleted keys back.
     fn disown_strays(&self, mine: &LocalPartition) {
         let strays = self.strays.lock().of(mine);
         self.strays.lock().remove(mine);
@@ -99,9 +102,9 @@ impl ReplicaManager {
         }
         let stray = strays.pop()?;
 
-        // If the partition has continued on other brokers, the stray must be able to catch up as an ordinary
-        // follower. A compacted one cannot, because the leader keeps tombstones and transaction markers only
-        // for assigned replicas.
+        // If the partition has continued on other brokers, restore the stray only if it can catch up as an
+        // ordinary follower. A compacted log cannot: the leader may have removed tombstones and transaction
+        // markers that the stray has not seen, because it keeps them only for assigned replicas.
         let state = &mine.state;
         let others_lead = !state.isr.is_empty() && !state.isr.contains(&self.node_id);
         let has_continued =
@@ -128,10 +131,12 @@ impl ReplicaManager {
         fs::rename(&stray.path, &path).map_err(StorageError::of("rename", &stray.path))?;
         dir.sync()?;
 
-        // The checkpoints do not describe this log, so all of it is checked.
+        // Open the log as after a crash, so that all its records are checked. The checkpoints have no offsets
+        // for it.
         let args = OpenArgs { clean_shutdown: false, ..OpenArgs::new_log(clock::now_ms()) };
         let (mut log, report) = Log::open(&path, settings.log.clone(), args).inspect_err(|_| {
-            // The next attempt must find the stray again, and not create an empty log.
+            // Rename the folder back, so that the next attempt finds the stray again instead of creating an
+            // empty log.
             let _ = fs::rename(&path, &stray.path);
         })?;
         self.strays.lock().remove(mine);
@@ -140,7 +145,8 @@ impl ReplicaManager {
             log.advance_log_start(log_start);
         }
 
-        // Like a new log, it lacks whatever the partition has received since.
+        // The restored log lacks the records that the partition has received since it became a stray, so
+        // treat it like a new log.
         let (lost_tail, must_remember) = loss_of_new_log(&mine.state, self.node_id);
         if must_remember {
             log.remember_lost_tail()?;

@@ -47,7 +47,7 @@ pub(crate) struct TaskSenders {
     pub(crate) syncs: mpsc::UnboundedSender<Arc<Partition>>,
     /// At most one proposal for each led partition.
     pub(crate) isr_proposals: mpsc::UnboundedSender<IsrProposal>,
-    /// Leaders that must first learn the log ends of their followers.
+    /// Newly elected leaders that must compare their logs with their followers' before they serve clients.
     pub(crate) recoveries: mpsc::UnboundedSender<Arc<Partition>>,
     /// The leaders that the replicas follow.
     pub(crate) follow_orders: mpsc::UnboundedSender<FollowOrder>,

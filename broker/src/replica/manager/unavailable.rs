@@ -23,7 +23,8 @@ enum Reason {
     NoDir,
     /// Another topic's folder has the same name, except for case.
     NameClash,
-    /// A name clash after which some folders were removed, so another attempt may succeed.
+    /// The name clashed with another topic's folder, but folders have been removed since, so another attempt
+    /// may succeed.
     NameMayBeFree,
     Other,
 }
@@ -51,7 +52,8 @@ impl Unavailable {
         self.replicas.len()
     }
 
-    /// Notes that folders of replicas were deleted or renamed.
+    /// Marks all name clashes as worth another attempt. Called after folders of replicas were deleted or
+    /// renamed.
     pub(super) fn retry_name_clashes(&mut self) {
         let clashes = self.replicas.values_mut().filter(|reason| **reason == Reason::NameClash);
         clashes.for_each(|reason| *reason = Reason::NameMayBeFree);

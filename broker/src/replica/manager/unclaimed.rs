@@ -1,8 +1,8 @@
-//! Logs that were found on the disk, and that no replica has claimed yet.
+//! Unclaimed logs: logs that were found on disk, and have not been matched to a replica in the metadata yet.
 //!
-//! In KRaft mode, all are resolved before the broker serves clients. In ZooKeeper mode, a log stays unclaimed
-//! until the controller gives its replica a role or deletes it. Meanwhile it keeps its offsets in the
-//! checkpoints, and a clean shutdown closes it.
+//! In KRaft mode, each of them becomes a replica or a stray before the broker serves clients. In ZooKeeper
+//! mode, a log stays unclaimed until the controller sends LeaderAndIsr or StopReplica for its partition.
+//! Meanwhile its offsets stay in the checkpoints, and a clean shutdown closes it.
 
 use metadata::zookeeper::migration::is_derived_topic_id;
 use storage::dirs::Checkpoint;

@@ -1,9 +1,11 @@
 //! Logs that are opened lazily after startup, so that a node with very many of them serves at once.
 //!
-//! Each is the only replica of its partition, and was closed by a clean shutdown ([`may_wait`]). It is opened
-//! and checked by the first request for it, or else by a background task that starts once the broker serves.
-//! Until then it has no [`Partition`], the applier skips it, and the checkpoints keep its offsets. So any
-//! shutdown or crash leaves it unchanged.
+//! A log is left unopened only if it is the only replica of its partition and was closed by a clean shutdown
+//! ([`may_wait`]). The first request for it opens and checks it. A background task, which starts once the
+//! broker serves clients, opens the rest.
+//!
+//! An unopened log has no [`Partition`], metadata changes skip it, and the checkpoints keep its offsets. So a
+//! shutdown or a crash leaves it unchanged.
 //!
 //! Invariants: a request gets a replica only after the same checks as at startup. A log is opened before its
 //! partition gains a second replica or is deleted.
@@ -28,7 +30,8 @@ use super::{ReplicaError, ReplicaManager};
 use crate::blocking::lock;
 use crate::replica::partition::Partition;
 
-/// Only a node with one log directory has unopened logs.
+/// The index of the log directory. It is always 0, because only a node with a single directory has unopened
+/// logs.
 const DIR: usize = 0;
 
 /// The unopened logs of a node.
@@ -107,8 +110,10 @@ impl ReplicaManager {
         }
     }
 
-    /// Removes the unopened replicas from the changes. They take their roles from the latest image when they
-    /// are opened. This blocks.
+    /// Removes the partitions with unopened logs from `local`, so that the caller does not apply their
+    /// changes. Such a replica gets its role from the latest image when its log is opened.
+    ///
+    /// Logs that must not stay closed after this delta are opened first, so this blocks.
     pub(super) fn leave_out_unopened(&self, local: &mut LocalChanges, delta: &MetadataDelta) {
         if self.unopened.len() == 0 {
             return;
@@ -125,8 +130,8 @@ impl ReplicaManager {
                 .chain(local.deletes.iter().map(|gone| TopicPartition::new(&gone.topic, gone.partition)))
                 .collect()
         } else {
-            // This is the first delta. The startup chose the unopened logs from an earlier image, so check
-            // them all again.
+            // This is the first delta. The startup used an earlier image to decide which logs may stay
+            // closed, so check that decision again for all of them.
             let urgent = state.logs.keys().filter(|name| !may_wait(delta.after(), name, self.node_id));
             let urgent = urgent.cloned().collect();
             state.settings = with_new_image();
@@ -207,13 +212,15 @@ impl ReplicaManager {
         self.find_late(closed, &of_topic.log)?;
         let partition = self.new_replica(mine, of_topic)?;
         if mine.state.replicas.len() == 1 && self.awaited_epoch(&partition, &mine.state).is_none() {
-            // No request may find the replica before it has its role.
+            // Give the replica its role before `host` makes it visible. Otherwise a request could find it
+            // without a role and fail.
             partition.apply(&mine.state).map_err(ReplicaError::from)?;
         }
 
         self.host(partition);
-        // The result can be ignored: errors have been reported, the log is open anyway, and it is not a
-        // coordinator's log.
+        // The result can be ignored. `apply_partition` has reported any error, and the log is open
+        // regardless. A leadership change matters only to coordinators, and their logs are never opened
+        // lazily.
         let _ = self.apply_partition(mine, settings);
         Ok(())
     }

@@ -4,13 +4,14 @@
 //! `replica.high.watermark.checkpoint.interval.ms` without a change, provided that no periodic task has work left for
 //! it. Its log then closes its files and frees its indexes.
 //!
-//! Checkpoints, the check for lagging followers and `flush.ms` visit only active replicas, and the cleaner visits only
-//! compacted ones. Retention and producer expiration depend on the time, so they check every replica, but only in
-//! memory.
+//! Checkpoints, the check for lagging followers and `flush.ms` process only active replicas, and the cleaner
+//! processes only compacted ones. Retention and producer expiration depend on the time, so they check every
+//! replica, but without touching its files.
 //!
 //! Invariants of an idle replica:
 //! - The checkpoints contain its offsets.
-//! - If it leads, all records are committed, and every follower in the ISR has them. So none of these can lag.
+//! - If it is the leader, all records are committed and every follower in the ISR has them, so no follower
+//!   can be lagging.
 //! - No record waits for `flush.ms` or `flush.messages`.
 
 use std::sync::{Arc, Weak};
@@ -20,8 +21,9 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Partition, PartitionState, ReplicaSet, Role};
 
-/// A log stays active for one extra check per this many bytes in its active segment. Reactivating a log
-/// reloads its indexes, which is too costly for a large segment that receives an occasional record.
+/// A log with a large active segment takes longer to become idle: it must be unused for one more check for
+/// each multiple of this size. Reactivating a log reloads the segment's indexes, which would be too costly if
+/// a large segment receives only an occasional record.
 const BYTES_PER_IDLE_CHECK: u64 = 32 << 20;
 
 /// Whether a replica is in use.
@@ -57,8 +59,8 @@ impl Membership {
 }
 
 impl Partition {
-    /// Adds a new replica to `active`, and arranges for it to be added again whenever it is used after being
-    /// idle.
+    /// Adds a new replica to the set `active`. The replica keeps a handle to the set, so that it can add
+    /// itself again when it is used after being idle.
     pub(crate) fn track_activity(
         self: &Arc<Self>,
         active: &Arc<ReplicaSet<Self>>,

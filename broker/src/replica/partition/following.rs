@@ -65,15 +65,16 @@ impl<L: ReplicaLog> Partition<L> {
         let has_unverified_records = is_new_leader && leader.log_start > self.high_watermark();
         state.last_matched_epoch = state.leader_epoch;
 
-        // The lost tail is about to be refetched, so its quarantined copy can be deleted.
+        // The follower is about to refetch the tail that it has lost. So delete the damaged bytes of that
+        // tail, which log recovery has set aside.
         let log_end = state.log.log_end_offset();
         let leader_has_more = !records.is_empty() || leader.high_watermark > log_end;
         if is_new_leader && state.loss == Loss::Tail && leader_has_more {
             self.home.stall_detector.write_inside(self.log_dir(), || state.log.remove_quarantined_tail())?;
         }
 
-        // The leader has deleted every record in this log, and its first batch starts below our log end.
-        // Empty the log so that the whole batch can be appended.
+        // Empty the log if the leader has deleted all the records that this log has, and the leader's first
+        // batch starts below this log's end. That batch could not be appended otherwise.
         let first = || protocol::batch::batches(records).next()?.ok()?.exact_header().ok();
         if leader.log_start >= log_end && first().is_some_and(|first| first.base_offset < log_end) {
             let doomed = self.truncate(state, Truncation::FullyAndStartAt(log_end))?;
@@ -107,7 +108,8 @@ impl<L: ReplicaLog> Partition<L> {
             self.high_watermark.store(committed, Ordering::Release);
             self.waiters.readable(i64::MAX);
         }
-        // Always update the log's copy, which `append_copied` lowers when it moves an empty log back.
+        // Pass the high watermark to the log even if it has not changed. `append_copied` lowers the log's own
+        // value when it moves an empty log back to the start of a batch.
         state.log.set_high_watermark(self.high_watermark());
 
         // Follow the leader's log start offset up to the high watermark. Later fetches advance it further.
@@ -115,7 +117,9 @@ impl<L: ReplicaLog> Partition<L> {
             self.waiters.wake_all();
         }
 
-        // The deleted records may differ from the leader's, so retries of them must not be acknowledged as duplicates.
+        // Forget the producer state below the new log start offset. Those records were never compared with
+        // the leader's and may differ. If this replica becomes the leader, it must not acknowledge a retry of
+        // them as a duplicate.
         if has_unverified_records {
             let forget = || state.log.forget_producers_below_start();
             self.home.stall_detector.write_inside(self.log_dir(), forget)?;
@@ -141,8 +145,9 @@ impl<L: ReplicaLog> Partition<L> {
             Truncation::To(offset) => {
                 let written_in = state.log.latest_epoch().map(Restore::of_epoch);
                 if written_in.is_some_and(|restore| restore < Restore::of_epoch(state.leader_epoch)) {
-                    // The cluster was restored without this replica, which may have the only copy of these
-                    // records.
+                    // These records were written before the metadata was restored from a backup, and this
+                    // replica was absent during the restore. It may have the only copy of them, so save them
+                    // before truncating.
                     state.log.quarantine_from(offset)?;
                 }
                 state.log.truncate_to(offset)?

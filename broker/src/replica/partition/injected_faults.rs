@@ -24,14 +24,14 @@ impl<L: ReplicaLog> Partition<L> {
         StorageError::of(operation, self.name.to_string())(error)
     }
 
-    /// Whether the replica on broker `id` may join the ISR. If not, the high watermark does not wait for it
-    /// to catch up.
+    /// Whether the replica on broker `id` may join the ISR: its broker is eligible, and fault injection does
+    /// not keep it out. The high watermark never waits for a follower outside the ISR that may not join.
     pub(super) fn may_join_isr(&self, id: i32, epoch: i64) -> bool {
         self.home.metadata.may_join_isr(id, epoch) && !self.is_kept_out(id)
     }
 
-    /// Whether fault injection has paused this follower. It keeps replicating while it is in the ISR, because
-    /// commits wait for it.
+    /// Whether fault injection has paused this follower. The pause takes effect only once the follower has
+    /// left the ISR, because until then the high watermark waits for it.
     pub(crate) fn is_paused(&self) -> bool {
         let me = self.home.node_id;
         if !self.is_kept_out(me) {

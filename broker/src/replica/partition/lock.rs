@@ -28,8 +28,9 @@ pub(crate) struct Locked<'a, L = Log> {
     committed: Committed<'a>,
 }
 
-/// Notifies a coordinator of a new high watermark on drop. The coordinator may then append to the same partition, so the
-/// lock must be free.
+/// Calls the [`Partition::on_commit`] callback with a new high watermark when it is dropped. That must happen
+/// after the partition's lock has been released, because the callback may make a coordinator append to the
+/// same partition.
 struct Committed<'a> {
     on_commit: &'a OnceLock<OnCommit>,
     high_watermark: Option<i64>,
@@ -72,7 +73,8 @@ impl<L> DerefMut for Locked<'_, L> {
 }
 
 impl<L> Locked<'_, L> {
-    /// The state, for periodic work that must not mark the replica as active. It must not change an idle replica's offsets.
+    /// Returns the mutable state without marking the replica as active, for use by periodic tasks. The caller
+    /// must not change the offsets of an idle replica.
     pub(crate) fn without_activating(&mut self) -> &mut PartitionState<L> {
         &mut self.state
     }
@@ -144,14 +146,16 @@ impl<L: ReplicaLog> Partition<L> {
         self.home.stall_detector.is_stalled(self.written_dir())
     }
 
-    /// The index of the directory that the lock's holder writes to. A hang is attributed to that one.
+    /// The index of the directory that the thread holding the partition's lock writes to. If that thread
+    /// hangs, this directory is considered stalled.
     pub(crate) fn written_dir(&self) -> usize {
         self.written_dir.load(Ordering::Acquire)
     }
 
-    /// Runs `write`, which writes to a directory other than the replica's. Meanwhile, the stall detector
-    /// attributes the caller and all threads that wait for the lock to that directory, so a hang is not
-    /// blamed on the replica's own.
+    /// Runs `write`, which writes to the directory `dir` instead of the replica's own, as during a move.
+    ///
+    /// While it runs, the stall detector counts the caller as being in `dir`, and likewise all threads that
+    /// wait for this partition's lock. So a hang is blamed on `dir`, and not on the replica's own directory.
     pub(crate) fn write_elsewhere<'a, T>(
         &'a self,
         state: &mut Locked<'a, L>,
@@ -175,9 +179,9 @@ impl<L: ReplicaLog> Partition<L> {
 
     /// Takes the lock if it is free within a short, bounded wait.
     ///
-    /// The thread registers with the stall detector only after it has the lock. Otherwise, the writers of a
-    /// busy partition would see every worker as busy in the directory, and would start another thread for
-    /// each append.
+    /// The thread registers with the stall detector only after it has got the lock. If waiting threads were
+    /// registered too, a contended partition would make all workers look blocked in the directory. Every
+    /// append would then start another thread to take over its connections.
     fn lock_soon(&self) -> Option<Locked<'_, L>> {
         let state = lock::soon(&self.state)?;
         Some(self.locked(state, self.home.stall_detector.enter(self.written_dir())))
@@ -191,12 +195,12 @@ impl<L: ReplicaLog> Partition<L> {
                 return Some(locked);
             }
 
-            // The wait may be long, so register with the stall detector and hand this thread's other work
-            // over.
+            // The wait may be long. Register with the stall detector, and let another thread take over this
+            // worker's connections.
             let dir = self.written_dir();
             let inside = stall_detector.enter(dir);
-            // If the holder switches to another directory, start over so that this thread is attributed to
-            // that one too.
+            // Stop waiting if the lock's holder starts writing to another directory. The next iteration then
+            // registers this thread in that directory too.
             let is_here = || may_wait() && self.written_dir() == dir;
             match stall_detector.hand_over(dir, || lock::late(&self.state, is_here)) {
                 Some(state) => return Some(self.locked(state, inside)),

@@ -1,9 +1,12 @@
 //! A replica that was elected, but must first find out which replica has the most records.
 //!
-//! It serves no clients meanwhile, and starts leading when the metadata shows that its recovery has ended. If
-//! another replica has more records, this one hands over in two steps. It adds that replica to the ISR, and
-//! then leaves the ISR by briefly reporting its own log as lost. ZooKeeper mode has no such report, so there
-//! the broker registers again, which makes the controller remove it from all ISRs.
+//! During this recovery the replica serves no clients. It starts leading when the metadata shows that the
+//! recovery has ended.
+//!
+//! If another replica has more records, this one hands the leadership over in two steps. First it adds the
+//! other replica to the ISR. Then it leaves the ISR itself, by briefly reporting its own log directory as
+//! lost. ZooKeeper mode has no such report. There the broker registers again instead, which makes the
+//! controller remove it from all ISRs.
 //!
 //! Invariant: if a live replica has reported more records than this one has, this replica does not serve clients.
 
@@ -17,7 +20,8 @@ use super::{IsrProposal, Partition, PartitionState, Reader, Role};
 use crate::replica::log::{Loss, ReplicaLog};
 use crate::replica::recovery::{Comparison, LogEnd, OwnLog, Peer, RecoveryAction, next_action};
 
-/// How long to wait before repeating a proposal or a lost-replica report that has had no effect.
+/// How long a recovering leader waits for the controller to act before it repeats a request. The request is
+/// either an ISR proposal or the report that this replica is lost.
 const PROPOSE_AGAIN_MS: i64 = 3_000;
 
 /// The state of a leader during its recovery.
@@ -30,8 +34,8 @@ pub(crate) struct Recovery {
     proposed: Option<(i32, i64)>,
     /// When the replica was last reported as lost.
     left_ms: Option<i64>,
-    /// Whether the metadata marks the leader as recovering, so that the controller must be told when the
-    /// recovery ends.
+    /// Whether the partition's leader recovery state in the metadata is RECOVERING. If so, the controller
+    /// must be told when the recovery ends.
     is_declared: bool,
 }
 
@@ -61,9 +65,12 @@ impl Recovery {
             return None;
         }
 
-        // The controller may elect a replica that has lost records without marking it as recovering. Without
-        // eligible leader replicas (KIP-966), the last member stays in the ISR whatever happened to its log.
-        // In ZooKeeper mode, a new Apache Kafka controller does not notice that a broker has restarted.
+        // A recovery is needed if the metadata says so. It is also needed if this replica may have lost
+        // records without the controller knowing, which can happen in two ways:
+        // - The replica is the only ISR member. Without eligible leader replicas (KIP-966), the last member
+        //   stays in the ISR even after a crash.
+        // - The cluster is in ZooKeeper mode, where a newly elected Apache Kafka controller does not notice
+        //   that a broker has restarted.
         let is_declared = registration.leader_recovery_state == LeaderRecoveryState::Recovering;
         let has_unnoticed_loss = loss != Loss::None && (is_zookeeper_mode || registration.isr.len() == 1);
         if !is_declared && !has_unnoticed_loss {
@@ -81,15 +88,17 @@ impl Recovery {
         }
     }
 
-    /// Whether the recovery continues under this registration, in which this replica is the only ISR member.
+    /// Whether the recovery goes on after this metadata change. A recovery that is marked in the metadata
+    /// ends when the controller clears the mark. The caller has checked that this replica is the only ISR
+    /// member.
     pub(super) fn continues(&self, registration: &PartitionRegistration) -> bool {
         !self.is_declared || registration.leader_recovery_state == LeaderRecoveryState::Recovering
     }
 }
 
 impl<L: ReplicaLog> PartitionState<L> {
-    /// Whether the replica will not serve as the leader right away, although the controller may consider its
-    /// log complete.
+    /// Whether this replica would compare its log with the others before serving as the leader. The
+    /// controller may not know this, and consider the log complete.
     #[cfg(feature = "simulation")]
     pub(crate) fn gives_way(&self) -> bool {
         matches!(self.role, Role::Recovering(_)) || self.loss.is_known()
@@ -97,28 +106,33 @@ impl<L: ReplicaLog> PartitionState<L> {
 
     /// Whether this registration adds this follower to the ISR because it has caught up.
     ///
-    /// The leader epoch may be new too, because the record that adds the last replica of a reassignment also
-    /// completes the reassignment.
+    /// The registration may also have a new leader epoch. That happens when the last new replica of a
+    /// reassignment joins the ISR, because the same metadata record completes the reassignment.
     pub(super) fn joins_isr(&self, registration: &PartitionRegistration, me: i32) -> bool {
         let is_added = !self.isr.contains(&me) && registration.isr.contains(&me);
         if !self.role.is_follower() || !is_added {
             return false;
         }
 
-        // The controller adds a follower only at the leader's request. The only other replica that it adds is
-        // one that it elects, which is then the sole member.
+        // The controller adds a replica to the ISR in two cases. Either the leader has requested it, and the
+        // replica has caught up. Or the controller has elected the replica from outside the ISR, which makes
+        // it the leader and the only member.
         if registration.leader != me || registration.isr.len() > 1 {
             return true;
         }
 
-        // A reassignment's new replica is also the sole member if it replaces the leader while the others are
-        // down. It has caught up, and can be recognized by a clean election although it was not eligible.
+        // This replica is the leader and the only ISR member, but it may still have caught up. That happens
+        // if a reassignment replaces the old leader with it while the other replicas are down. The sign of
+        // this case is that the replica was not electable before, and yet the election is not marked as
+        // unclean.
         self.is_being_added
             && !self.may_be_elected
             && registration.leader_recovery_state == LeaderRecoveryState::Recovered
     }
 
-    /// Whether this replica is in recovery, and the reader is a follower that needs its newest records to take over.
+    /// Whether this replica is a recovering leader that should serve the reader anyway. That is so for a
+    /// follower that has the records missing from this log, but lacks this log's newest records. It must
+    /// fetch those before it can take over the leadership.
     pub(super) fn is_catching_up_to_lead(&self, reader: &Reader) -> bool {
         let Role::Recovering(recovery) = &self.role else { return false };
         let end = LogEnd { epoch: reader.last_fetched_epoch, offset: reader.fetch_offset };
@@ -186,8 +200,8 @@ impl<L: ReplicaLog> Partition<L> {
                 }
                 state.loss = Loss::None;
 
-                // If the metadata does not mark the leader as recovering, the controller need not be
-                // involved.
+                // If the metadata does not mark the leader as recovering, start leading right away without
+                // telling the controller.
                 if !recovery.is_declared {
                     self.begin_to_lead(state, now_ms)?;
                     self.try_commit(state);

@@ -1,9 +1,12 @@
-//! A follower whose log has a hole truncates the log there, and fetches the rest again.
+//! Repairs a hole in a follower's log, which is a range of missing or damaged records with intact ones after
+//! it. The follower truncates its log at the hole, and fetches the rest again.
 //!
 //! Invariants:
-//! - The log is not modified until a live leader has responded. Meanwhile the follower reports the start of
-//!   the hole as its log end offset, so that its log is not mistaken for a complete one.
-//! - The follower never truncates records that it has acknowledged in order to rejoin the ISR.
+//! - The log is not modified until a live leader has responded. Until then, the follower fetches from the
+//!   start of the hole instead of its log end, so that the leader does not mistake its log for a complete
+//!   one.
+//! - Once the follower's fetches have acknowledged records and got it back into the ISR, it never truncates
+//!   those records.
 //! - A replica that is elected before the repair keeps the records after its hole.
 
 use metadata::directory;
@@ -33,14 +36,17 @@ impl<L: ReplicaLog> PartitionState<L> {
         }
     }
 
-    /// Chooses the repair on broker `me`. `records` are the leader's response to a fetch at `hole`.
+    /// Decides how the follower on broker `me` repairs the hole that starts at offset `hole`. `records` is
+    /// what the leader has returned for a fetch at that offset.
     pub(crate) fn choose_repair(&self, me: i32, hole: i64, leader: LeaderOffsets, records: &[u8]) -> Repair {
-        // The replica is still in the ISR from before its loss, so it could be elected with a truncated log.
+        // Wait if the replica has been in the ISR since before it lost the records. It could be elected at
+        // any moment, and must not have a truncated log then.
         if self.isr.contains(&me) && !self.has_rejoined {
             return Repair::Wait;
         }
 
-        // Truncating gains nothing if the leader's records start after the hole.
+        // Keep the log as it is if the leader's records start only after the hole, because refetching would
+        // not fill it.
         let is_compacted = self.settings.log.cleanup_compact;
         let first_batch = batches(records).flatten().next().and_then(|batch| batch.exact_header().ok());
         let leader_has_from = match first_batch {
@@ -51,10 +57,13 @@ impl<L: ReplicaLog> PartitionState<L> {
             return Repair::Accept;
         }
 
-        // The hole may have contained a tombstone or a marker for an earlier record, which the leader's
-        // cleaner has removed since. Only refetching the whole log is safe then. The cleaner stays below the
-        // high watermark, and a follower that has reached the high watermark may be joining the ISR, so that
-        // follower keeps its records before the hole.
+        // In a compacted log, the hole may have contained a tombstone or a transaction marker for an earlier
+        // record, and the leader's cleaner may have removed it since. The follower would then keep that
+        // earlier record forever, so it must refetch the whole log.
+        //
+        // This is not done if the hole starts at or above the leader's high watermark, because the cleaner
+        // does not go that far. Nor is it done if the follower has rejoined the ISR. In both cases the leader
+        // may rely on the follower having the records before the hole.
         let may_be_cleaned = is_compacted && hole < leader.high_watermark && !self.has_rejoined;
         if may_be_cleaned || hole < leader.log_start {
             return Repair::Truncate(Truncation::FullyAndStartAt(leader.log_start));
@@ -62,7 +71,7 @@ impl<L: ReplicaLog> PartitionState<L> {
         Repair::Truncate(Truncation::To(hole))
     }
 
-    /// Clears the loss once the replica has rejoined the ISR and its log has no hole.
+    /// Marks the log as complete again, if the replica has rejoined the ISR and the log has no hole.
     pub(super) fn clear_loss_if_rejoined(&mut self) -> Result<(), StorageError> {
         if self.has_rejoined && self.hole().is_none() {
             self.log.forget_missing()?;
@@ -94,8 +103,10 @@ impl<L: ReplicaLog> Partition<L> {
         }
     }
 
-    /// Quarantines the records that are about to be truncated, unless a third replica is in the ISR. A leader
-    /// that is alone in the ISR may have lost some of them too, which its response does not show.
+    /// Saves a copy of the records that are about to be truncated, because they may exist nowhere else. The
+    /// leader may have lost some of them too, and its response would not show that.
+    ///
+    /// No copy is needed if the ISR has a member other than the leader and this replica.
     fn keep_possible_last_copy(
         &self,
         state: &mut PartitionState<L>,
@@ -110,8 +121,9 @@ impl<L: ReplicaLog> Partition<L> {
         self.home.stall_detector.write_inside(self.log_dir(), keep)
     }
 
-    /// Whether the controller may elect this follower although it has lost records. This can happen if the
-    /// leadership moved by some other means than the handover that this replica requested.
+    /// Whether this follower has lost records, but the controller may still elect it. Normally a replica with
+    /// a loss leaves the ISR when it hands over the leadership. It can remain electable if the leadership
+    /// moved away for some other reason first.
     pub(crate) fn is_electable_despite_loss(&self, registration: &PartitionRegistration) -> bool {
         let me = self.home.node_id;
         let is_electable = registration.may_elect(me)

@@ -1,12 +1,13 @@
 //! Group commit: appends that `flush.messages` requires to be on disk share one fsync.
 //!
-//! A log *needs a sync* while it has at least `flush.messages` records above its recovery point. This is
-//! derived from the log itself, so it stays correct after a restart, a truncation, or a change of role or
-//! settings. An append only requests the sync. [`crate::tasks::group_commit`] runs it without the lock, and
-//! covers all records appended by then.
+//! A log *needs a sync* while it has at least `flush.messages` records above its recovery point. This
+//! condition is computed from the log itself, so it stays correct after a restart, a truncation, or a change
+//! of role or settings. An append only requests the sync. [`crate::tasks::group_commit`] runs the sync
+//! without the partition's lock, and one sync covers all records that have been appended by then.
 //!
-//! A replica of a compacted topic also needs a sync for tombstones and transaction markers that expire soon. Another replica
-//! may remove them once this one has acknowledged them, and after a power loss they could not be fetched again.
+//! A replica of a compacted topic also needs a sync if it has unsynced tombstones or transaction markers that
+//! expire soon. Once this replica has acknowledged them, the other replicas may remove them. If this replica
+//! then lost them in a power failure, it could not fetch them again.
 //!
 //! Invariants while a log needs a sync:
 //! - A leader does not advance its high watermark past the recovery point. That holds back consumers, acks=all,
@@ -26,7 +27,8 @@ use super::{Partition, PartitionState};
 use crate::replica::acks::{AckPlace, PendingAck};
 use crate::replica::log::ReplicaLog;
 
-/// The resolution of the timers. On a fast disk the linger would be shorter than this, so it is skipped.
+/// The shortest time that a sync lingers to wait for more appends, which is the resolution of the timers. On
+/// a fast disk the computed time is shorter than this, and the sync does not linger at all.
 const MIN_LINGER: Duration = Duration::from_millis(1);
 /// The longest wait for more appends, however slow the disk is.
 const MAX_LINGER: Duration = Duration::from_millis(5);
@@ -41,7 +43,8 @@ pub(super) struct SyncState {
     has_task: bool,
     /// The appends that have requested a sync since the last one began.
     appends: usize,
-    /// The task lingers until there are this many appends. Dropping the sender wakes it.
+    /// Set while the sync task waits for more appends: the number of appends that it waits for, and a sender.
+    /// Dropping the sender wakes the task.
     linger: Option<(usize, oneshot::Sender<()>)>,
 }
 
@@ -50,7 +53,8 @@ pub(crate) enum NextSync {
     /// No sync is needed until one is requested again.
     None,
     Now,
-    /// When the receiver completes, or after this time.
+    /// The sync begins when the receiver signals that enough appends have arrived, or after this time at the
+    /// latest.
     Linger(oneshot::Receiver<()>, Duration),
 }
 
@@ -60,11 +64,13 @@ impl SyncState {
         self.linger.take_if(|(expected, _)| self.appends >= *expected);
     }
 
-    /// Decides when to sync next, after a sync that covered `released` appends and lasted for `took`.
+    /// Decides when to start the next sync. The previous sync covered `released` appends, and lasted for
+    /// `took`.
     ///
-    /// The released producers are likely to send again at once. They would just miss a sync that started now,
-    /// and each request would then wait for two syncs. So the next sync lingers until they are back, for at
-    /// most half of `took`. A single producer never causes a linger.
+    /// The producers of those appends have just got their responses, and are likely to send again at once.
+    /// They would narrowly miss a sync that started now, and would have to wait for it and then for another
+    /// one. So the next sync is delayed until as many new appends have arrived, but for at most half of
+    /// `took`. A single producer never causes such a delay.
     fn next(&mut self, released: usize, took: Duration, needs_sync: bool) -> NextSync {
         let expected = released + self.appends;
         let limit = MAX_LINGER.min(took / 2);
@@ -91,15 +97,16 @@ impl<L: ReplicaLog> PartitionState<L> {
             return true;
         }
 
-        // The only other reason is a tombstone or marker that another replica may remove before the kernel
-        // writes it back.
+        // The only other reason for a sync is a tombstone or a transaction marker that expires soon. The
+        // other replicas could remove it before the kernel has written it to this replica's disk.
         if !config.cleanup_compact || unsynced <= 0 || self.replicas.len() < 2 {
             return false;
         }
         config.delete_retention_ms < WRITEBACK_MS || self.log.recovery_point() < self.expiring_end
     }
 
-    /// Records the end of the last fetched batch whose delete horizon is near, which is common after a long
+    /// Looks for fetched batches whose delete horizon is near, and records where the last of them ends, so
+    /// that the log is synced up to there. Such batches are common when a follower catches up after a long
     /// outage.
     pub(super) fn note_expiring(&mut self, records: &[u8], now_ms: i64) {
         if !self.settings.log.cleanup_compact {
@@ -120,8 +127,9 @@ impl<L: ReplicaLog> PartitionState<L> {
 }
 
 impl<L: ReplicaLog> Partition<L> {
-    /// Syncs a log that was recovered after a crash, if it needs a sync, so that a sole replica can serve all
-    /// its records as soon as it leads.
+    /// Syncs a log that was recovered after a crash, if it needs a sync. The high watermark cannot pass
+    /// records that wait for a sync, so this lets a partition with one replica serve all its records as soon
+    /// as it leads.
     pub(crate) fn sync_recovered(&mut self) -> Result<(), StorageError> {
         let state = self.state.get_mut();
         if !state.needs_sync() {
@@ -168,7 +176,8 @@ impl<L: ReplicaLog> Partition<L> {
         state.sync.linger = None;
         let appends = std::mem::take(&mut state.sync.appends);
 
-        // The followers fetch these appends together, and sync them while the leader does.
+        // Wake the followers' fetches now, once for all these appends. The followers then sync the records at
+        // the same time as the leader.
         self.waiters.appended();
         state.needs_sync().then_some(appends)
     }
@@ -177,7 +186,8 @@ impl<L: ReplicaLog> Partition<L> {
     pub(crate) fn end_sync(&self, appends: usize, took: Duration) -> NextSync {
         let Ok(mut state) = self.enter() else { return NextSync::None };
 
-        // If the directory went offline meanwhile, another replica may lead by now without these records.
+        // Acknowledge nothing if the directory went offline during the sync. Another replica may be the
+        // leader by now and lack these records.
         if self.is_offline() {
             return NextSync::None;
         }
@@ -187,7 +197,8 @@ impl<L: ReplicaLog> Partition<L> {
 
         let needs_sync = state.needs_sync();
         if !needs_sync && state.sync.appends > 0 {
-            // `begin_sync` normally wakes the followers, but it will not be called for the latest appends.
+            // Wake the followers for the appends that arrived during this sync. `begin_sync` would normally
+            // do that, but no further sync is needed.
             self.waiters.appended();
         }
 

@@ -19,12 +19,13 @@ pub(crate) struct IdlePartitions(Mutex<Changes>);
 #[derive(Default)]
 struct Changes {
     changed: Vec<PartitionKey>,
-    /// The request that a change wakes.
+    /// The session's waiting fetch, if there is one. It is woken when an idle partition changes.
     parked: Option<Arc<Wait>>,
 }
 
 impl IdlePartitions {
-    /// The partitions that have changed since the last call. They are not idle any more. The next change wakes `parked`.
+    /// Returns the partitions that have changed since the last call, and so are not idle any more. Also
+    /// registers `parked` as the fetch that the next change wakes.
     pub(crate) fn take_changed(&self, parked: Option<&Arc<Wait>>) -> Vec<PartitionKey> {
         let mut changes = self.0.lock();
         changes.parked = parked.cloned();
@@ -39,7 +40,8 @@ pub(super) struct IdleIn {
     waits_for: WaitsFor,
 }
 
-/// A partition is idle in a session until it changes, or until this is dropped.
+/// A guard that keeps a partition registered as idle in a session. The registration ends when the partition
+/// changes, or when the guard is dropped.
 pub(crate) struct IdleRegistration {
     waiters: Arc<Waiters>,
     entry: Arc<IdleIn>,
@@ -60,8 +62,8 @@ impl Waiters {
         IdleRegistration { waiters: self.clone(), entry }
     }
 
-    /// Notifies and unregisters the sessions that wait for `event`, or all for `None`. Calls `wake` with
-    /// their parked requests.
+    /// Notifies the sessions that wait for `event`, or all sessions if it is `None`, and unregisters them.
+    /// Calls `wake` for each of these sessions that has a waiting fetch.
     pub(super) fn notify_idle(&self, event: Option<WaitsFor>, mut wake: impl FnMut(&Arc<Wait>)) {
         let is_waiting = |entry: &mut Arc<IdleIn>| event.is_none_or(|event| event == entry.waits_for);
         for entry in self.idle.lock().extract_if(.., is_waiting) {

@@ -1,12 +1,13 @@
 //! The state machine that fetches from one leading broker. It has one connection, one fetch session, and
 //! usually one request in flight. The code is pure, so that both the broker and the simulation can drive it.
 //!
-//! It sends a second request before the first response only for a partition that was just added, or whose
-//! backoff has ended (for example because its leader did not yet know that it leads). The second request
-//! makes the leader respond to the first, so the partition need not wait for the long poll of the others.
+//! A second request is sent while the first is in flight only if a partition has just been added, or if a
+//! partition's backoff has ended. A backoff is common when the leader did not know yet that it leads. The
+//! leader responds to the first request as soon as the second arrives. So the partition does not have to wait
+//! until the long poll for the other partitions ends.
 //!
-//! Before each request it checks only the partitions that are *due*: those in the last response, and those
-//! that something else has changed.
+//! Before each request, the fetcher recomputes the fetch position only for the partitions that are *due*. A
+//! partition is due if it was in the last response, or if something other than the fetcher has changed it.
 //!
 //! The request that opens a fetch session does not wait for records.
 
@@ -30,8 +31,9 @@ use crate::wire::TopicKey;
 
 /// The initial backoff for reconnecting to a leader. It doubles up to `replica.fetch.backoff.ms`.
 const RETRY_MIN_MS: i64 = 10;
-/// The initial backoff for a partition. It is short because a follower often learns of a new partition just
-/// before its leader does, and the first record's commit waits for the retry.
+/// The initial backoff for a partition after an error. It is short because a follower often learns of a new
+/// partition just before its leader does. The follower's first fetch then fails, and no record can be
+/// committed until it has retried.
 const PARTITION_RETRY_MIN_MS: i64 = 1;
 /// The pause before a throttled partition is checked again.
 const THROTTLE_PAUSE_MS: i64 = 100;
@@ -54,12 +56,12 @@ pub(crate) enum Input<L> {
     Fetched(FetchResponse),
     /// The leader's earliest and latest offsets. `None` if it returned an error.
     Offsets(Option<(i64, i64)>),
-    /// The checkpoints were written, except in these log directories.
+    /// The checkpoints have been written. The set has the log directories in which that was not possible.
     LogStartsKept(BTreeSet<usize>),
 }
 
-/// What the driver must do next. Except for `Fetch`, it completes the action before it passes in any other
-/// input.
+/// What the caller, which does the IO, must do next. It must complete each action before it passes in another
+/// input. The exception is `Fetch`, whose response may come later.
 pub(crate) enum Action {
     Connect,
     /// Closes the connection. The open requests get no response.
@@ -85,8 +87,9 @@ enum Link {
     Connecting,
     Up {
         version: i16,
-        /// False for the request that opens the session. No second request can interrupt it, so if it waited
-        /// for records, newly added partitions would wait too.
+        /// Whether the next request may wait for records. This is false for the request that opens the
+        /// session. A second request cannot end that request's wait, because there is no session yet, so
+        /// newly added partitions would be delayed.
         may_wait: bool,
     },
     /// The connection must be closed.
@@ -100,15 +103,17 @@ struct Followed<L> {
     paused_until_ms: i64,
     /// Notifies the fetcher of changes that it did not make itself, such as retention.
     idle: Option<IdleRegistration>,
-    /// Set while the log needs a sync. Only one request waits for it, so a hung disk does not delay the other partitions.
+    /// Set once the fetcher has started waiting for a sync of this log. It keeps later requests from waiting
+    /// for the same sync again, so that a hung disk does not delay the other partitions.
     sync: Option<AckPlace>,
 }
 
 /// What the next request says about a partition.
 enum NextFetch {
-    /// Fetch from this position until the partition is due again.
+    /// Fetch from this position. It stays valid until the partition is in a response or is changed by
+    /// something else.
     At(Position),
-    /// Fetch from this position, but check again before every request, because it may change without a
+    /// Fetch from this position, but compute it again before every request, because it may change without a
     /// notification.
     AtForNow(Position),
     /// Omit the partition until this time.
@@ -133,10 +138,11 @@ pub(crate) struct Fetcher<L> {
     resume_ms: Option<i64>,
     /// The log directories whose checkpoints do not have the current log start offsets yet.
     trimmed: BTreeSet<usize>,
-    /// Whether writing those checkpoints was attempted since the last response. A slow disk is retried after
-    /// the next one.
+    /// Whether the fetcher has tried to write the checkpoints of `trimmed` since the last response. If a disk
+    /// was too slow, the next attempt is made only after another response.
     has_tried_trimmed: bool,
-    /// The partitions that need a ListOffsets request before the next Fetch, which are handled from the end.
+    /// The partitions whose fetch offset was out of range. Each needs a ListOffsets request before the next
+    /// Fetch. The last one in the list is handled first.
     out_of_range: Vec<Key>,
 }
 
@@ -194,7 +200,8 @@ impl<L: ReplicaLog> Fetcher<L> {
             return Some(Action::KeepLogStarts(std::mem::take(&mut self.trimmed)));
         }
 
-        // Connect or send a request. The cases that do not return early close the connection.
+        // Connect, or send a request. The two cases that do not return from the `match` close the connection,
+        // and yield the earliest time to reconnect.
         let until_ms = match self.link {
             Link::Down(until_ms) if until_ms <= now_ms && !self.followed.is_empty() => {
                 self.link = Link::Connecting;
@@ -260,8 +267,9 @@ impl<L: ReplicaLog> Fetcher<L> {
         Some(Action::Fetch(self.session.request(version, &terms)))
     }
 
-    /// Updates the session with the positions of the partitions that are due, and records when the first
-    /// paused one resumes. Returns the syncs that the next request should wait for.
+    /// Updates the session with the current positions of the partitions in `due`, and records when the first
+    /// paused partition may be fetched again. Returns the log syncs that the next request should wait for, if
+    /// any.
     fn update_positions(&mut self, now_ms: i64, host: &impl Host<L>) -> Option<Arc<PendingAck>> {
         // Partitions that were changed by something other than this fetcher are due too.
         for (topic, index) in self.idle.take_changed(None) {
@@ -330,8 +338,8 @@ impl<L: ReplicaLog> Fetcher<L> {
                     FetcherStep::Pause => {
                         self.resume_ms = sooner(self.resume_ms, followed.pause(now_ms, host))
                     }
-                    // A session sends each high watermark only once, so a new session is needed to get it
-                    // again.
+                    // The response for this partition was discarded. Reconnect to start a new session,
+                    // because a session sends each high watermark only once.
                     FetcherStep::Dropped => self.link = Link::Failed,
                     FetcherStep::OutOfRange => self.out_of_range.push(key),
                     FetcherStep::Stop => drop(self.followed.remove(&key)),
@@ -416,8 +424,9 @@ impl<L: ReplicaLog> Followed<L> {
             return NextFetch::Paused(now_ms + THROTTLE_PAUSE_MS);
         }
 
-        // Report the log start offset that is on disk, because the leader confirms a deletion only once no
-        // crash can bring the records back.
+        // Report the log start offset that is on disk, not the one in memory. The leader completes
+        // DeleteRecords when the followers report the new offset, and a crash must not bring the records back
+        // after that.
         let position =
             Position::of(&state, partition.log_start_on_disk(&state), host.is_short_of_space(partition));
         let may_change =

@@ -51,8 +51,8 @@ pub(super) enum FetcherStep {
     Dropped,
     /// The fetch offset is out of range. Ask the leader for its earliest and latest offsets.
     OutOfRange,
-    /// Stop fetching until a new order arrives. The replica's role or leader epoch has changed, or its disk
-    /// has failed.
+    /// Stop fetching this partition until the metadata tells the replica to follow a leader again. Its role
+    /// or leader epoch has changed, or its disk has failed.
     Stop,
 }
 
@@ -87,8 +87,8 @@ pub(super) fn take<L: ReplicaLog>(
 
             truncate(host, partition, &mut state, Truncation::To(to))
         }
-        // A paused replica appends nothing, but keeps fetching so that it still truncates to match a new
-        // leader.
+        // If fault injection has paused the replica, append nothing. It keeps fetching, so that it still
+        // truncates its log to match a new leader.
         FollowerVerdict::Append if partition.is_paused() => FetcherStep::Pause,
         FollowerVerdict::Append => match state.hole() {
             Some(hole) => {
@@ -97,7 +97,8 @@ pub(super) fn take<L: ReplicaLog>(
                 let step = repair(host, partition, &mut state, chosen);
 
                 let ends_at_hole = state.hole().is_none() && state.log.log_end_offset() == hole;
-                // A session sends each high watermark only once, so the response must still be applied.
+                // If the repair has truncated the log to the fetch offset, apply this response right away.
+                // The session would not send its high watermark a second time.
                 if ends_at_hole { append(host, partition, state, data) } else { step }
             }
             None => append(host, partition, state, data),
@@ -114,7 +115,9 @@ pub(super) fn take<L: ReplicaLog>(
     }
 }
 
-/// Retriable errors are normal while leadership moves. Others, such as a missing ACL, last until an operator acts.
+/// Logs an error that the leader has returned. Retriable errors are normal while leadership moves, and are
+/// logged at debug level. Others, such as a missing ACL, last until an operator acts, and are logged as
+/// warnings.
 #[cold]
 pub(super) fn log_refusal(name: &TopicPartition, request: &str, code: ErrorCode) {
     if code.is_retriable() {
@@ -223,8 +226,8 @@ fn append<L: ReplicaLog>(
     let records = data.records.as_deref().filter(|_| !must_wait).unwrap_or_default();
     let offered = up_to_epoch(records, state.leader_epoch);
 
-    // Without free space, the replica still follows the leader's log start offset, which frees some, and
-    // still appends transaction markers.
+    // If the disk is nearly full, append only leading transaction markers and no other records. The replica
+    // still follows the leader's log start offset, which lets it free space.
     let records = if host.is_short_of_space(partition) {
         leading_batches(offered, BatchHeader::is_control)
     } else {
@@ -254,7 +257,8 @@ fn append<L: ReplicaLog>(
     if is_trimmed || must_wait {
         FetcherStep::WriteCheckpoints
     } else if records.is_empty() && data.records.as_ref().is_some_and(|sent| !sent.is_empty()) {
-        // Nothing was accepted, and the leader would send the same records again at once.
+        // Back off, because none of the records were appended and the leader would send the same ones again
+        // at once.
         FetcherStep::Pause
     } else {
         FetcherStep::Fetch
@@ -279,8 +283,8 @@ fn after_failed_append<L: ReplicaLog>(
     FetcherStep::Pause
 }
 
-/// The leading complete batches up to this epoch. Later batches are fetched once the follower knows of their
-/// epoch.
+/// Returns the leading complete batches whose leader epoch is at most `leader_epoch`. Batches of a later
+/// epoch are fetched again once the follower has learned of that epoch from the metadata.
 fn up_to_epoch(records: &[u8], leader_epoch: i32) -> &[u8] {
     leading_batches(records, |header| header.partition_leader_epoch <= leader_epoch)
 }

@@ -36,8 +36,9 @@ impl Position {
         is_short_of_space: bool,
     ) -> Self {
         let (offset, last_epoch) = match state.hole() {
-            // If the hole is at the log start, report the epoch of the records after it. That shows an empty
-            // leader that this log is not empty.
+            // Report the epoch of the last record before the hole. If the hole is at the log start, there is
+            // no such record, so report the epoch of the records after the hole. That tells a leader with an
+            // empty log that this log is not empty.
             Some(hole) => (hole, state.log.epoch_for_offset(state.log.log_start_offset().max(hole - 1))),
             None => (state.log.log_end_offset(), state.log.latest_epoch()),
         };
@@ -83,13 +84,15 @@ pub(super) struct FollowerSession {
     positions: BTreeMap<Key, Position>,
     /// The partitions that the next request must add, update or remove from the session.
     unsent: BTreeSet<Key>,
-    /// For each request in flight, the earlier values of the positions that have changed since it was sent.
-    /// Its response refers to those.
+    /// One map for each request in flight. If a partition's position has changed since that request was sent,
+    /// the map has the position at the time of the request. The response must be interpreted against that
+    /// older position.
     in_flight: VecDeque<BTreeMap<Key, Option<Position>>>,
 }
 
 impl FollowerSession {
-    /// Whether the leader knows this session. Another request may then be sent before the last response.
+    /// Whether the leader has created this session. Only then may a second request be sent while the response
+    /// to the previous one is outstanding.
     pub(super) fn is_open(&self) -> bool {
         self.id != 0
     }

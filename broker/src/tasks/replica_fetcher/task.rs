@@ -27,7 +27,7 @@ use crate::replica::partition::Partition;
 const FETCH_VERSIONS: std::ops::RangeInclusive<i16> = 13..=17;
 /// The versions of ListOffsets that a follower supports.
 const LIST_OFFSETS_VERSIONS: std::ops::RangeInclusive<i16> = 4..=10;
-/// How long a request waits for the syncs of the records in the last response.
+/// How long the fetcher delays its next request while the records from the last response are being synced.
 const SYNC_WAIT_MS: i64 = 100;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -212,8 +212,8 @@ impl Host<Log> for Context {
     }
 }
 
-/// Waits for the response to the oldest request, and drives the later requests meanwhile. Never completes if
-/// there is none.
+/// Waits for the response to the oldest request. The later requests are polled too, so that they get sent.
+/// Never completes if no request is in flight.
 async fn front(in_flight: &mut VecDeque<InFlight>) -> Answered {
     poll_fn(|cx| {
         for request in in_flight.iter_mut().filter(|request| request.answered.is_none()) {

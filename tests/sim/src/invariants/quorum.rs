@@ -23,13 +23,14 @@ pub(crate) struct Observed {
     /// Whether the set of voters can change.
     pub(crate) dynamic: bool,
     events: u64,
-    /// A hash of all committed records below each batch boundary.
+    /// For each offset at which a committed batch ends, a hash of the records up to there. All nodes must
+    /// agree on it.
     chain: BTreeMap<i64, u64>,
     /// The leader of each epoch, as any node has ever recorded it on disk or in memory.
     leaders: BTreeMap<i32, i32>,
     persisted_epochs: BTreeMap<i32, i32>,
     high_watermarks: BTreeMap<i32, i64>,
-    /// The highest epoch whose leader knew a high watermark, and that high watermark.
+    /// The latest epoch in which a leader has reported a high watermark, and the value that it reported.
     leader_high_watermark: (i32, i64),
     /// Nodes whose disk was replaced.
     replaced: BTreeSet<i32>,
@@ -40,7 +41,7 @@ impl Observed {
         Observed { dynamic, ..Observed::default() }
     }
 
-    /// The end of the committed records.
+    /// The offset after the last committed record.
     pub(crate) fn committed_end(&self) -> i64 {
         self.chain.last_key_value().map_or(0, |(offset, _)| *offset)
     }

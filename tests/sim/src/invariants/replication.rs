@@ -32,8 +32,8 @@ use crate::cluster::{Key, Records, World, id_at, incarnation};
 /// A record in a log: its leader epoch, and the unique id that the client gave it.
 pub(crate) type Held = (i32, u64);
 
-/// A committed offset that has no record. This happens when all replicas have crashed, and the leader removes corrupt
-/// uncommitted records and then commits the ones after them.
+/// A placeholder for a committed offset that has no record. Such a gap arises if all replicas crash, and the
+/// new leader removes corrupt records that were not committed yet. It then commits the records after them.
 const REMOVED: Held = (-1, u64::MAX);
 
 /// The state of a replica at the last check.
@@ -209,8 +209,11 @@ impl Observed {
         }
     }
 
-    /// Checks an out-of-order sequence error for `records`, which directly follow those acknowledged up to `acked_to`.
-    /// As in Apache Kafka, a deposed leader may return this error wrongly, so it is exempt.
+    /// Checks that an out-of-order sequence error for `records` was justified. The producer's previous
+    /// records were acknowledged up to offset `acked_to`, and `records` have the next sequence numbers.
+    ///
+    /// An error from a leader that has been replaced is not checked. Such a leader may return it wrongly, in
+    /// Apache Kafka too.
     pub(crate) fn refused(&self, key: Key, leader_epoch: i32, records: &Records, acked_to: Option<i64>) {
         if self.registration(key).is_none_or(|newest| newest.leader_epoch > leader_epoch) {
             return;
@@ -264,7 +267,8 @@ impl Observed {
         self.image.cluster.brokers.keys().copied().filter(in_sync).collect()
     }
 
-    /// Whether the metadata has the registration of this broker's process. `life` counts the broker's starts.
+    /// Whether the metadata has the registration of one particular process of broker `id`. `life` identifies
+    /// the process by counting the broker's starts.
     pub(crate) fn is_registered(&self, id: i32, life: u64) -> bool {
         let registered = self.image.cluster.broker(id).map(|broker| broker.incarnation_id);
         registered == Some(incarnation(id, life))

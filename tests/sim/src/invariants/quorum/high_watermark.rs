@@ -32,9 +32,11 @@ pub(super) fn check(observed: &mut Observed, views: &[View<'_>]) {
             observed.leader_high_watermark = (up.epoch, reported);
         }
 
-        // The majority is checked only for a static quorum, whose voters never change.
+        // Check that a majority of the voters has the committed records. This is done only for a static
+        // quorum, whose voters never change.
         if !observed.dynamic {
-            // A voter whose disk was replaced counts too: it had these records, and will fetch them again.
+            // A voter whose disk was replaced counts as having the records: it had them before, and will
+            // fetch them again.
             let has_records = |voter: &&i32| {
                 observed.replaced.contains(voter)
                     || views.iter().any(|v| v.id == **voter && v.log.log_end_offset() >= reported)

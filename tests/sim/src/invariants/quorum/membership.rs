@@ -1,5 +1,5 @@
-//! A node uses the latest voter set in its log. If the log has none, it uses that of the snapshot, or else the
-//! configured one.
+//! A node uses the latest voter set in its log. If the log has no voter set, the node uses the one in its
+//! snapshot. If that has none either, it uses the configured voters.
 
 use protocol::batch::control::ControlRecord;
 
@@ -8,7 +8,8 @@ use raft::voters::VoterSet;
 use raft::{Log, Node, batch, control};
 
 pub(crate) fn check(id: i32, node: &Node<MemoryLog>, configured: &VoterSet) {
-    // After a failed write, the log is ahead of the node, which is about to exit.
+    // Skip the check after a failed write. The log may then have a voter set that the node has not applied,
+    // and the node is about to exit.
     if !node.log().is_blown() {
         let written = last_written(node.log()).unwrap_or_else(|| configured.clone());
         assert_eq!(node.voters(), &written, "node {id}: the current voters are not those of the log");

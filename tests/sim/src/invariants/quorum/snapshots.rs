@@ -18,7 +18,8 @@ pub(super) fn check(views: &[View<'_>]) {
             None => assert_eq!(start, 0, "node {id}: no snapshot for a log that starts above 0"),
         }
 
-        // A snapshot's epoch must reach at least to the snapshot's end in this log.
+        // Each snapshot must belong to this log: the log's records of the snapshot's epoch must extend at
+        // least to the snapshot's end offset.
         for snapshot in log.snapshots() {
             if snapshot.id.offset > start
                 && let Some(end) = log.end_offset_for_epoch(snapshot.id.epoch)

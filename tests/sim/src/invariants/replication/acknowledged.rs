@@ -1,6 +1,7 @@
 //! A record that was acknowledged with acks=all is committed at the offset in the response.
 //!
-//! Source: NoCommittedRecordLost, and the client-side property P1.
+//! Source: NoCommittedRecordLost of the replication models. The cluster tests check the same from a client's
+//! view, as property P1: no acknowledged write is lost.
 
 use super::Held;
 use crate::cluster::Key;

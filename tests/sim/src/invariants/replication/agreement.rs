@@ -1,7 +1,11 @@
 //! After the failures have ended, all replicas of a partition have exactly the committed records, each record once, and
 //! all nodes have the same metadata.
 //!
-//! Source: the client-side properties P3, P19 and P20, and the liveness property that the metadata converges.
+//! Source: the liveness property that the metadata converges, and these properties that the cluster tests
+//! check from a client's view:
+//! - P3: an offset has the same value for every reader.
+//! - P19: acknowledged changes of topics are never lost.
+//! - P20: after all faults are repaired, all replicas have the same bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,9 +1,13 @@
 //! Every replica that can be elected, from the ISR or the eligible leader replicas, has all committed records.
 //!
-//! Source: LeaderCandidateCompleteness and NoCommittedRecordLostGlobally of the models of 3.5 and KIP-966. There are
-//! two exceptions:
-//! - A broker that has lost power, until the controller learns of its new process. The simulation allows one at a time.
-//! - A recovering replica, which serves no clients and hands over leadership if another replica has more records.
+//! There are two exceptions:
+//! - A replica on a broker that has lost power, until the controller learns that the broker has restarted.
+//!   The simulation allows only one such broker at a time.
+//! - A recovering replica. It serves no clients, and hands over the leadership if another replica has more
+//!   records.
+//!
+//! Source: LeaderCandidateCompleteness and NoCommittedRecordLostGlobally of the TLA+ models of Kafka 3.5 and
+//! KIP-966.
 
 use metadata::partition::{LeaderRecoveryState, PartitionRegistration};
 use metadata::{MetadataImage, directory};
@@ -27,7 +31,8 @@ pub(super) fn check(
     }
 }
 
-/// Whether the replica is known to be incomplete, so that it compares its log with the others before it leads.
+/// Whether the replica's log is known to be possibly incomplete. If elected, such a replica compares its log
+/// with the others before it serves clients.
 fn gives_way(world: &World, id: i32, key: Key, registration: &PartitionRegistration) -> bool {
     let replica_knows = || world.replicas(id).iter().any(|(of, replica)| *of == key && replica.gives_way);
     registration.leader_recovery_state == LeaderRecoveryState::Recovering

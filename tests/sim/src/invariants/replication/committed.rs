@@ -38,7 +38,8 @@ pub(super) fn extend(
                 );
             }
             None => {
-                // A leader may commit, and then lose the leadership before this check.
+                // Only a leader can commit a new record. It may have lost the leadership between the commit
+                // and this check, so its previous state counts too.
                 assert!(
                     state.leads || before.leads,
                     "{key:?}: replica {id} treats {offset} as committed, but no leader has committed it"

@@ -1,7 +1,8 @@
 //! A consumer gets the committed records in order, from every replica.
 //!
-//! Source: ConsistentRead of the model of KIP-966, and the client-side properties P2 and P9: no record is read before
-//! it is committed, and none is skipped.
+//! Source: ConsistentRead of the model of KIP-966: no record is read before it is committed. The cluster
+//! tests check related properties from a client's view: every acknowledged record becomes readable (P2), and
+//! a consumer skips no record (P9).
 
 use super::Held;
 use crate::cluster::Key;

@@ -1,6 +1,7 @@
 //! A leader's high watermark never decreases within an epoch. A replica's high watermark is always within its log.
 //!
-//! Source: Kafka's `Partition.maybeIncrementLeaderHW`, and the client-side property P12.
+//! Source: Kafka's `Partition.maybeIncrementLeaderHW`. The cluster tests check the same from a client's view,
+//! as property P12: the end offset of a partition never decreases.
 
 use broker::simulation::ReplicaState;
 

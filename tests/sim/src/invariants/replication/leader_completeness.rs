@@ -10,9 +10,12 @@ pub(super) fn check(world: &World, id: i32, key: Key, committed: &[Held]) {
     assert!(lacks.is_none(), "{key:?}: leader {id} lacks committed records: {lacks:?}");
 }
 
-/// Finds a committed record that the replica lacks, and returns its offset, the committed record and the replica's
-/// record. Logs that agree on one record agree on all earlier ones, so it is enough to check the last committed offset,
-/// or the first gap before it. Deleted records are exempt.
+/// Looks for a committed record that the replica lacks. Returns its offset, the committed record, and the
+/// record that the replica has there instead, if any.
+///
+/// Only one offset is compared, because logs that agree on one record agree on all earlier ones. It is the
+/// last committed offset, or the start of a gap in the replica's log if that is lower. Deleted records do not
+/// count as missing.
 pub(super) fn lacks(
     world: &World,
     id: i32,

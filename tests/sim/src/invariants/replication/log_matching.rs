@@ -22,7 +22,8 @@ pub(super) fn check(observed: &mut Observed, world: &World, id: i32, key: Key, f
             let before = log.batch_before(batch.base).map(|before| before.epoch);
             let now = Written { next: batch.next, first: batch.first, before };
             let known = written.entry((key, batch.base, batch.epoch)).or_insert(now);
-            // The epoch before a log's first batch is unknown, so the first log that has it fills it in.
+            // If a batch is the first in its log, the epoch before it is unknown. Record that epoch as soon
+            // as the batch is seen in a log that has its predecessor.
             known.before = known.before.or(before);
             assert_eq!(
                 *known,

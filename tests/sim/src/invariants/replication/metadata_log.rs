@@ -14,7 +14,8 @@ pub(super) fn check(observed: &mut Observed, world: &World, id: i32) {
 
     for (base, next, epoch, bytes) in log.entries() {
         if base >= from && next <= high_watermark {
-            // The CRC stands in for the content. It does not cover the epoch, so add that.
+            // Identify the batch by its CRC instead of its content. The CRC does not cover the leader epoch,
+            // so combine the two.
             let crc = u32::from_be_bytes(bytes[17..21].try_into().expect("four bytes"));
             observed.quorum.committed(id, next, u64::from(crc) << 32 | u64::from(epoch.unsigned_abs()));
         }

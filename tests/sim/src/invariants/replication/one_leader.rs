@@ -1,6 +1,7 @@
 //! A partition has at most one leader in each leader epoch.
 //!
-//! Source: SingleLeader, and the client-side property P18.
+//! Source: SingleLeader of the replication models. The cluster tests check the same from a client's view, as
+//! property P18.
 
 use std::collections::BTreeMap;
 

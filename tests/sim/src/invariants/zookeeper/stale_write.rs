@@ -5,7 +5,7 @@
 use metadata::zookeeper::znode::{ControllerEpochZnode, PartitionStateZnode};
 use metadata::zookeeper::{Op, Tree};
 
-/// Checks a multi that ZooKeeper has applied.
+/// Checks a multi request, an atomic list of operations, that ZooKeeper has applied.
 pub(crate) fn check(tree: &Tree, multi: &[Op]) {
     for op in multi {
         let (Op::Create { path, data } | Op::Set { path, data, .. }) = op else { continue };
