@@ -583,7 +583,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_api_is_served_once_and_has_versions() {
+    fn every_served_api_has_one_table_row_and_a_version_range() {
         let mut seen = HashSet::new();
         for api in APIS {
             assert!(seen.insert(api.key), "key {} has two rows", api.key);
@@ -594,7 +594,7 @@ mod tests {
     }
 
     #[test]
-    fn request_is_heavy_by_size_unless_its_api_overrides_that() {
+    fn request_counts_as_expensive_by_its_size_unless_its_api_is_always_or_never_expensive() {
         let work = |key, bytes| served(key).unwrap().work.is_heavy(bytes);
         assert!(
             work(ApiKey::METADATA, HEAVY_REQUEST_BYTES) && !work(ApiKey::METADATA, HEAVY_REQUEST_BYTES - 1)

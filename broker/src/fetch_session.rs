@@ -574,7 +574,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_with_records_go_to_the_end_and_only_changes_are_sent() {
+    fn session_reads_partitions_that_returned_records_last_and_omits_unchanged_ones() {
         let sessions = FetchSessions::new(10, 100);
         let opened = sessions.resolve(request(0, 0, vec![partition(0), partition(1)]), 0).ok().unwrap();
         let session = opened.session.unwrap();
@@ -589,7 +589,7 @@ mod tests {
     }
 
     #[test]
-    fn the_high_watermark_is_sent_again_after_a_diverging_epoch_and_in_another_epoch() {
+    fn high_watermark_is_resent_after_a_diverging_epoch_or_a_leader_epoch_change() {
         let sessions = FetchSessions::new(10, 100);
         let opened = sessions.resolve(request(0, 0, vec![partition(0)]), 0).ok().unwrap();
         let session = opened.session.unwrap();
@@ -611,7 +611,7 @@ mod tests {
     }
 
     #[test]
-    fn new_request_in_a_session_completes_the_parked_one() {
+    fn new_fetch_in_a_session_completes_the_waiting_fetch() {
         let sessions = FetchSessions::new(10, 100);
         let opened = sessions.resolve(request(0, 0, vec![partition(0)]), 0).ok().unwrap();
         let wait = Wait::for_bytes(1);
@@ -623,7 +623,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_partition_is_read_again_if_it_changes_is_requested_or_the_reader_changes() {
+    fn idle_partition_is_read_again_after_a_change_an_explicit_request_or_a_new_reader() {
         let sessions = FetchSessions::new(10, 100);
         let opened = sessions.resolve(request(0, 0, (0..4).map(partition).collect()), 0).ok().unwrap();
         let waiters: Vec<Arc<Waiters>> = (0..4).map(|_| Arc::default()).collect();
@@ -659,7 +659,7 @@ mod tests {
     }
 
     #[test]
-    fn full_cache_creates_no_session_until_one_can_be_evicted() {
+    fn full_session_cache_creates_no_session_until_another_can_be_evicted() {
         let sessions = FetchSessions::new(1, 100);
         assert_ne!(sessions.resolve(request(0, 0, vec![partition(0)]), 0).ok().unwrap().session_id, 0);
         assert_eq!(sessions.resolve(request(0, 0, vec![partition(0)]), 0).ok().unwrap().session_id, 0);

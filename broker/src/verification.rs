@@ -364,7 +364,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_partition_gets_its_own_verification_result() {
+    fn transaction_verification_returns_a_separate_result_for_each_partition() {
         let partitions =
             [("a", 0), ("b", 1), ("a", 2)].map(|(topic, index)| TopicPartition::new(topic, index));
         let transaction = OpenTransaction { transactional_id: "t".into(), producer_id: 1, producer_epoch: 2 };

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn warnings_back_off_but_never_stop() {
+    fn slow_disk_warnings_repeat_at_growing_intervals_up_to_a_maximum() {
         let mut wait = Wait { path: PathBuf::new(), began: Instant::now(), warn_after: FIRST_WARNING };
         let warned: Vec<u64> = (0..1_000).filter(|at| wait.is_due(Duration::from_secs(*at))).collect();
         assert_eq!(warned, [3, 6, 12, 24, 48, 96, 192, 384, 684, 984]);

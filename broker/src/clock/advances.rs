@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clock_advance_ages_only_what_existed_before_it() {
+    fn advancing_the_clock_makes_only_earlier_timestamps_older() {
         let ages = Ages::default();
         ages.advance(100, 4);
         ages.advance(200, 3);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn clock_advance_uses_the_highest_log_end_of_all_replicas() {
+    fn advancing_the_clock_ages_records_up_to_the_highest_log_end_of_any_replica() {
         let ages = Ages::default();
         let note = |node, end| -> Vec<_> {
             let notes = ages.of_log((Uuid::nil(), 0), node, Some((0, end))).unwrap().notes;

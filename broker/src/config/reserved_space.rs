@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_value_is_a_number_of_bytes_or_a_percentage() {
+    fn reserved_space_is_parsed_as_bytes_or_a_percentage() {
         for (text, bytes) in [("4096", 4096), ("5%", 50), (" 2.5 % ", 25)] {
             assert_eq!(text.parse::<ReservedSpace>().unwrap().bytes_of(1000), bytes);
         }

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn client_is_advertised_the_address_that_it_connected_to() {
+    fn advertised_address_is_the_one_that_the_client_connected_to() {
         let gateway = Some([172, 17, 0, 1].into());
         let host = |local: &str, peer: &str| host(local.parse().unwrap(), peer.parse().unwrap(), gateway);
         assert_eq!(host("172.17.0.2", "172.17.0.3"), "172.17.0.2");

@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn listener_connection_limits_default_to_the_brokers() {
+    fn listener_connection_limits_default_to_the_broker_wide_limits() {
         let properties = [
             ("max.connections", "100"),
             ("listener.name.external.max.connections", "20"),

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn heavy_requests_wait_for_a_free_slot() {
+    fn expensive_requests_wait_while_the_concurrency_limit_is_reached() {
         let (heavy, mut third) = (Heavy::new(2), None);
         heavy.run(|| {
             heavy.run(|| {

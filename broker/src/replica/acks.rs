@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_result_is_not_changed_by_later_leader_changes() {
+    fn produce_result_of_a_batch_is_not_changed_by_later_leader_changes() {
         let (slow, moving) = (Arc::new(AckQueue::default()), Arc::new(AckQueue::default()));
         let ack = Arc::new(PendingAck::default());
         let (first, second, third) = (slow.add(5, &ack), moving.add(7, &ack), moving.add(9, &ack));

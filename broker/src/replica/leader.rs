@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn follower_joins_the_isr_only_at_the_high_watermark_and_the_epoch_start() {
+    fn follower_joins_the_isr_only_after_reaching_the_high_watermark_and_the_epoch_start_offset() {
         let mut l = leadership();
         l.fetched(fetch(3, 9), 20, NOW);
         assert_eq!(l.expand(&[1, 2], 3, &(0..5), |_, _| true), None, "below the start of the epoch");
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_follower_is_in_sync_as_long_as_its_session_fetches() {
+    fn follower_of_an_idle_partition_stays_in_sync_while_its_fetch_session_is_used() {
         let mut l = Leadership::new(1, 0, &[1, 2, 3], &[1, 2, 3], NOW);
         let sessions = [2, 3].map(|id| {
             let last_fetch_ms = Arc::new(AtomicI64::new(NOW));

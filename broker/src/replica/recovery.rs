@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn leadership_goes_to_the_replica_with_the_longest_log() {
+    fn recovering_leader_hands_over_to_the_replica_with_the_longest_log() {
         let (same, more, most) = (peer(2, true, 30, false), peer(3, true, 31, true), peer(4, true, 32, true));
         assert_eq!(next_action(&[], MissingRecords::Everything, 0), RecoveryAction::Lead);
         assert_eq!(next_action(&[same], MissingRecords::Some, 0), RecoveryAction::Lead);
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn the_wait_for_an_absent_replica_times_out() {
+    fn recovering_leader_stops_waiting_for_an_absent_replica_after_a_timeout() {
         let silent = |is_alive| Peer { id: 3, is_alive, reported: None };
         for (peer, missing, timeout) in [
             (silent(true), MissingRecords::Nothing, LIVE_REPLICA_TIMEOUT_MS),
@@ -285,7 +285,7 @@ mod tests {
     /// Another replica led in epoch 4 and wrote records that were never committed. After that, this replica followed
     /// another leader, which wrote nothing.
     #[test]
-    fn last_isr_member_ignores_later_epochs_unless_it_lost_its_tail() {
+    fn last_isr_member_ignores_a_followers_later_epoch_unless_its_own_log_tail_is_lost() {
         let dir = tempfile::tempdir().unwrap();
         let log = log(&dir.path().join("t-0"));
         let has_more = |was_last_in_sync, lost_from| {
@@ -300,7 +300,7 @@ mod tests {
 
     /// The replica led in epoch 5 when its node died, and had written nothing yet.
     #[test]
-    fn epoch_without_records_shows_that_skipped_epochs_were_never_committed() {
+    fn follower_records_from_an_epoch_that_the_leaders_log_skipped_count_as_uncommitted() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("t-0");
         log(&dir).assign_leader_epoch(5, 20).unwrap();
@@ -316,7 +316,7 @@ mod tests {
 
     /// All records were deleted, and then the node died.
     #[test]
-    fn emptied_log_is_compared_by_its_last_leader_epoch() {
+    fn leader_whose_records_were_all_deleted_still_compares_followers_by_its_last_epoch() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("t-0");
         let mut emptied = log(&dir);
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn follower_has_more_only_if_it_also_has_the_leaders_newest_records() {
+    fn follower_counts_as_more_complete_only_if_it_also_has_the_leaders_newest_records() {
         let dir = tempfile::tempdir().unwrap();
         let log = log_with_hole(&dir.path().join("t-0"));
         let compare = |epoch, offset, lost_from| {
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_can_fill_a_hole_is_awaited_but_never_chosen() {
+    fn leader_waits_for_a_follower_with_its_missing_records_but_does_not_hand_over_while_it_lags() {
         let reported = Some((LogEnd { epoch: 1, offset: 19 }, CanFillHole));
         let behind = Peer { id: 2, is_alive: true, reported };
         assert_eq!(next_action(&[behind], MissingRecords::Some, 0), RecoveryAction::Wait);

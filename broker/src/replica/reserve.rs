@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn appends_reach_the_reserve_without_a_new_measurement() {
+    fn appends_are_blocked_at_the_reserved_space_even_between_free_space_measurements() {
         let reserve = Reserve::new(ReservedSpace::Percent(10.0));
         reserve.update(Some(VolumeSpace { total: 1000, usable: 300 }));
         reserve.record_write(199);

@@ -392,7 +392,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn thread_that_stays_for_two_checks_stalls_its_directory() {
+    fn directory_is_stalled_if_a_thread_is_blocked_in_it_for_two_checks() {
         let stall_detector = StallDetector::new(2);
         let stays = stall_detector.enter(1);
         assert_eq!(
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn overlapping_short_visits_do_not_stall_a_directory() {
+    fn directory_is_not_stalled_by_a_steady_flow_of_short_overlapping_operations() {
         let stall_detector = StallDetector::new(1);
         let mut inside = stall_detector.enter(0);
         for _ in 0..10 {
@@ -428,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_threads_stall_a_directory_at_once() {
+    fn directory_is_stalled_immediately_if_too_many_threads_are_in_it() {
         let stall_detector = StallDetector::new(2);
         let mut crowd: Vec<_> = (1..MAX_THREADS_PER_DIR).map(|_| stall_detector.enter(1)).collect();
         stall_detector.hand_over(1, || ());
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn long_operation_counts_as_hung_time_but_does_not_stall_its_directory() {
+    fn long_file_operation_is_timed_but_does_not_mark_its_directory_as_stalled() {
         let stall_detector = StallDetector::new(2);
         let work = stall_detector.work(1);
         for states in 1..5 {
@@ -470,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn checks_pause_while_no_directory_is_in_use() {
+    fn stall_checks_pause_while_no_directory_is_in_use() {
         let stall_detector = StallDetector::new(1);
         assert!(stall_detector.pause_if_idle());
         let stays = stall_detector.enter(0);

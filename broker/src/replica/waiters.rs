@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn followers_wake_one_after_the_other() {
+    fn append_wakes_waiting_follower_fetches_one_after_the_other() {
         let waiters = Arc::new(Waiters::default());
         let waits: Vec<_> = (0..3).map(|_| Wait::for_bytes(0)).collect();
         let place = |wait| (waiters.add(wait, WaitsFor::Appends), wait.turn());
@@ -340,7 +340,7 @@ mod tests {
 
     /// Two partitions may have the same followers in different orders.
     #[test]
-    fn two_followers_that_wake_each_other_do_not_block_each_other() {
+    fn two_follower_fetches_that_wake_each_other_do_not_deadlock() {
         let [first, second] = [(); 2].map(|()| Wait::for_bytes(0));
         wake_in_turn(vec![second.clone(), first.clone()]);
         let of_second = second.after.lock();

@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_rotate_even_if_acknowledgements_are_sent_separately() {
+    fn share_fetches_rotate_the_partition_order_even_with_share_acknowledge_in_between() {
         let (sessions, _abandoned) = ShareSessions::new(1);
         let _opened = sessions.fetch(request("m", 0, &[A, B], &[])).unwrap();
         let firsts = [1, 3, 5, 7].map(|epoch| {
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_remembers_its_partitions() {
+    fn share_session_keeps_its_partitions_between_fetches() {
         let (sessions, mut abandoned) = ShareSessions::new(1);
         let fetch = |request| sessions.fetch(request).map(|fetching| fetching.partitions);
         let opened = sessions.fetch(request("m", 0, &[A], &[])).unwrap();

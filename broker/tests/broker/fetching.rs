@@ -215,7 +215,7 @@ async fn parked_fetch_does_not_delay_shutdown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_failed_produce_without_acks_closes_the_connection() {
+async fn failed_produce_with_acks_0_closes_the_connection() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let mut client = Client::connect(broker.address()).await;

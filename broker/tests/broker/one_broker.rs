@@ -148,7 +148,7 @@ async fn malformed_request_closes_only_its_own_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cancelled_start_leaves_the_directories_clean() {
+async fn cancelled_startup_leaves_the_log_directories_as_after_a_clean_shutdown() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let mut client = Client::connect(broker.address()).await;

@@ -174,7 +174,7 @@ async fn delete_five(client: &mut Client) {
 
 /// A follower cannot join the ISR before it knows the log start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn returning_follower_learns_the_log_start_offset_without_waiting() {
+async fn fetch_of_a_follower_with_an_outdated_log_start_offset_returns_without_waiting() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let assigned = PartitionChangeRecord {
@@ -334,7 +334,7 @@ async fn retention_deletes_old_segments_and_moves_the_log_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_batch_is_committed_by_enough_replicas_or_times_out() {
+async fn produce_with_acks_all_waits_for_the_isr_or_times_out() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let topic_id = broker.topic_id("t");

@@ -319,7 +319,7 @@ impl Recorded {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn recorded_apache_kafka_control_requests_get_the_same_error_codes() {
+async fn replayed_control_requests_return_the_same_error_codes_as_in_apache_kafka() {
     let dir = tempfile::tempdir().unwrap();
     let mut epoch = -1;
     let mut running: Option<(Client, JoinHandle<_>)> = None;
@@ -386,7 +386,7 @@ async fn control_requests_with_stale_epochs_are_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_log_stays_until_the_controller_deletes_it() {
+async fn log_of_a_removed_replica_is_kept_until_the_controller_sends_stop_replica() {
     let dir = tempfile::tempdir().unwrap();
     let log = dir.path().join("t-0");
     let (mut told, broker) = Starting::told(dir.path()).await;

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn broker_describes_only_broker_endpoints() {
+    fn describe_cluster_on_a_broker_rejects_other_endpoint_types() {
         let metadata = MetadataCache::new(1, "cluster", "PLAINTEXT");
         let ask = |kind| DescribeClusterRequest::default().with_endpoint_type(kind);
         let answer = |kind| handle(&metadata, &Client::of_version(2), &ask(kind));

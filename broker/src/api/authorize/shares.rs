@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unauthorized_topics_are_hidden_in_each_entry_of_a_duplicate_group() {
+    fn unauthorized_topics_are_hidden_even_if_a_request_lists_the_group_twice() {
         let acl = Arc::new(AccessControlEntryRecord {
             resource_type: ResourceType::Group.code(),
             resource_name: "*".to_owned(),

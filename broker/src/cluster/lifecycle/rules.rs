@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shutdown_waits_longer_for_a_controller_that_responds() {
+    fn controlled_shutdown_waits_longer_if_the_controller_responds_to_heartbeats() {
         let (mut unheard, mut heard) = (running(), running());
         assert_eq!(unheard.step(ShutDown, 0), Some(LifecycleRequest::Heartbeat { want_shut_down: true }));
         assert_eq!(unheard.next_deadline(), Some(1_500));

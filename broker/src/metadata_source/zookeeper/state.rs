@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn first_delta_waits_for_this_brokers_registration_and_the_configs() {
+    fn no_metadata_is_published_until_the_broker_is_listed_as_live_and_configs_are_read() {
         for observed_first in [true, false] {
             let mut broker = ZkState::new(1);
             let elsewhere = UpdateMetadataRequest { live_brokers: Vec::new(), ..shown(1, (0, 0), &[1]) };
@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn update_metadata_changes_a_replica_only_within_its_leader_epoch() {
+    fn update_metadata_changes_a_local_replica_only_if_the_leader_epoch_is_the_same() {
         let mut broker = ZkState::new(1);
         broker.observe(&[]);
         broker.update_metadata(&shown(1, (3, 5), &[1, 2]));

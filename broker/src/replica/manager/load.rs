@@ -464,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn replica_that_may_have_the_only_copy_gets_no_new_log() {
+    fn missing_log_is_not_recreated_if_it_may_have_been_the_only_copy() {
         let may = |isr: &[i32], elr: &[i32], known: &[i32]| may_get_new_log(&state(isr, elr, known), 1);
         assert!(!may(&[1], &[], &[]));
         assert!(!may(&[1, 2], &[], &[]));
@@ -476,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_log_remembers_its_loss_if_it_may_be_elected_before_it_follows() {
+    fn recreated_log_is_marked_incomplete_on_disk_if_it_could_be_elected_while_empty() {
         let remembers = |leader, isr: &[i32], elr: &[i32], known: &[i32]| {
             let state = PartitionRegistration { leader, partition_epoch: 3, ..state(isr, elr, known) };
             let (loss, remembers) = loss_of_new_log(&state, 1);
@@ -491,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn others_have_the_records_unless_this_is_the_last_electable_replica() {
+    fn other_replicas_are_assumed_complete_unless_this_is_the_last_electable_one() {
         let others_have_records =
             |isr: &[i32], elr: &[i32], known: &[i32]| others_have_records(&state(isr, elr, known), 1);
         assert!(others_have_records(&[2, 3], &[], &[]));

@@ -599,7 +599,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_deletion_of_a_topic_does_not_wait_for_a_copy_that_hangs() {
+    fn topic_deletion_does_not_wait_for_a_hung_log_dir_move() {
         let root = tempfile::tempdir().unwrap();
         let (replicas, _inlets) = manager(root.path());
         let mut image = metadata::image::MetadataImage::empty();
@@ -615,7 +615,7 @@ mod tests {
 
     /// The records below offset 3 are deleted. They are in the same batch as the others.
     #[test]
-    fn move_checkpoints_the_log_start_before_the_copy_replaces_the_log() {
+    fn log_dir_move_persists_the_log_start_offset_before_it_swaps_the_logs() {
         let root = tempfile::tempdir().unwrap();
         let (manager, _inlets) = manager(root.path());
         apply(&manager, &mut metadata::image::MetadataImage::empty(), &topic(1, 0));
@@ -648,7 +648,7 @@ mod tests {
     }
 
     #[test]
-    fn log_starts_are_reported_as_unwritten_while_the_checkpoint_lock_is_held() {
+    fn persisting_log_start_offsets_fails_for_a_directory_whose_checkpoints_are_locked() {
         let root = tempfile::tempdir().unwrap();
         let (manager, _inlets) = manager(root.path());
         let writing = manager.checkpoints.written[0].lock();

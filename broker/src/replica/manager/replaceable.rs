@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn controller_waits_for_the_last_electable_replica() {
+    fn leaderless_partition_waits_for_a_replica_only_if_no_other_is_electable() {
         let is_awaited = |leader: i32, isr: &[i32], elr: &[i32], last_known_elr: &[i32]| {
             let [isr, elr, last_known_elr] = [isr, elr, last_known_elr].map(<[i32]>::to_vec);
             let state = PartitionRegistration { leader, isr, elr, last_known_elr, ..Default::default() };
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn number_of_other_replicas_needed_follows_from_min_isr() {
+    fn min_isr_determines_how_many_live_replicas_are_needed_to_replace_a_lost_log() {
         let wanted =
             [((1, 1), None), ((3, 1), None), ((2, 2), Some(1)), ((3, 2), Some(2)), ((3, 9), Some(1))];
         for ((replicas, min_isr), enough) in wanted {

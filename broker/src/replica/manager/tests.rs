@@ -65,7 +65,7 @@ fn checkpoints_skip_a_stalled_directory() {
 }
 
 #[test]
-fn hang_in_another_directory_is_attributed_to_that_directory() {
+fn hung_write_to_the_target_of_a_move_stalls_the_target_and_not_the_source_directory() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = manager(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &topic(1, 0));
@@ -105,7 +105,7 @@ fn owner_of(folder: PathBuf) -> Option<u128> {
 }
 
 #[test]
-fn a_topic_neither_takes_nor_deletes_the_folder_of_one_that_differs_in_letter_case() {
+fn topic_whose_name_clashes_by_case_neither_uses_nor_deletes_the_other_topics_folder() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = manager_that_ignores_case(root.path());
     let mut image = MetadataImage::empty();
@@ -136,7 +136,7 @@ fn replica_is_created_once_the_topic_with_a_clashing_name_is_deleted() {
 }
 
 #[test]
-fn a_replica_does_not_move_into_the_folder_of_a_topic_that_differs_in_letter_case() {
+fn log_dir_move_does_not_overwrite_a_folder_whose_name_differs_only_in_case() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = manager_that_ignores_case(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &[topic(1, 1), namesake(0)].concat());
@@ -148,7 +148,7 @@ fn a_replica_does_not_move_into_the_folder_of_a_topic_that_differs_in_letter_cas
 }
 
 #[test]
-fn topics_that_differ_in_letter_case_both_work_where_their_folders_differ() {
+fn topic_names_may_differ_only_in_case_on_a_case_sensitive_file_system() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = manager(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &[topic(1, 0), namesake(0)].concat());
@@ -185,7 +185,7 @@ fn offsets_of_the_replica(replicas: &ReplicaManager) -> std::ops::Range<i64> {
 }
 
 #[test]
-fn restored_stray_keeps_its_log_start_offset() {
+fn restored_stray_log_keeps_its_log_start_offset() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = with_a_stray(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &topic(1, 0));
@@ -193,7 +193,7 @@ fn restored_stray_keeps_its_log_start_offset() {
 }
 
 #[test]
-fn compacted_stray_is_never_restored_after_another_broker_has_led() {
+fn stray_log_of_a_compacted_topic_is_never_restored_after_another_broker_has_led() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, inlets) = with_a_stray(root.path());
     let [created, Record::Partition(alone)] = topic(1, 0) else { unreachable!() };

@@ -59,7 +59,7 @@ fn on_disk(replicas: &ReplicaManager, kind: Checkpoint, name: &TopicPartition) -
 }
 
 #[test]
-fn checkpoint_writes_do_not_visit_idle_replicas() {
+fn checkpoint_writes_skip_idle_replicas() {
     let root = temp_dir();
     let (replicas, _inlets) = manager(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &wide_topic(1, 20, &[1]));
@@ -88,7 +88,7 @@ fn checkpoint_writes_do_not_visit_idle_replicas() {
 }
 
 #[test]
-fn leader_stays_active_until_its_followers_have_caught_up() {
+fn leader_does_not_become_idle_until_its_followers_have_caught_up() {
     let root = temp_dir();
     let (replicas, _inlets) = manager(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &wide_topic(1, 1, &[1, 2]));
@@ -103,7 +103,7 @@ fn leader_stays_active_until_its_followers_have_caught_up() {
 }
 
 #[test]
-fn deletion_writes_no_checkpoint_and_a_recreated_topic_inherits_no_offsets() {
+fn deleted_topics_checkpoint_entries_are_removed_lazily_but_before_it_is_recreated() {
     let root = temp_dir();
     let (replicas, _inlets) = manager(root.path());
     let mut image = MetadataImage::empty();
@@ -165,7 +165,7 @@ fn first_segment(replicas: &ReplicaManager, name: &TopicPartition) -> PathBuf {
 }
 
 #[test]
-fn a_log_is_opened_and_checked_when_it_is_first_used() {
+fn log_left_unopened_at_startup_is_opened_and_checked_on_first_use() {
     let root = temp_dir();
     let image = stopped(root.path(), &[1]);
     stop(start(root.path(), &image).0);

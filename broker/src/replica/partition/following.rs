@@ -260,7 +260,7 @@ mod tests {
 
     /// The leader is below its `min.insync.replicas`, so it commits nothing before this replica has its log start.
     #[test]
-    fn follower_reaches_a_mid_batch_log_start_without_a_new_commit() {
+    fn follower_adopts_a_mid_batch_log_start_even_if_the_high_watermark_is_unchanged() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
         lead(&partition, 2, 1);

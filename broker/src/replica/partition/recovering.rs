@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_recovers_if_the_controller_may_not_know_of_its_loss() {
+    fn new_leader_starts_recovery_if_it_may_have_lost_records_unnoticed_by_the_controller() {
         let is_needed = |isr: &[i32], loss, is_zookeeper_mode| {
             Recovery::needed(&registration(&[2, 1], isr, 1), loss, is_zookeeper_mode, 0).is_some()
         };
@@ -298,7 +298,7 @@ mod tests {
 
     /// The record that adds the last new replica ends the reassignment. It removes replica 3, so it raises the leader epoch.
     #[test]
-    fn completed_reassignment_clears_the_loss_of_the_new_replica() {
+    fn new_replica_counts_as_complete_once_its_reassignment_finishes() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
         partition.lock().role = Role::None;
@@ -311,7 +311,7 @@ mod tests {
 
     /// The replica is still in the ISR from before its loss.
     #[test]
-    fn leader_change_does_not_clear_the_loss_of_an_isr_member() {
+    fn isr_member_that_lost_records_still_counts_as_incomplete_in_a_new_leader_epoch() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
         partition.lock().role = Role::None;
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn compacted_log_with_a_hole_is_refetched_fully_unless_it_is_joining_the_isr() {
+    fn follower_refetches_a_damaged_compacted_log_fully_unless_it_is_joining_the_isr() {
         let dir = tempfile::tempdir().unwrap();
         let partition = following_after_loss(dir.path(), 3);
         assert_eq!(repair_at_3(&partition, 4), Repair::Truncate(Truncation::FullyAndStartAt(0)));
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_does_not_truncate_while_it_is_in_the_isr_from_before_its_loss() {
+    fn follower_with_a_damaged_log_does_not_truncate_until_it_has_left_the_isr() {
         let dir = tempfile::tempdir().unwrap();
         let partition = following_after_loss(dir.path(), 3);
         partition.lock().isr.push(1);
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_is_elected_while_it_fetches_lost_records_waits_for_the_others() {
+    fn replica_elected_while_refetching_lost_records_waits_for_its_followers_before_leading() {
         for (lost_from, waited_ms, leads) in [(3, 10_000, false), (3, 60_000, true), (0, 60_000, false)] {
             let dir = tempfile::tempdir().unwrap();
             let partition = following_after_loss(dir.path(), lost_from);

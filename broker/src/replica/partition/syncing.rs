@@ -223,7 +223,7 @@ mod tests {
     const SLOW: Duration = Duration::from_millis(6);
 
     #[test]
-    fn a_tombstone_is_synced_if_another_replica_may_remove_it_before_the_writeback() {
+    fn tombstone_is_fsynced_if_it_may_expire_before_the_kernel_writes_it_to_disk() {
         const DAY: i64 = 86_400_000;
         for (retention_ms, horizon, expected) in
             [(DAY, None, false), (DAY, Some(DAY), false), (DAY, Some(1), true), (20, None, true)]
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_lingers_until_the_released_producers_are_back() {
+    fn next_fsync_is_delayed_until_the_producers_just_acknowledged_append_again() {
         let mut sync = SyncState::default();
         sync.appended();
         let NextSync::Linger(mut over, limit) = sync.next(2, SLOW, true) else { panic!("it lingers") };
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_single_producer_and_a_fast_disk_do_not_linger() {
+    fn fsync_is_not_delayed_for_a_single_producer_or_on_a_fast_disk() {
         let mut sync = SyncState::default();
         assert!(matches!(sync.next(1, SLOW, false), NextSync::None));
         sync.appended();

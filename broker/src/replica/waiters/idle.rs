@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_partition_notifies_each_session_once_of_its_own_event() {
+    fn idle_partition_notifies_a_session_once_and_only_of_the_event_it_waits_for() {
         let (waiters, wait) = (Arc::new(Waiters::default()), Wait::for_bytes(100));
         let [consumer, follower] = [(); 2].map(|()| Arc::new(IdlePartitions::default()));
         let _places = [(&consumer, WaitsFor::Commits), (&follower, WaitsFor::Appends)]
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn dropping_a_stale_registration_keeps_the_new_one() {
+    fn dropping_an_old_idle_registration_does_not_remove_a_newer_one() {
         let (waiters, session) = (Arc::new(Waiters::default()), Arc::new(IdlePartitions::default()));
         let old = waiters.add_idle(&session, key(0), WaitsFor::Commits);
         waiters.wake_all();

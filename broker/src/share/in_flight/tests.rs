@@ -135,7 +135,7 @@ fn batch(first: i64, last: i64) -> FetchedBatch {
 
 /// Each line has a command and what must come of it. Empty lines begin a new partition.
 #[test]
-fn scripted_commands_have_their_recorded_outcomes() {
+fn share_partition_scripts_produce_the_expected_output() {
     let script = include_str!("tests/scripts.txt");
     let log = || {
         let aborted = FetchedBatch { is_void: true, ..batch(15, 19) };
@@ -160,7 +160,7 @@ fn scripted_commands_have_their_recorded_outcomes() {
 }
 
 #[test]
-fn redeliveries_halve_in_size_after_half_the_delivery_limit() {
+fn each_redelivery_acquires_fewer_records_once_half_the_delivery_limit_is_used() {
     let mut world = World::new(vec![batch(0, 15)]);
     world.records = InFlight::new(&world.kept, 0, Limits { deliveries: 6, ..LIMITS });
     let sizes = [(); 6].map(|()| {

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_trusts_its_high_watermark_at_once_if_all_replicas_are_in_sync() {
+    fn leader_treats_its_high_watermark_as_fully_replicated_if_all_replicas_are_in_sync() {
         let mut replicated = Replicated::default();
         let leader = View { is_leader: true, ..follower(Instant::now(), 0) };
         assert_eq!(replicated.update(leader), 100);
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_trusts_a_high_watermark_if_the_isr_stays_as_it_is() {
+    fn follower_treats_a_high_watermark_as_fully_replicated_after_the_isr_has_stayed_complete() {
         let (mut replicated, start) = (Replicated::default(), Instant::now());
         let offsets = [0, 1, 2, 3, 4].map(|second| replicated.update(follower(start, second)));
         assert_eq!(offsets, [NOTHING, NOTHING, 100, 100, 120]);
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn follower_trusts_no_new_high_watermark_without_controller_heartbeats() {
+    fn follower_does_not_advance_the_fully_replicated_offset_without_controller_heartbeats() {
         let (mut replicated, start) = (Replicated::default(), Instant::now());
         assert_eq!([0, 2].map(|second| replicated.update(follower(start, second))), [NOTHING, 100]);
         assert_eq!(replicated.update(View { heartbeats: 3, ..follower(start, 200) }), 100);
