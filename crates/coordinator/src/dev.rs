@@ -7,31 +7,37 @@ use storage::Advances;
 
 pub use self::connections::Connected;
 
-/// The clock that the control API advances. All brokers of a cluster share it, and it outlives each of them.
+/// The clock that the control API advances. All brokers of a cluster share one clock, which keeps its state
+/// when a broker restarts.
 pub trait DevClock: Send + Sync {
-    /// The advances so far.
+    /// All clock advances so far, with the time at which each was made.
     fn advances(&self) -> Advances;
 
-    /// The sum of all advances.
+    /// The total time by which the clock has been advanced.
     fn advanced_ms(&self) -> i64 {
         self.advances().older_by(i64::MIN)
     }
 
-    /// Records the deletion of a transactional id. `last` is its producer, if the id expired only because of
-    /// a clock advance.
+    /// Records the deletion of a transactional id. If the id expired only because of a clock advance, `last`
+    /// is the producer that last used it. Otherwise `last` is `None`.
     fn id_expired(&self, id: &str, last: Option<ExpiredId>);
 
-    /// The producer that [`DevClock::id_expired`] has recorded.
+    /// The last producer of an expired transactional id, if [`DevClock::id_expired`] has recorded one.
     fn expired_id(&self, id: &str) -> Option<ExpiredId>;
 
-    /// Whether running producers lose the transactional ids that an advance expires.
+    /// Whether a transactional id that a clock advance has expired stays deleted, even if its producer is
+    /// still running.
     fn expires_producers(&self) -> bool;
 
-    /// Whether members stay in their groups even after their timeouts.
+    /// Whether sessions are held: the control API has asked to keep members in their groups even after their
+    /// timeouts have expired.
     fn holds_sessions(&self) -> bool;
 
-    /// The minimum time for which an overdue member must still be kept. When sessions stop being held, it
-    /// gets `grace_ms` to come back.
+    /// How much longer a member must be kept although its timeout has expired. `None` if it may be removed
+    /// now.
+    ///
+    /// While sessions are held, this is always `grace_ms`. Once the hold is lifted, it counts down from
+    /// `grace_ms`, so that the member has time to send a heartbeat.
     fn spared_ms(&self, grace_ms: i64) -> Option<i64>;
 }
 

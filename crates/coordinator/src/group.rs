@@ -15,9 +15,11 @@
 //! ```
 //!
 //! Invariants:
-//! - A group lives in exactly one shard. [`Coordinator::partition_for`](crate::runtime::Coordinator::partition_for) chooses it.
+//! - A group lives in exactly one shard, which is the state of one partition of `__consumer_offsets`.
+//!   [`Coordinator::partition_for`](crate::runtime::Coordinator::partition_for) chooses it.
 //! - A client sees the effect of a record only when the record is below the high watermark.
-//! - Every parked request gets exactly one response, which is NOT_COORDINATOR if leadership is lost.
+//! - A request that cannot be completed at once is parked until its response is ready. Every parked request
+//!   gets exactly one response, which is NOT_COORDINATOR if leadership is lost.
 //!
 //! State changes work as in Kafka's coordinator runtime. The shard appends a record first, under its lock. If the
 //! append fails, nothing changes. If it succeeds, the change applies at once, and the response waits for the high
@@ -103,7 +105,8 @@ pub struct GroupConfig {
     pub has_streams_protocol: bool,
     /// `group.consumer.assignors`: the server-side assignors that members may choose.
     pub assignors: Vec<Assignor>,
-    /// The limit for the metadata and the assignments that the members of all groups send, in bytes.
+    /// The memory limit, in bytes, for the metadata and assignments that members send. It applies to all
+    /// groups together.
     pub member_bytes: usize,
 }
 

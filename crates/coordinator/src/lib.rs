@@ -1,6 +1,7 @@
 //! The group, transaction and share coordinators.
 //!
-//! Each keeps its state in an internal topic. This crate has no replicas, files or sockets. The broker connects it to them:
+//! Each coordinator keeps its state in an internal topic. This crate knows nothing about replicas, files or
+//! sockets, and relies on the broker for them:
 //!
 //! | The broker | Through |
 //! |---|---|

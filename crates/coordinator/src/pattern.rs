@@ -2,8 +2,8 @@
 //! ids (KIP-1152). The syntax is RE2's, and a pattern must match a whole name.
 //!
 //! Like RE2, the `regex` crate matches in linear time. To keep compilation fast as well, patterns are limited
-//! in length and size, and are first compiled for ASCII names only ([`re2`]). The Unicode version is compiled
-//! when a name needs it.
+//! in length and size, and are at first compiled only for ASCII names ([`re2`]). The slower Unicode version
+//! is compiled when the first non-ASCII name is matched.
 
 mod re2;
 
@@ -39,7 +39,8 @@ impl<'a> Pattern<'a> {
         Ok(Self { text, ascii: build(text, Alphabet::Ascii)?, unicode: OnceCell::new() })
     }
 
-    /// Whether the whole name matches. For a name that is not ASCII, the pattern may turn out to be too large.
+    /// Whether the pattern matches the whole name. A non-ASCII name needs the Unicode version of the pattern,
+    /// so this fails if that version is too large to compile.
     pub fn matches(&self, name: &str) -> Result<bool, &PatternError> {
         let regex = if name.is_ascii() {
             &self.ascii
@@ -54,8 +55,8 @@ fn build(text: &str, alphabet: Alphabet) -> Result<Regex, PatternError> {
     let translated = re2::translate(text, alphabet).map_err(|reason| PatternError(reason.to_owned()))?;
     let mut builder = RegexBuilder::new(&format!("^(?:{translated})$"));
     let built = builder.unicode(alphabet == Alphabet::Unicode).size_limit(MAX_COMPILED).build();
-    // Keep only the last line of the error. The others quote the translated pattern, which the client has
-    // never seen.
+    // Keep only the last line of the error. The other lines quote the translated pattern, which the client
+    // has never seen.
     built.map_err(|error| PatternError(error.to_string().lines().last().unwrap_or_default().to_owned()))
 }
 

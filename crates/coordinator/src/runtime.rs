@@ -2,7 +2,8 @@
 //!
 //! A coordinator keeps its state in an internal topic. The leader of each partition of that topic holds the
 //! partition's state in memory, as a [`Shard`]. A shard is a pure state machine. The runtime provides the
-//! rest: loading, locking, writing, timers and parked requests.
+//! rest: loading, locking, writing and timers. It also parks requests, which means holding them until their
+//! response is ready.
 //!
 //! ```text
 //!   API handler ──► Coordinator ──► Shard ──► records ──► log ──► high watermark ──► responses
@@ -14,8 +15,8 @@
 //! - The partition's log has every record that the shard has applied, in the same order.
 //! - A response that depends on a record is sent only once the record is below the high watermark.
 //! - Every parked request gets exactly one response, which is NOT_COORDINATOR if leadership is lost.
-//! - Updates for a shard (the high watermark, deleted topics) are queued outside its lock, so reporting one
-//!   never waits for the shard.
+//! - Reporting a new high watermark or a topic deletion never waits for a shard's lock. Such updates are
+//!   queued outside the lock.
 
 mod coordinator;
 pub(crate) mod marker;
@@ -45,11 +46,12 @@ pub use reply::Reply;
 pub trait Shard: Send + Sized + 'static {
     /// What all shards of a coordinator have in common, such as the settings.
     type Shared: Send + Sync + 'static;
-    /// The response to a parked request. It can be an error of the runtime, such as NOT_COORDINATOR.
+    /// The response to a parked request. The runtime can also create one from an error code, such as
+    /// NOT_COORDINATOR.
     type Response: From<ErrorCode> + Send + 'static;
 
-    /// The base sequence that Apache Kafka writes in this coordinator's batches. It is ignored without a
-    /// producer id.
+    /// The base sequence that Apache Kafka writes in this coordinator's batches. The batches have no producer
+    /// id, so the value has no effect.
     const BASE_SEQUENCE: i32;
 
     /// Creates the state of an empty partition.
@@ -67,8 +69,9 @@ pub trait Shard: Send + Sized + 'static {
     /// Records deleted topics for the next call to [`Shard::drop_deleted_topics`].
     fn note_deleted(&mut self, _topics: &DeletedTopics) {}
 
-    /// Removes the shard's state for deleted topics. The runtime calls it after the load and after each topic
-    /// deletion, and retries it after an error. Only the call after the load checks all topics.
+    /// Removes the shard's state for deleted topics. The runtime calls this after the load and after each
+    /// topic deletion, and calls it again if it fails. After the load, the shard checks all its topics. Later
+    /// calls check only the topics passed to [`Shard::note_deleted`].
     fn drop_deleted_topics(&mut self, _cx: &mut Cx<'_, Self::Response>) -> Result<(), ErrorCode> {
         Ok(())
     }
@@ -77,14 +80,15 @@ pub trait Shard: Send + Sized + 'static {
     /// of memory.
     fn shrink(&mut self) -> bool;
 
-    /// The leadership is lost. Every parked request gets `error`.
+    /// Discards the shard because this broker has lost the leadership. Every parked request fails with
+    /// `error`.
     fn unload(self, error: ErrorCode, responses: &mut Vec<(Token, Self::Response)>);
 
-    /// A lower bound for the tick at which the next timer fires.
+    /// When the next timer fires, on the monotonic clock. The result may be too early, but never too late.
     fn next_timer_ms(&mut self) -> Option<i64>;
 
-    /// Processes the high watermark and due timers. The runtime calls it after
-    /// each use of the shard, when the high watermark moves, and when timers are due.
+    /// Applies a new high watermark, and fires the timers that are due. The runtime calls this after each use
+    /// of the shard, when the high watermark advances, and when a timer is due.
     fn settle(&mut self, high_watermark: i64, cx: &mut Cx<'_, Self::Response>);
 }
 
@@ -125,8 +129,9 @@ impl<R> Cx<'_, R> {
         self.log.append(self.leader_epoch, entries, self.now)
     }
 
-    /// Appends a prefix of `entries` that fits in one batch, halving the count after each MESSAGE_TOO_LARGE.
-    /// Also returns the number of records appended. The records must be independent of each other.
+    /// Appends a prefix of `entries` as one batch, and also returns the number of records appended. After
+    /// each MESSAGE_TOO_LARGE, it retries with the first half. Use it only for records that need not be
+    /// written atomically.
     pub fn append_prefix(&self, mut entries: &[Entry]) -> Result<(Appended, usize), ErrorCode> {
         loop {
             match self.append(entries) {
@@ -174,7 +179,8 @@ pub struct TransactionWriter {
     pub producer_id: i64,
     /// Its epoch.
     pub producer_epoch: i16,
-    /// Proves that the transaction is open. `None` if nothing has to be checked.
+    /// The verification guard, which proves to the log that the transaction is still open. `None` if no
+    /// verification is needed.
     pub guard: Option<VerificationGuard>,
 }
 
@@ -200,11 +206,11 @@ pub struct StoredRecord<'a> {
     pub producer_id: Option<i64>,
 }
 
-/// The id of a parked request.
+/// Identifies a parked request, which is one that is waiting for its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Token(pub u64);
 
-/// The same instant on two clocks.
+/// The current time, on both the monotonic clock and the wall clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
     /// Milliseconds on a monotonic clock. Timeouts use it.
@@ -226,9 +232,10 @@ pub struct Appended {
 
 /// The log of the partitions of a coordinator's topic.
 ///
-/// The coordinator calls it under the lock of the partition's shard, in the order of the records
-/// in the log. So no method may block. The log reports later progress with
-/// [`Coordinator::on_high_watermark`], which any thread may call, also from inside `append`.
+/// The coordinator calls these methods while it holds the lock of the partition's shard, which keeps the
+/// records in order. The methods must therefore not block. When the high watermark advances later, the log
+/// reports that with [`Coordinator::on_high_watermark`]. Any thread may call that method, even from inside
+/// `append`.
 pub trait TopicLog: Send + Sync + 'static {
     /// Appends one batch (offsets from 0, no producer, CRC set) as the leader of `leader_epoch`, with acks=all.
     ///
@@ -252,7 +259,8 @@ pub trait TopicLog: Send + Sync + 'static {
     /// Allows the log to delete a partition's records before `offset`. The deletion need not be durable.
     fn delete_before(&self, _partition: i32, _offset: i64) {}
 
-    /// The minimum time that a request waits behind a slow append, unless the disk is stalled.
+    /// How long a request should wait for a shard's lock while a slow append holds it. The request waits at
+    /// least this long, unless the disk is stalled.
     fn request_wait(&self) -> Duration {
         Duration::ZERO
     }

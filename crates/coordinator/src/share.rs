@@ -39,7 +39,8 @@ impl ShareCoordinator {
         Self::start(Arc::new(ShareStates { config, metadata }), log, partitions, codec)
     }
 
-    /// Handles a request. The response comes when the log has committed what it depends on.
+    /// Handles a request for one share partition. The response is sent once the records that it depends on
+    /// are committed.
     pub fn ask(&self, key: &ShareKey, request: &StateRequest) -> Reply<Result<PartitionState, ErrorCode>> {
         if !self.shared.metadata.has_partition(key.topic, key.partition) {
             return Reply::ready(Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
@@ -83,12 +84,12 @@ pub enum StateRequest {
     Initialize {
         /// The epoch of the new state.
         state_epoch: i32,
-        /// -1 lets the partition leader choose the start offset.
+        /// The start offset, or -1 to let the partition leader choose it.
         start_offset: i64,
     },
     /// Reads the state for a partition leader, and fences earlier leaders.
     Read {
-        /// The epoch of that leader.
+        /// The leader epoch of the partition leader that sends the request.
         leader_epoch: i32,
     },
     /// Writes changes to the delivery state.
@@ -115,9 +116,11 @@ pub struct PartitionState {
     pub state_epoch: i32,
     /// The epoch of the last leader that has used the state.
     pub leader_epoch: i32,
-    /// The group has finished all records before this offset. -1 if the leader of the partition must choose the start.
+    /// The share-partition start offset: all earlier records are acknowledged or archived. -1 if the
+    /// partition leader has yet to choose it.
     pub start_offset: i64,
-    /// The number of finished records at or after the start offset. -1 if there is no start offset yet.
+    /// The number of acknowledged or archived records at or after the start offset. -1 if there is no start
+    /// offset yet.
     pub finished: i32,
     /// The delivery state of the records from the start offset on.
     pub batches: Vec<StateBatch>,

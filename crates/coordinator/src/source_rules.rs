@@ -1,4 +1,5 @@
-//! What the coordinators may conclude from a metadata image, which depends on its source.
+//! What the coordinators may conclude from a metadata image. That depends on whether the metadata comes from
+//! the KRaft log or from a controller in ZooKeeper mode.
 
 use std::sync::Arc;
 
@@ -17,8 +18,8 @@ pub trait SourceRules: Send + Sync + 'static {
     /// Returns which of these missing topics have really been deleted.
     fn deleted(&self, names: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>>;
 
-    /// Whether these replicas are still in the ISR. A follower asks once its metadata has listed them there
-    /// for several heartbeats.
+    /// Asks the metadata source whether these replicas are still in the ISR. A follower calls this once its
+    /// own metadata has listed them in the ISR for several heartbeats.
     fn confirms_isr(&self, partition: &TopicPartition, replicas: Vec<i32>) -> Reply<bool>;
 }
 
@@ -31,8 +32,9 @@ pub enum Absence {
     Unconfirmed,
 }
 
-/// The rules of KRaft mode. Every image is complete, and a broker whose heartbeats are accepted is following
-/// the metadata log.
+/// The rules of KRaft mode. Every metadata image is complete, so a missing topic has been deleted. The ISR
+/// needs no confirmation either, because a broker whose heartbeats are accepted is following the metadata
+/// log.
 pub struct LogRules;
 
 impl SourceRules for LogRules {

@@ -67,9 +67,9 @@ pub struct Transactions {
     version: AtomicI16,
     next_order: AtomicU64,
     orders: mpsc::UnboundedSender<Order>,
-    /// Set only under `dev`.
+    /// The clock that the control API can advance. Set only under `minikafka dev`.
     dev_clock: OnceLock<Arc<dyn DevClock>>,
-    /// Set only under `dev`.
+    /// The states of transactional ids that are kept across a cluster reset. Set only under `minikafka dev`.
     survivors: OnceLock<Arc<Survivors>>,
     /// Called with the producer id of each loaded record. Set only after the metadata was restored from a
     /// backup.
@@ -86,7 +86,8 @@ impl Transactions {
     }
 
     fn order(&self, order: Order) {
-        // The receiver is only dropped when the broker stops. The next coordinator reissues the order.
+        // Sending fails only while the broker is shutting down. The order is not lost, because the next
+        // coordinator issues it again.
         let _ = self.orders.send(order);
     }
 }
@@ -100,12 +101,12 @@ pub struct Order {
     pub producer: Producer,
     /// The decision.
     pub outcome: Outcome,
-    /// The version of the transaction.
+    /// The transaction version that the transaction was ended with.
     pub version: TransactionVersion,
     /// The leader epoch of the coordinator. Partitions refuse the markers of an old coordinator.
     pub coordinator_epoch: i32,
-    /// A unique number, by which a coordinator that has lost and regained the partition recognizes stale
-    /// orders.
+    /// The unique number of this order. If a coordinator loses the partition and later regains it, it issues
+    /// new orders, and recognizes the old ones by their numbers.
     pub number: u64,
     /// The partitions that need a marker.
     pub partitions: Partitions,
@@ -137,17 +138,20 @@ impl Filter {
 pub struct Adding {
     /// The producer.
     pub producer: Producer,
-    /// The version that its client uses.
+    /// The transaction version that the client uses.
     pub version: TransactionVersion,
-    /// Whether the request may wait for the producer's previous transaction to complete. This is unsafe if
-    /// the partition leader is Apache Kafka: the previous transaction's marker invalidates its verification,
-    /// so it would reject the records after the wait.
+    /// Whether the request may wait for the producer's previous transaction to complete, instead of failing
+    /// with CONCURRENT_TRANSACTIONS.
+    ///
+    /// Waiting is unsafe if the partition leader is an Apache Kafka broker. There, the marker of the previous
+    /// transaction invalidates the verification in progress, so the leader would reject the records after the
+    /// wait.
     pub may_wait: bool,
 }
 
 impl TransactionCoordinator {
-    /// Creates a coordinator that leads no partition yet, and the receiver of its orders. Its timers need the task
-    /// [`Coordinator::run`].
+    /// Creates a coordinator that leads no partition yet. Also returns the channel on which it asks for
+    /// transaction markers to be written. Its timers need the task [`Coordinator::run`].
     pub fn new(
         config: TransactionConfig,
         log: Arc<dyn TopicLog>,
@@ -227,19 +231,20 @@ impl TransactionCoordinator {
         Ok(found)
     }
 
-    /// Prepares an order for a retry. Returns whether its markers are still missing and this broker is still
-    /// the coordinator.
+    /// Prepares an order for sending its markers again. Returns false if the order can be dropped, because
+    /// its markers are not needed any more or the shard has moved.
     ///
-    /// The order is updated to the current coordinator epoch. A shard survives an epoch change, but another
-    /// broker may have led in between, and partitions with a marker from that broker would reject the old
-    /// epoch forever.
+    /// This sets the order's coordinator epoch to the current one. The epoch can rise while the shard stays
+    /// loaded, and another broker may have been the coordinator in between. Partitions that got a marker from
+    /// that broker would reject the old epoch forever.
     pub fn renew(&self, order: &mut Order) -> bool {
         match self.with_id(&order.id, |shard, cx| (shard.is_wanted(order), cx.leader_epoch)) {
             Ok((is_wanted, leader_epoch)) => {
                 order.coordinator_epoch = leader_epoch;
                 is_wanted
             }
-            // Keep the order unless the shard has moved, because only a load would reissue it.
+            // If the shard is only temporarily unavailable, keep the order. It would be issued again only
+            // when the shard is next loaded.
             Err(error) => !has_moved(error),
         }
     }
@@ -255,8 +260,9 @@ impl TransactionCoordinator {
     }
 }
 
-/// Whether this error means that the shard is being reloaded, here or on another broker, which reissues its
-/// orders. After any other error, the shard is only temporarily unavailable.
+/// Whether this error means that the shard is being loaded again, on this broker or another one. That load
+/// issues new orders for all missing markers. Any other error means that the shard is only temporarily
+/// unavailable.
 fn has_moved(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
 }

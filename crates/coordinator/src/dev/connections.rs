@@ -17,7 +17,8 @@ pub struct Connected {
 }
 
 impl Connections {
-    /// Registers a connection until the result is dropped. Connections from one address to several listeners share an entry.
+    /// Registers a connection, until the returned guard is dropped. If one client address is connected to
+    /// several listeners, those connections share one guard.
     pub(crate) fn open(self: &Arc<Self>, peer: SocketAddr) -> Arc<Connected> {
         let mut open = self.0.lock();
         let entry = open.entry(peer).or_default();
@@ -33,7 +34,8 @@ impl Connections {
 
 impl Drop for Connected {
     fn drop(&mut self) {
-        // A new connection from the same address may have replaced the entry.
+        // Remove the entry only if its guard is gone. A new connection from the same address may already have
+        // replaced the entry.
         let mut open = self.all.0.lock();
         if open.get(&self.peer).is_some_and(|entry| entry.strong_count() == 0) {
             open.remove(&self.peer);

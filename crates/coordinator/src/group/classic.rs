@@ -8,21 +8,21 @@
 //!       no members
 //! ```
 //!
-//! The code is pure: events carry the time, and the work for the caller comes out as
-//! [`Effect`]s, in the order in which the caller must do it. The behaviour is that of Kafka's
-//! `GroupMetadataManager` and `ClassicGroup` (4.1), with KIP-345 (static members), KIP-394 (a
-//! new member first gets an id), KIP-814 (skip assignment) and KIP-559 (protocol type and name).
+//! The code is pure: events carry the time, and the methods return [`Effect`]s, which the caller must carry
+//! out in order. The behaviour is that of Kafka's `GroupMetadataManager` and `ClassicGroup` (4.1), with
+//! KIP-345 (static members), KIP-394 (a new member first gets an id), KIP-814 (skip assignment) and KIP-559
+//! (protocol type and name).
 //!
 //! Invariants:
-//! - A parked token gets exactly one response.
-//! - Members wait for a join only in Preparing. There is one exception:
-//!   a static member waits in Stable while its replacement is written.
-//! - Members wait for a sync only in Completing.
-//! - Every member supports at least one protocol that all members support.
+//! - A request that has to wait is parked, and identified by a [`Token`]. It gets exactly one response.
+//! - JoinGroup requests are parked only in Preparing, with one exception. When a static member restarts in a
+//!   Stable group, its JoinGroup is parked until the record with its new member id is committed.
+//! - SyncGroup requests are parked only in Completing.
+//! - At least one protocol is supported by all members.
 //!
 //! One difference from Kafka: if a member leaves during SyncGroup, or repeats a request on another
-//! connection, Kafka never responds to its parked request. This code does, because later responses on that
-//! connection would be stuck behind it.
+//! connection, Kafka never responds to its parked request. This code does respond, because later responses on
+//! that connection would be stuck behind it.
 
 mod convert;
 mod join;
@@ -54,26 +54,28 @@ pub const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 /// accumulating.
 const NEW_MEMBER_JOIN_TIMEOUT_MS: i64 = 5 * 60 * 1_000;
 
-/// The minimum extension of a join phase in which only static members remain and none has rejoined. Clients
-/// may send a rebalance timeout of 0, which would otherwise make the timer spin until the sessions expire.
+/// If only static members remain and none of them has rejoined, the join phase is extended by the rebalance
+/// timeout, but at least by this much. Clients may send a rebalance timeout of 0. Without a minimum, the join
+/// timer would then fire in a busy loop until their sessions expire.
 const MIN_STATIC_WAIT_MS: i64 = 1_000;
 
 /// The states of a classic group. Clients also see "Dead", for a group that does not exist.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum State {
-    /// The group has no members. It exists for its offsets, or for members that have an id but have not joined yet.
+    /// The group has no members. It may still have committed offsets, or have handed out member ids to
+    /// clients that have not joined yet.
     #[default]
     Empty,
     /// The group waits for its members to join.
     PreparingRebalance,
     /// The group waits for the leader's assignment, and then for the write of the assignment.
     CompletingRebalance,
-    /// Every member has its assignment or can get it.
+    /// The assignment is committed. Every member has received its part, or can fetch it with SyncGroup.
     Stable,
 }
 
 impl State {
-    /// The name of the state for clients.
+    /// The name of the state in DescribeGroups and ListGroups responses.
     pub fn name(self) -> &'static str {
         match self {
             State::Empty => "Empty",
@@ -87,31 +89,34 @@ impl State {
 /// A timer of one group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Timer {
-    /// The session timeout of a member or a pending member.
+    /// The session timeout of a member, or of a client that was given a member id but has not joined yet.
     Session(Arc<str>),
-    /// The join phase.
+    /// The time limit for all members to send JoinGroup.
     Join,
-    /// The wait for every member's SyncGroup.
+    /// The time limit for all members to send SyncGroup.
     Sync,
 }
 
-/// Work for the caller, in order.
+/// An action that the caller must carry out for the group. Effects must be carried out in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
     /// Send the response to a JoinGroup.
     Join(Token, JoinReply),
     /// Send the response to a SyncGroup.
     Sync(Token, SyncReply),
-    /// Append the group's record, then call [`ClassicGroup::written`]. If the append fails, call
-    /// it at once. Otherwise call it when the record is committed, or after the commit timeout.
+    /// Append the group's record, and report the result to [`ClassicGroup::written`]. A failed append is
+    /// reported at once. Otherwise the result is reported when the record is committed, or when the commit
+    /// timeout expires.
     Write(GroupMetadataValue, AfterWrite),
-    /// Call [`ClassicGroup::expired`] at this tick, unless the timer is set again or cancelled before.
+    /// Call [`ClassicGroup::expired`] at this time on the monotonic clock, unless the timer is reset or
+    /// cancelled first.
     SetTimer(Timer, i64),
     /// Cancel the timer.
     CancelTimer(Timer),
 }
 
-/// The purpose of a write. The caller returns it together with the result.
+/// What the group must do once a write has finished. The caller passes it back to [`ClassicGroup::written`]
+/// with the result.
 #[derive(Clone, Debug, PartialEq)]
 pub enum AfterWrite {
     /// Nothing depends on the write.
@@ -123,11 +128,12 @@ pub enum AfterWrite {
         /// The assignment of each member, by member id.
         assignments: HashMap<Arc<str>, Bytes>,
     },
-    /// The write stores the new member id of a static member that came back while the group was Stable.
+    /// The write stores the new member id of a static member that restarted while the group was Stable.
     StaticMember(Box<StaticReplacement>),
 }
 
-/// The data that is needed for the response to a static member's join, or to undo its replacement.
+/// A restart of a static member whose new member id is being written. It holds what is needed to respond to
+/// the JoinGroup, or to restore the old member id if the write fails.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StaticReplacement {
     token: Token,
@@ -166,7 +172,8 @@ pub(super) struct Member {
     pub(super) joining: Option<Token>,
     /// The member's parked SyncGroup request.
     pub(super) syncing: Option<Token>,
-    /// The member has not been in a generation yet. It cannot send heartbeats, so it may expire while it waits to join.
+    /// Whether the member has yet to complete its first join. It cannot send heartbeats until then. Unlike
+    /// other members, it can time out while its JoinGroup is parked.
     pub(super) is_new: bool,
 }
 
@@ -183,7 +190,7 @@ impl Member {
 struct InitialDelay {
     /// The length of the current delay.
     delay_ms: i64,
-    /// The time that is left for extensions, out of the rebalance timeout.
+    /// How much of the rebalance timeout is left for further extensions of the delay.
     remaining_ms: i64,
 }
 
@@ -205,7 +212,7 @@ pub struct ClassicGroup {
     pending_joins: BTreeSet<Arc<str>>,
     /// Members of this generation that have not sent SyncGroup.
     pending_syncs: BTreeSet<Arc<str>>,
-    /// The number of members that wait for the end of the join phase.
+    /// The number of members with a parked JoinGroup request.
     joining: usize,
     /// The number of members that offer each protocol.
     support: NameCounts,
@@ -226,7 +233,8 @@ impl ClassicGroup {
         Self { state_since_ms: Some(now.wall_ms), ..Self::default() }
     }
 
-    /// Creates the group that `stored` describes. Call [`ClassicGroup::loaded`] when the whole log has been read.
+    /// Rebuilds a group from its record in the log. Call [`ClassicGroup::loaded`] when the whole log has been
+    /// read.
     pub fn from_stored(stored: GroupMetadataValue) -> Self {
         let mut group = Self::new(Now::default());
         group.state = if stored.members.is_empty() { State::Empty } else { State::Stable };
@@ -236,7 +244,8 @@ impl ClassicGroup {
         group.protocol_type = Some(stored.protocol_type).filter(|name| !name.is_empty()).map(Arc::from);
         group.protocol = stored.protocol.map(Arc::from);
 
-        // Only a downgraded consumer group is stored with members but no leader. See `stored_converted`.
+        // A record with members but no leader comes from the downgrade of a consumer group, and asks for a
+        // rebalance. See `stored_converted`.
         group.must_rebalance = stored.leader.is_none() && !stored.members.is_empty();
         group.leader = stored.leader.map(Arc::from);
 
@@ -297,12 +306,12 @@ impl ClassicGroup {
         self.state
     }
 
-    /// Whether there are ids that were handed out but have not joined yet.
+    /// Whether any member id was handed out with MEMBER_ID_REQUIRED, and its client has not joined yet.
     pub(super) fn has_pending_members(&self) -> bool {
         !self.pending_joins.is_empty()
     }
 
-    /// Whether this is the id of a member, or one that was handed out.
+    /// Whether this id belongs to a member, or to a pending member that has not joined yet.
     pub(super) fn knows(&self, member_id: &str) -> bool {
         self.members.contains_key(member_id) || self.pending_joins.contains(member_id)
     }
@@ -314,8 +323,8 @@ impl ClassicGroup {
             && self.is_leader(&request.member_id)
     }
 
-    /// Whether the group subscribes to `topic`. Consumers whose subscriptions are unreadable are assumed to
-    /// subscribe to all topics.
+    /// Whether the group subscribes to `topic`. If the members are consumers but their subscriptions cannot
+    /// be parsed, the group is assumed to subscribe to every topic.
     pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
         match &self.subscribed {
             Some(topics) => topics.contains(topic),
@@ -323,7 +332,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Whether the members use the consumer protocol.
+    /// Whether the group's protocol type is `consumer`, as opposed to `connect`, for example.
     pub(super) fn is_consumer_type(&self) -> bool {
         self.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL_TYPE)
     }
@@ -359,7 +368,7 @@ impl ClassicGroup {
         self.members.insert(id, member);
     }
 
-    /// Removes a member or a pending id. Its parked requests get UNKNOWN_MEMBER_ID.
+    /// Removes a member or a pending member. Its parked requests fail with UNKNOWN_MEMBER_ID.
     fn remove(&mut self, id: &str, out: &mut Vec<Effect>) {
         self.pending_joins.remove(id);
         self.pending_syncs.remove(id);
@@ -390,8 +399,8 @@ impl ClassicGroup {
         self.members.len() == self.joining && self.pending_joins.is_empty()
     }
 
-    /// Checks that `member_id` is a member, and that it is the current member for
-    /// `instance_id`. Otherwise returns UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID.
+    /// Checks that `member_id` belongs to the group, or else returns UNKNOWN_MEMBER_ID. If `instance_id` now
+    /// belongs to a different member id, returns FENCED_INSTANCE_ID.
     fn check_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), ErrorCode> {
         if let Some(instance) = instance_id {
             match self.static_members.get(instance) {
@@ -417,8 +426,8 @@ impl ClassicGroup {
                 .any(|(name, _)| self.support.get(name).copied().unwrap_or(0) == self.members.len())
     }
 
-    /// Each member votes for its first protocol that all members support.
-    /// If there is a tie, the first name in alphabetical order wins.
+    /// Selects the group's protocol by a vote. Among the protocols that all members support, each member
+    /// votes for the one that it lists first. In a tie, the first name in alphabetical order wins.
     fn select_protocol(&self) -> Option<Arc<str>> {
         let all = self.members.len();
         let mut votes: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
@@ -433,7 +442,8 @@ impl ClassicGroup {
         votes.into_iter().find(|(_, count)| *count == most).map(|(name, _)| name.clone())
     }
 
-    /// The union of the members' subscriptions. `None` if they are not consumers, or if any is unreadable.
+    /// All topics that any member subscribes to. `None` if the members are not consumers, or if a
+    /// subscription cannot be parsed.
     fn subscribed_topics(&self) -> Option<BTreeSet<Arc<str>>> {
         if !self.is_consumer_type() {
             return None;

@@ -20,23 +20,24 @@ use super::topic_changes::{Followed, TopicChanges};
 use super::topic_identity::KnownTopics;
 use super::{Now, TopicLookup, share, streams};
 
-/// The metadata, and the offsets of its last changes that concern groups.
+/// The cluster metadata, together with the metadata offsets at which topics last changed.
 pub(crate) struct ClusterView {
     pub(super) topics: Arc<dyn TopicLookup>,
     pub(super) rules: Arc<dyn SourceRules>,
     pub(super) known: RwLock<KnownTopics>,
-    /// A channel for the names of topics that have offsets, and whose deletion the metadata source must
-    /// confirm.
+    /// Sends topic names to the task that asks the metadata source whether those topics were deleted. It is
+    /// used for topics that have committed offsets but are missing from the metadata.
     pub(super) missing: OnceLock<mpsc::UnboundedSender<Vec<Arc<str>>>>,
-    /// Set only under `dev`.
+    /// The clock that the control API can advance. Set only under `minikafka dev`.
     pub(super) dev_clock: OnceLock<Arc<dyn DevClock>>,
-    /// Empty unless `dev_clock` is set.
+    /// The open client connections. Tracked only if `dev_clock` is set.
     pub(super) connections: Arc<Connections>,
-    /// Set only under `minikafka dev`.
+    /// Receives the joins, leaves and rebalances for the control API. Set only under `minikafka dev`.
     pub(super) observer: OnceLock<Arc<dyn GroupObserver>>,
-    /// The assignment intervals of consumer, share and streams groups that have none of their own, in ms.
+    /// The broker's default assignment intervals in ms, for consumer, share and streams groups in that order.
+    /// A group's configuration can override them.
     pub(super) assignment_intervals: [AtomicI32; 3],
-    /// The broker's properties, which have the limits for the settings of groups.
+    /// The broker's configuration, which sets the minimum and maximum for each setting of a group.
     pub(super) properties: OnceLock<Arc<StaticConfig>>,
     changes: RwLock<TopicChanges>,
     topics_created: AtomicI64,
@@ -69,8 +70,8 @@ impl ClusterView {
         }
     }
 
-    /// Records which topics a metadata change affects. The groups that use them recheck them at their next
-    /// heartbeat.
+    /// Records which topics a metadata change affects. A group that uses one of these topics checks its topic
+    /// metadata again at its next heartbeat.
     pub(super) fn note(&self, delta: &MetadataDelta) {
         let changes = &delta.changes;
         let offset = delta.after().provenance.last_offset;
@@ -83,13 +84,16 @@ impl ClusterView {
         self.changes.write().note(changed.map(|topic| topic.name.as_str()).chain(deleted), offset);
     }
 
-    /// A snapshot in which a change to any topic counts.
+    /// A snapshot that is not specific to a group. Its `topics_changed` is the offset of the last change to
+    /// any topic.
     pub(super) fn snapshot(&self) -> ClusterSnapshot {
         self.snapshot_for(&mut Followed::default(), |_| true)
     }
 
-    /// A snapshot for one group. `followed` tracks the changes that the group has seen, and `matters` tells
-    /// whether it depends on any of the given topics.
+    /// A snapshot for one group, which ignores changes to topics that the group does not use.
+    ///
+    /// `followed` records which changes the group has already seen. `matters` is called with the topics that
+    /// have changed since then, and returns whether the group depends on any of them.
     pub(super) fn snapshot_for(
         &self,
         followed: &mut Followed,
@@ -165,7 +169,8 @@ impl ClusterSnapshot {
         }
     }
 
-    /// The value of a property in a group's configuration. It is stored verbatim, so it may need trimming.
+    /// The value of a property in a group's configuration, clamped to the broker's limits. Values are stored
+    /// exactly as the client sent them, so whitespace is trimmed before parsing.
     fn own_value(&self, group_id: &str, key: &str) -> Option<i32> {
         let resource = ConfigResource { kind: resource_type::GROUP, name: group_id.to_owned() };
         let value = self.metadata.configs.resources.get(&resource)?.get(key)?.trim().parse().ok()?;

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! The code is pure. An event does not modify the group, but returns a [`Change`] with the records to write.
-//! Once they are written, the caller passes them to [`ConsumerGroup::apply`], just as it does when it replays
+//! Once they are written, the caller passes them to [`ConsumerGroup::apply`], just as it does when replaying
 //! the log. A new coordinator therefore arrives at the same state as the old one.
 //!
 //! Invariants:
@@ -57,7 +57,7 @@ pub(crate) use self::subscriptions::hash_of_topics;
 pub(crate) struct ConsumerGroup {
     id: Arc<str>,
     epoch: i32,
-    /// The hash of the subscribed topics as of `epoch`.
+    /// The hash of the subscribed topics' metadata when the group reached `epoch`.
     metadata_hash: i64,
     assignment_epoch: i32,
     members: BTreeMap<Arc<str>, Member>,
@@ -73,8 +73,8 @@ pub(crate) struct ConsumerGroup {
     patterns: NameCounts,
     /// The topics that each pattern has resolved to.
     matches: BTreeMap<Arc<str>, Matches>,
-    /// Whether the log has a partition metadata record, which only Kafka before 4.1 needs. The next check of
-    /// the topics deletes it.
+    /// Whether the log still has a ConsumerGroupPartitionMetadata record for this group. Only Kafka before
+    /// 4.1 needs that record, so the group deletes it the next time it checks its topics.
     has_old_metadata: bool,
     soft: SoftState,
 }
@@ -84,7 +84,7 @@ pub(crate) struct ConsumerGroup {
 pub(crate) struct SoftState {
     /// When this coordinator last computed a target assignment.
     assigned_ms: Option<i64>,
-    /// The metadata offset at which the group last checked its topics.
+    /// The metadata offset at which the group last checked whether its subscribed topics had changed.
     checked_at: Option<i64>,
     /// Whether the patterns are being resolved in the background.
     is_looking_up: bool,
@@ -99,7 +99,8 @@ pub struct Settings {
     pub assignment_interval_ms: i32,
     /// `group.consumer.max.size`.
     pub max_size: usize,
-    /// The first of `group.consumer.assignors`. Members may ask for another one.
+    /// The default assignor, which is the first of `group.consumer.assignors`. Members may ask for another
+    /// one.
     pub assignor: Assignor,
     /// `consumer.session.timeout.ms` of the group, or that of the broker.
     pub session_timeout_ms: i32,
@@ -121,7 +122,8 @@ pub(crate) struct Change<T> {
     pub(crate) records: Vec<OffsetsRecord>,
     pub(crate) alarms: Vec<Alarm>,
     pub(crate) soft: SoftState,
-    /// The patterns to resolve. The result goes to [`ConsumerGroup::patterns_resolved`].
+    /// The subscription patterns that the caller must resolve to topics. It passes the result to
+    /// [`ConsumerGroup::patterns_resolved`].
     pub(crate) look_up: BTreeSet<Arc<str>>,
     /// The classic group that replaces this one in a downgrade.
     pub(crate) classic: Option<Box<ClassicGroup>>,
@@ -226,7 +228,7 @@ impl ModernGroup for ConsumerGroup {
 }
 
 impl ConsumerGroup {
-    /// A change that has only a response.
+    /// A change that only returns `answer`, without records or timers.
     fn unchanged<T>(&self, answer: T) -> Change<T> {
         Change {
             records: Vec::new(),
@@ -238,7 +240,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// The map's own copy of a member id, so that clones share one allocation.
+    /// The member id as stored in `members`, so that all copies of the id share one allocation. Allocates if
+    /// the member is new.
     fn key_of(&self, member_id: &str) -> Arc<str> {
         self.members.get_key_value(member_id).map_or_else(|| member_id.into(), |(id, _)| id.clone())
     }
@@ -258,7 +261,8 @@ impl ConsumerGroup {
         self.topics.remove(&metadata.topics);
         self.patterns.remove(metadata.pattern());
 
-        // The instance id may already belong to the member's replacement.
+        // Remove the instance id only if it still maps to this member. After a static member has restarted,
+        // it maps to the new member id.
         if let Some(instance) = &metadata.instance_id
             && self.static_members.get(instance).is_some_and(|id| **id == *member_id)
         {
@@ -268,8 +272,8 @@ impl ConsumerGroup {
 
     fn set_current(&mut self, member_id: &str, current: Current) {
         let id = self.key_of(member_id);
-        // Take over the partitions even if they still have another owner, such as a static member's previous
-        // id.
+        // Make this member the owner of its partitions, even if another owner is still recorded. That can be
+        // the old member id of a restarted static member, for example.
         let held: Vec<_> = current.held().map(|partition| (partition, id.clone())).collect();
         let before = std::mem::replace(&mut self.members.entry(id.clone()).or_default().current, current);
         self.release(&id, &before);

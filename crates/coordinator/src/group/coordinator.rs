@@ -97,7 +97,8 @@ impl GroupCoordinator {
         })
     }
 
-    /// Heartbeat. As in Kafka, it succeeds while the partition is loading.
+    /// Handles a Heartbeat. As in Apache Kafka, it succeeds while the group's partition of
+    /// `__consumer_offsets` is still loading.
     pub fn heartbeat(
         &self,
         group_id: &str,
@@ -160,8 +161,9 @@ impl GroupCoordinator {
         })
     }
 
-    /// StreamsGroupHeartbeat. The caller has validated the request. With [`IfMissing::Wait`], a heartbeat
-    /// that finds internal topics missing only reports them.
+    /// Handles a StreamsGroupHeartbeat that the caller has validated. If internal topics are missing and
+    /// `if_missing` is [`IfMissing::Wait`], the result only lists those topics, and the group does not
+    /// change.
     pub fn streams_heartbeat(
         &self,
         client: ClientContext<'_>,
@@ -183,8 +185,9 @@ impl GroupCoordinator {
                 move |topic: &str| access.may_also(Operation::Describe, Resource::topic(topic));
             let found = blocking(move || look_up(&patterns, &metadata, may_describe)).await;
 
-            // The group starts no other lookup until it has this result, so keep retrying a busy shard. If
-            // the shard has moved, the new coordinator resolves the patterns itself.
+            // Retry for as long as the shard's lock is unavailable, because the group starts no other
+            // resolution until it has this result. If the shard has moved to another broker, give up: the new
+            // coordinator resolves the patterns itself.
             let deliver = |shard: &mut Shard, cx: &mut Cx<'_>| {
                 shard.observed(&id, ChangeCause::Subscription, |shard| {
                     shard.patterns_resolved(&id, found.clone(), cx)
@@ -196,28 +199,30 @@ impl GroupCoordinator {
         });
     }
 
-    /// Whether this sender may read the offsets of a group. Only members of KIP-848 send their ids.
+    /// Checks whether this member may fetch the group's offsets. OffsetFetch carries a member id only for the
+    /// protocols that have member epochs (KIP-848).
     pub fn check_fetch(&self, group_id: &str, member_id: &str, epoch: i32) -> Result<(), ErrorCode> {
         self.with_id(group_id, |shard, _| shard.check_fetch(group_id, Some(member_id), epoch))?
     }
 
-    /// OffsetCommit, all partitions or none. The response comes when the log has committed the offsets.
+    /// Handles an OffsetCommit atomically: all its offsets are stored, or none. The response is sent once
+    /// their records are committed.
     pub fn commit(&self, group_id: &str, request: CommitRequest<'_>) -> Reply<Result<(), ErrorCode>> {
         self.written(self.partition_for(group_id), |shard, token, cx| {
             Ok(((), shard.commit(group_id, request, token, cx)?))
         })
     }
 
-    /// Ends a transaction in a partition of `__consumer_offsets`. The response comes when the log has committed the marker.
-    /// The offsets of a committed transaction are visible then.
+    /// Writes a transaction marker to a partition of `__consumer_offsets`. The response is sent once the
+    /// marker is replicated. If it is a commit marker, the transaction's offsets are visible from then on.
     pub fn end_transaction(&self, partition: i32, marker: TransactionMarker) -> Reply<Result<(), ErrorCode>> {
         self.written(partition, |shard, token, cx| Ok(((), shard.end_transaction(marker, token, cx)?)))
     }
 
     /// OffsetFetch of one group. With `topics` `None`, it returns all committed offsets of the group.
     ///
-    /// Only offsets below the high watermark are returned. With `require_stable`, it first waits for the
-    /// group's pending writes, but no longer than their commit timeout.
+    /// Only offsets below the high watermark are returned. With `require_stable`, the fetch first waits until
+    /// the group's pending writes are committed or have timed out.
     pub fn fetch(
         &self,
         group_id: &str,
@@ -237,8 +242,8 @@ impl GroupCoordinator {
             Ok((fetched, Some(parked))) => (fetched, parked),
         };
 
-        // After a timeout, fall back to the offsets from before the pending writes, if those are known to be
-        // committed.
+        // If the pending writes time out, respond with the offsets from before those writes. Right after a
+        // load, even these may be uncommitted, so the client must retry.
         parked.map(move |response| match response {
             ShardResponse::Done(Ok(())) => Ok(fetched.in_time),
             ShardResponse::Done(Err(ErrorCode::REQUEST_TIMED_OUT)) => {
@@ -294,7 +299,7 @@ impl GroupCoordinator {
     pub fn counts(&self) -> GroupCounts {
         let mut counts = GroupCounts::new();
         for partition in self.known_partitions() {
-            // A shard that is not available adds nothing.
+            // Skip a shard that is not available.
             let _ = self.with(partition, |shard, _| shard.count(&mut counts));
         }
         counts
@@ -335,7 +340,8 @@ impl GroupCoordinator {
             .map_err(|message| (ErrorCode::GROUP_ID_NOT_FOUND, Some(message)))
     }
 
-    /// Like [`Self::after_commit`], but also maps the call's errors with [`write_error`].
+    /// Like [`Self::after_commit`], but also converts errors from `call` into the codes for clients, with
+    /// [`write_error`].
     fn written<T: Send + 'static>(
         &self,
         partition: i32,

@@ -4,15 +4,18 @@
 //! for requests.
 //!
 //! No single key identifies a client: many share a principal and a host, and a client chooses its id freely.
-//! A member's bytes are therefore charged to several accounts, from its group up to its principal, each with
-//! the same rule: **an account may use at most a fixed multiple of the memory that is still free**. The
-//! largest user is refused first, and always leaves room for the others. Two pools are reserved for small
-//! members, under the same rule.
+//! A member's memory is therefore counted ("charged") against five accounts: its group, its connection, its
+//! client id, its host and its principal. Each account has the same rule: **an account may use at most a
+//! fixed multiple of the memory that is still free**. The account that uses the most is thus refused first,
+//! and some memory always remains for the others.
+//!
+//! The limit is also divided into three pools, two of which are reserved for small members. The rule applies
+//! to each pool separately.
 //!
 //! Invariants:
 //! - The charges never exceed the limit.
-//! - A member that needs no more than its current charge is never refused, so a group that has used up its
-//!   share can still rebalance.
+//! - A member is never refused if it needs no more memory than it is already charged for. A group that has
+//!   reached its limit can therefore still rebalance.
 
 #[cfg(test)]
 mod tests;
@@ -27,18 +30,27 @@ use crate::runtime::shrink;
 
 use super::ClientContext;
 
-/// The pools that make up the limit, in the order in which they are tried: (largest charge accepted, size in
-/// eighths of the limit).
+/// How the memory limit is divided into pools. A member is charged to the first pool that has room for it.
+///
+/// Each entry holds the size of the largest member that the pool accepts, in bytes, and the size of the pool,
+/// in eighths of the limit. So three quarters are open to all members, one eighth is reserved for members up
+/// to 128 KiB, and one eighth for members up to 8 KiB.
 const POOLS: [(usize, usize); 3] = [(usize::MAX, 6), (128 << 10, 1), (8 << 10, 1)];
-/// The multiple of the free memory that each account may use: group, connection, client id on a host, host of a principal,
-/// and principal. With 3, an account gets three quarters of what the others leave. Wider accounts get larger factors.
+/// For each kind of account, how much memory it may use, as a multiple of the memory that is still free. With
+/// a factor of 3, for example, an account can take three quarters of the memory that other accounts do not
+/// use.
+///
+/// The kinds are, in order: a group, a connection, a client id on one host, a host of one principal, and a
+/// principal. Accounts that cover more clients have larger factors.
 const FACTORS: [usize; 5] = [3, 3, 7, 15, 31];
 
-/// The minimum factor for a group's assignment or topology. New members are thus refused first, while those
-/// that have joined can still get their assignment.
+/// Factors in [`FACTORS`] are raised to at least this value when memory is needed for a group's assignment or
+/// topology. It is higher than the group's factor for members. A group that is too full to accept new members
+/// can therefore still store the assignment for its existing members.
 const WHOLE_GROUP_FACTOR: usize = 7;
 
-/// The accounts of a charge, in the order of [`FACTORS`]. Each is a hash with a random key.
+/// The accounts that a member is charged to, in the order of [`FACTORS`]. An account is identified by a
+/// randomly keyed hash of its name, such as the group id.
 type Accounts = [u64; FACTORS.len()];
 
 /// Tracks the memory that the members of all groups use.
@@ -47,11 +59,11 @@ pub(super) struct MemberMemory {
     pools: Mutex<[Pool; POOLS.len()]>,
 }
 
-/// One pool of the limit.
+/// One part of the memory limit. See [`POOLS`].
 struct Pool {
     largest: usize,
     free: usize,
-    /// The bytes of each account that has any.
+    /// The bytes that each account uses in this pool. Accounts that use none have no entry.
     held: HashMap<u64, usize>,
 }
 
@@ -103,7 +115,7 @@ impl MemberMemory {
         Arc::new(Self { hasher: RandomState::new(), pools: Mutex::new(pools) })
     }
 
-    /// An empty charge.
+    /// Creates a charge of 0 bytes, which can be raised later.
     pub(super) fn nothing(self: &Arc<Self>) -> Charge {
         Charge { memory: self.clone(), bytes: 0, pool: 0, accounts: Accounts::default() }
     }
@@ -121,13 +133,15 @@ impl MemberMemory {
 }
 
 impl Charge {
-    /// Raises the charge to at least `bytes`. If it grows, all of it moves to `client`'s accounts. Returns
-    /// false and changes nothing if the client or the group has used up its share.
+    /// Raises the charge to at least `bytes`. If the charge grows, its whole amount is moved to the accounts
+    /// of `client`, which may be a different connection than before. Returns false and changes nothing if the
+    /// client or the group would exceed its limit.
     pub(super) fn raise(&mut self, bytes: usize, group: &str, client: ClientContext<'_>) -> bool {
         self.raise_with(0, bytes, group, client)
     }
 
-    /// Like [`Charge::raise`], for an assignment or a topology.
+    /// Like [`Charge::raise`], but for a group's assignment or topology, which has a higher limit
+    /// ([`WHOLE_GROUP_FACTOR`]).
     pub(super) fn raise_for_whole_group(
         &mut self,
         bytes: usize,

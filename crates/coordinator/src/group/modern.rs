@@ -1,7 +1,8 @@
 //! What the groups of the newer protocols have in common: consumer groups (KIP-848), share groups (KIP-932) and streams
 //! groups (KIP-1071).
 //!
-//! The state machine of each is pure. It returns records, and applies them when they are in the log.
+//! Each type of group is a pure state machine. An event returns the records to write, and the group changes
+//! only when the caller applies those records after appending them to the log.
 
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ pub(in crate::group) trait ModernGroup {
     /// State that is kept only in memory.
     type SoftState;
 
-    /// Creates a group without members. It exists once it has a record.
+    /// Creates a group without members. The group is stored only once its first record has been written.
     fn new(id: Arc<str>) -> Self;
 
     /// The group id in a record. `None` if the record does not belong to this type of group.
@@ -42,8 +43,8 @@ pub(in crate::group) trait ModernGroup {
     /// Applies a record of this group that is in the log.
     fn apply(&mut self, record: OffsetsRecord) -> Applied;
 
-    /// Stores the soft state of a change whose records have been applied. Returns whether the state in
-    /// ListGroups may have changed.
+    /// Stores the in-memory state that results from a change, after the change's records have been applied.
+    /// Returns whether this may have changed the group state that ListGroups reports.
     fn note(&mut self, soft: Self::SoftState) -> bool;
 
     /// Whether the assignment depends on any of these topics.
@@ -65,16 +66,16 @@ pub(crate) enum Applied {
 pub(crate) struct View<'a, Settings> {
     pub(crate) now: Now,
     pub(crate) metadata: &'a MetadataImage,
-    /// The offset of the last metadata that may have changed a topic of the group.
+    /// The metadata offset of the last change that may have affected one of the group's topics.
     pub(crate) topics_changed: i64,
-    /// The offset of the last metadata that created a topic.
+    /// The metadata offset of the last topic creation.
     pub(crate) topics_created: i64,
     pub(crate) settings: &'a Settings,
 }
 
 impl<Settings> View<'_, Settings> {
-    /// Whether the assignment interval has passed since the last assignment, at `assigned_ms`. Until then,
-    /// members keep their target assignments.
+    /// Whether a new assignment may be computed: `interval_ms` must have passed since the previous one, which
+    /// was computed at `assigned_ms`. Until then, members keep their target assignments.
     pub(super) fn may_assign(&self, assigned_ms: Option<i64>, interval_ms: i32) -> bool {
         assigned_ms.is_none_or(|at| self.now.ticks_ms - at >= i64::from(interval_ms))
     }
@@ -96,9 +97,9 @@ pub(crate) enum Reconciliation {
     /// The member has the whole assignment of its epoch.
     #[default]
     Stable,
-    /// The member must revoke something before it can go on to the next epoch.
+    /// The member must revoke partitions or tasks before it can advance to the next epoch.
     Unrevoked,
-    /// The member waits for other members to revoke something.
+    /// The member waits for partitions or tasks that other members have yet to revoke.
     Unreleased,
     /// A newer broker wrote a state that this one does not know.
     Unknown,
@@ -117,7 +118,7 @@ impl Reconciliation {
     }
 }
 
-/// Sets or stops a timer of a member.
+/// An instruction to set or stop one of a member's timers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Alarm {
     pub(crate) member: Arc<str>,

@@ -32,9 +32,10 @@ pub enum ChangeCause<'a> {
     SessionTimeout,
     /// A member has not rejoined, synced or revoked its partitions in time.
     RebalanceTimeout,
-    /// A heartbeat or a resolved pattern has changed the subscribed topics or their metadata.
+    /// A heartbeat, or the resolution of a subscription pattern, has changed the subscribed topics or their
+    /// metadata.
     Subscription,
-    /// The write of a classic group's assignment. It starts a rebalance if it fails.
+    /// The write of a classic group's assignment has finished. A failed write starts a rebalance.
     AssignmentWrite,
     /// A call or rule of the control API.
     ControlApi,

@@ -4,8 +4,9 @@
 //! - The maps have no empty entries for a group, a topic or a producer.
 //! - `readers` lists a group under a topic if and only if the group has a committed or pending offset for it.
 //! - The offsets of a transaction are invisible until its marker.
-//! - If a transaction and a plain commit both wrote an offset for a partition, the later
-//!   record in the log wins, not the later marker. Compaction keeps the same record.
+//! - If a transaction and a plain commit both wrote an offset for a partition, the offset whose record is
+//!   later in the log wins. The position of the transaction's marker does not matter. This matches
+//!   compaction, which also keeps the later record.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -27,9 +28,10 @@ pub(super) struct CommittedOffset {
     pub(super) commit_ms: i64,
     /// The time when the offset expires, if the commit request sets it (OffsetCommit 2 to 4).
     pub(super) expire_ms: Option<i64>,
-    /// The offset of this record in the log.
+    /// The position of this commit's record in `__consumer_offsets`.
     pub(super) record_offset: i64,
-    /// The id of the topic. If the record has none, it is nil until the shard fills it in.
+    /// The id of the topic. If the record has no topic id, this is nil until the shard looks it up in the
+    /// metadata.
     pub(super) topic_id: Uuid,
 }
 
@@ -197,11 +199,12 @@ impl Offsets {
         }
     }
 
-    /// Applies a transaction marker: the pending offsets become visible or are dropped. Returns those that a
-    /// later non-transactional commit has superseded.
+    /// Applies a transaction marker: the pending offsets become visible or are dropped. Returns the offsets
+    /// of a committed transaction that do not take effect, because a later commit has superseded them.
     ///
-    /// Records at or after `end_offset` follow the marker in the log. They belong to the producer's next
-    /// transaction, which can begin before a duplicate marker is committed.
+    /// Pending offsets whose records are at or after `end_offset` stay pending. They follow the marker in the
+    /// log, so they belong to the producer's next transaction. That happens when a marker is written twice,
+    /// and the next transaction begins before the duplicate is committed.
     pub(super) fn end_transaction(
         &mut self,
         producer_id: i64,
@@ -255,7 +258,8 @@ impl Offsets {
         }
     }
 
-    /// Removes a group from a topic's readers if it has no offsets for the topic left.
+    /// Removes a group from a topic's entry in `readers`, if the group has no committed or pending offset for
+    /// that topic.
     fn remove_reader_if_unused(&mut self, group: &str, topic: &str) {
         let has_offsets = |topics: &GroupOffsets| topics.contains_key(topic);
         if self.committed.get(group).is_some_and(has_offsets) || self.pending_of(group).any(has_offsets) {

@@ -10,13 +10,14 @@ use crate::runtime::Entry;
 
 use super::offsets::CommittedOffset;
 
-/// The oldest version of an offset's value that has the id of its topic.
+/// The first version of the OffsetCommit record's value that includes the topic id.
 pub(super) const VERSION_WITH_TOPIC_ID: i16 = 4;
 
 /// Adds the records for a committed offset to `entries`, using value versions up to `newest`.
 ///
-/// No version has both an expiry timestamp and a topic id, so an offset with both gets two records. The first
-/// carries the id. The second is the one that takes effect, and that compaction keeps.
+/// No record version has both an expiry timestamp and a topic id, so an offset with both is written as two
+/// records. The first carries the topic id. The second carries the expiry timestamp. Being the later record,
+/// it takes effect and survives compaction.
 pub(super) fn offset(
     (group, topic, partition): (&str, &str, i32),
     committed: &CommittedOffset,
@@ -57,8 +58,8 @@ pub(super) fn group_tombstone(group: &str) -> Result<Entry, ErrorCode> {
     entry(&OffsetsRecord::Group(GroupMetadataKey { group: group.to_owned() }, None))
 }
 
-/// Decodes a committed offset. `before` is the offset that it replaces, which may be the first of its two
-/// records ([`offset`]).
+/// Decodes a committed offset. `before` is the partition's previous offset. If the commit was written as two
+/// records (see [`offset`]), `before` comes from the first of them.
 pub(super) fn read_offset(
     value: OffsetCommitValue,
     record_offset: i64,
@@ -86,7 +87,8 @@ fn offset_key(group: &str, topic: &str, partition: i32) -> OffsetCommitKey {
     OffsetCommitKey { group: group.to_owned(), topic: topic.to_owned(), partition }
 }
 
-/// Encodes a record. INVALID_REQUEST if a string is too long: newer requests allow longer strings than the records.
+/// Encodes a record. Fails with INVALID_REQUEST if a string is too long for the record format, which can
+/// happen because newer request versions allow longer strings.
 pub(super) fn entry(record: &OffsetsRecord) -> Result<Entry, ErrorCode> {
     entry_in(record.value_version(), record)
 }

@@ -1,13 +1,13 @@
 //! The groups and offsets of one partition of `__consumer_offsets`.
 //!
-//! Apart from appending to the log, the code is pure: time is an argument, a [`Token`] stands for a parked
-//! request, and responses are returned through [`Cx`].
+//! Apart from appending to the log, the code is pure: time is an argument, a [`Token`] identifies a parked
+//! request (one that is waiting for its response), and responses are returned through [`Cx`].
 //!
 //! Invariants:
 //! - The state in memory matches the log's records up to `end_offset`.
-//! - A response that depends on a record is sent only once `high_watermark` has passed the record, or as an
-//!   error after the commit timeout.
-//! - A read never waits for another group.
+//! - A response that depends on a record is sent only once `high_watermark` has passed the record. If the
+//!   commit timeout expires first, the request fails.
+//! - A read of one group never waits for the writes of another group.
 //! - Every group that has offsets exists.
 
 mod classic_groups;
@@ -67,8 +67,8 @@ use transactions::PendingMarker;
 pub enum ShardResponse {
     Join(JoinReply),
     Sync(SyncReply),
-    /// The records that the request depends on are committed, or the write failed or timed out. The error has
-    /// not been mapped by [`write_error`] yet.
+    /// The outcome of waiting for a write: the records are committed, or the write failed or timed out. An
+    /// error has not yet been converted into the code for clients by [`write_error`].
     Done(Result<(), ErrorCode>),
 }
 
@@ -81,7 +81,7 @@ impl From<ErrorCode> for ShardResponse {
 /// The context of one call to a shard.
 pub(super) type Cx<'a> = runtime::Cx<'a, ShardResponse>;
 
-/// Whether the request was parked.
+/// Whether the request was parked, so that the caller must wait for its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wait {
     No,
@@ -125,10 +125,11 @@ pub struct Shard {
     presence: clock_advances::Presence,
     assigned_at: AssignedAt,
     offsets: Offsets,
-    /// The topics to check for offsets that predate a deletion. `None` means all topics, as after a load.
+    /// The topics whose offsets must be checked, because the topic may have been deleted since they were
+    /// committed. `None` means all topics, which is the case after a load.
     topics_to_check: Option<BTreeSet<Arc<str>>>,
     without_id: WithoutId,
-    /// The changes in `offsets` that can still be lost.
+    /// The changes to `offsets` that are not below the high watermark yet, and so can still be lost.
     uncommitted: Uncommitted,
     /// The transaction markers that are written but not committed yet.
     pending_markers: VecDeque<PendingMarker>,
@@ -180,7 +181,7 @@ impl runtime::Shard for Shard {
         self.loaded_end = end_offset;
         self.high_watermark = high_watermark;
 
-        // Give the members of all groups a new session, in which they can find this coordinator.
+        // Restart the session timers of all members, so that they have time to find this coordinator.
         let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
         for id in ids {
             self.with_group(&id, cx, |group, now, settings, out| group.loaded(now, settings, out));
@@ -250,7 +251,8 @@ impl runtime::Shard for Shard {
             self.uncommitted.forget_below(self.high_watermark);
             self.apply_committed_markers();
 
-            // Committed writes come before timers, so that they do not time out.
+            // Complete the committed writes before firing timers, so that a write that has committed is not
+            // reported as timed out.
             if let Some(first) = self.deferred.first_entry()
                 && first.key().0 <= self.high_watermark
             {
@@ -258,7 +260,7 @@ impl runtime::Shard for Shard {
                 self.timers.cancel(&ShardTimer::Deferred(id));
                 self.complete(deferred, Ok(()), cx);
             } else if !has_removed && let Some(timer) = self.timers.pop_due(cx.now.ticks_ms) {
-                // The control API can hold sessions, which postpones the timer.
+                // Postpone the timer if the control API has asked to keep members past their timeouts.
                 if let Some(spared_ms) = self.spared_ms(&timer) {
                     self.timers.set(timer, cx.now.ticks_ms + spared_ms);
                     continue;
@@ -319,7 +321,8 @@ impl Shard {
                     self.consumers.apply(other)
                 };
 
-                // The new group replaces any simple group that held offsets under this id.
+                // If offsets were committed under this id before, a classic group without members was created
+                // to hold them. The new group replaces it.
                 if let Some(id) = created {
                     self.groups.remove(&id);
                 }
@@ -480,7 +483,7 @@ impl Shard {
         self.deferred.insert(id, what);
     }
 
-    /// The position and the deadline of the latest write, assuming that it was made at `now`.
+    /// The log end offset after the latest write, and the commit deadline for a write made at `now`.
     fn written(&self, now: Now) -> Written {
         Written { end_offset: self.end_offset, deadline_ms: now.ticks_ms + self.config.commit_timeout_ms }
     }
@@ -498,8 +501,8 @@ impl Shard {
         }
     }
 
-    /// Returns the shared copy of a group's id. If the group does not exist, creates a simple group, which
-    /// only holds offsets.
+    /// Returns the stored copy of a group's id, so that all copies share one allocation. If the group does
+    /// not exist, creates a simple group: a classic group without members, which only holds offsets.
     fn get_or_create_simple_group(&mut self, group_id: &str) -> Arc<str> {
         if let Some((id, _)) = self.groups.get_key_value(group_id) {
             return id.clone();
@@ -519,7 +522,8 @@ impl Shard {
         id
     }
 
-    /// Starts the retention timer. An idle shard without groups has no timer at all.
+    /// Starts the timer for the next check for expired offsets, unless it is already running. A shard with
+    /// nothing to expire needs no timer.
     fn arm_retention(&mut self, now: Now) {
         let idle = self.groups.is_empty()
             && self.consumers.is_empty()

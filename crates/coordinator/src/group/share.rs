@@ -4,8 +4,8 @@
 //! without any revocation. The partition leader decides which member gets which record (`broker::share`).
 //!
 //! The code is pure. An event does not modify the group, but returns a [`Change`] with the records to write.
-//! Once they are written, the caller passes them to [`ShareGroup::apply`], just as it does when it replays
-//! the log.
+//! Once they are written, the caller passes them to [`ShareGroup::apply`], just as it does when replaying the
+//! log.
 //!
 //! Invariants:
 //! - Members get only partitions whose state the share coordinator has initialized ([`StatePartitions`]).
@@ -37,7 +37,7 @@ pub(crate) use self::states::StatePartitions;
 pub(crate) struct ShareGroup {
     id: Arc<str>,
     epoch: i32,
-    /// The hash of the subscribed topics as of `epoch`.
+    /// The hash of the subscribed topics' metadata when the group reached `epoch`.
     metadata_hash: i64,
     assignment_epoch: i32,
     members: BTreeMap<Arc<str>, Member>,
@@ -54,7 +54,7 @@ pub(crate) struct ShareGroup {
 pub(crate) struct SoftState {
     /// When this coordinator last computed a target assignment.
     assigned_ms: Option<i64>,
-    /// The metadata offset at which the group last checked its topics.
+    /// The metadata offset at which the group last checked whether its subscribed topics had changed.
     checked_at: Option<i64>,
     /// When the share coordinator was last asked to initialize partitions.
     asked_ms: Option<i64>,
@@ -77,7 +77,7 @@ pub(super) struct MemberMetadata {
     rack_id: Option<Arc<str>>,
     client_id: Arc<str>,
     client_host: Arc<str>,
-    /// The topics that it subscribes to.
+    /// The topics that the member subscribes to.
     topics: BTreeSet<Arc<str>>,
 }
 
@@ -101,7 +101,7 @@ impl ModernGroup for ShareGroup {
     type SoftState = SoftState;
 
     fn new(id: Arc<str>) -> Self {
-        // As in Apache Kafka, the first member gets epoch 2.
+        // Start at epoch 1, so that the first member gets epoch 2 as in Apache Kafka.
         Self { id, epoch: 1, ..Self::default() }
     }
 

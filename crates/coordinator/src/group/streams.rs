@@ -1,11 +1,11 @@
 //! One streams group (KIP-1071): the state machine behind StreamsGroupHeartbeat.
 //!
-//! The members run a Kafka Streams application. It has a topology of subtopologies, and each subtopology has a task for each
-//! partition that it reads. The coordinator creates the topics that the topology needs, and assigns the tasks. The epochs are
-//! those of consumer groups ([`super::consumer`]).
+//! The members run a Kafka Streams application. It has a topology of subtopologies, and each subtopology has
+//! a task for each partition that it reads. The coordinator creates the topics that the topology needs, and
+//! assigns the tasks. Epochs work as in consumer groups ([`super::consumer`]).
 //!
 //! The code is pure. An event does not modify the group, but returns a [`Change`] with the records to write.
-//! Once they are written, the caller passes them to [`StreamsGroup::apply`], just as it does when it replays
+//! Once they are written, the caller passes them to [`StreamsGroup::apply`], just as it does when replaying
 //! the log.
 //!
 //! Invariants:
@@ -41,7 +41,7 @@ use self::tasks::{Role, TaskId, Tasks};
 use self::topology::Configured;
 
 use super::modern::{Applied, ModernGroup, STATIC_LEAVE_EPOCH};
-/// The name of the setting that is stored with an assignment.
+/// The key under which the group's record stores the number of standby replicas used for the assignment.
 const STANDBY_REPLICAS: &str = "num.standby.replicas";
 
 /// A streams group.
@@ -63,7 +63,8 @@ pub(crate) struct StreamsGroup {
 struct AssignmentInputs {
     /// The hash of the topics of the topology.
     metadata_hash: i64,
-    /// The topology epoch if all its topics exist with the right partition counts, or else -1.
+    /// The topology's epoch, if all topics of the topology exist with the right partition counts. Otherwise
+    /// -1.
     validated_epoch: i32,
     /// The number of standby replicas per stateful task. `None` if Kafka before 4.2 wrote the record.
     standby_replicas: Option<i32>,
@@ -74,17 +75,19 @@ struct AssignmentInputs {
 pub(crate) struct SoftState {
     /// When this coordinator last computed a target assignment.
     assigned_ms: Option<i64>,
-    /// The metadata offset at which the group last checked its topics.
+    /// The metadata offset at which the group last checked the topics of its topology.
     checked_at: i64,
     configured: Option<Arc<Configured>>,
-    /// Bumped when a member's endpoint for interactive queries changes, or the tasks behind it do.
+    /// The version of the endpoint information for interactive queries. It is bumped when a member's endpoint
+    /// changes, or when a member with an endpoint gets different tasks.
     endpoint_epoch: i32,
     /// The member that has requested a shutdown of the application.
     shutdown_by: Option<Arc<str>>,
     /// The end of the initial rebalance delay, during which the group waits for more members and assigns no
     /// tasks.
     initial_delay_end_ms: i64,
-    /// The sender of a heartbeat and its new task offsets. [`StreamsGroup::note`] moves them to the member.
+    /// The task offsets from the current heartbeat, with the id of the member that sent them. They are held
+    /// here only until [`StreamsGroup::note`] stores them in the member.
     reported: Option<(Arc<str>, TaskOffsets)>,
 }
 

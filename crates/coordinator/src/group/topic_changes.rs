@@ -1,6 +1,7 @@
 //! The recently changed topics, which let a group skip metadata changes that do not affect it.
 //!
-//! Invariant: a group checks all its topics if it is new, or has missed more changes than are kept.
+//! Invariant: no change is missed. A group checks all its topics if it is new, or if changes that it has not
+//! seen were already dropped from the list.
 
 use std::sync::Arc;
 
@@ -11,9 +12,9 @@ const MIN_CHANGES_KEPT: usize = 4_096;
 pub(super) struct TopicChanges {
     /// The names of the topics, the newest last.
     recent: Vec<Arc<str>>,
-    /// The number of changes since the start.
+    /// The total number of changes, including those that were dropped from `recent`.
     count: usize,
-    /// The offset of the metadata with the last change.
+    /// The metadata offset of the last change.
     offset: i64,
 }
 
@@ -21,7 +22,7 @@ pub(super) struct TopicChanges {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Followed {
     count: Option<usize>,
-    /// The metadata offset that includes all changes to the group's topics.
+    /// A metadata offset at or after the last change to any of the group's topics.
     offset: i64,
 }
 
@@ -42,12 +43,16 @@ impl TopicChanges {
         }
     }
 
-    /// Returns the metadata offset that includes all changes to a group's topics. `matters` is called with
-    /// the topics that have changed since the group's last call.
+    /// Brings one group up to date with the list of changes. Returns a metadata offset at or after the last
+    /// change to any of its topics.
+    ///
+    /// `matters` is called with the topics that have changed since the group's previous call, and returns
+    /// whether the group depends on any of them.
     pub(super) fn follow(&self, followed: &mut Followed, matters: impl FnOnce(&[Arc<str>]) -> bool) -> i64 {
         let missed = followed.count.replace(self.count).map(|count| self.count.wrapping_sub(count));
 
-        // `first` is `None` if the group is new or too far behind. It must then assume that its topics have
+        // `first` is the index of the first change that the group has not seen. It is `None` if the group is
+        // new, or if that change was already dropped. The group must then assume that its topics have
         // changed.
         let first = missed.and_then(|missed| self.recent.len().checked_sub(missed));
         if missed != Some(0) && first.is_none_or(|first| matters(&self.recent[first..])) {

@@ -1,12 +1,12 @@
 //! Decides whether a committed offset belongs to an existing topic, or to a deleted one with the same name.
 //!
-//! An offset's key has only the topic name. In memory, each offset also has the topic id, and so does its
-//! record if the metadata source allows that format. A record without an id is attributed to the topic that
-//! has its name when the shard is loaded, so an ambiguous offset is kept.
+//! An offset's key has only the topic name. In memory, each offset also has the topic id. Its record stores
+//! the id too, if the record format allows it. If a record has no id, the shard assumes that it belongs to
+//! the topic that has this name at load time. In case of doubt, an offset is therefore kept.
 //!
-//! After loading, a shard checks all its offsets against the metadata. When topics are deleted, it looks up only their
-//! offsets, and retries if writing the tombstones fails. OffsetFetch hides those offsets even before the tombstones are
-//! written.
+//! After loading, a shard checks all its offsets against the metadata. When topics are deleted, it checks
+//! only the offsets of those topics. If writing their tombstones fails, it tries again later. OffsetFetch
+//! hides those offsets even before the tombstones are written.
 //!
 //! In KRaft mode, offset records contain the topic id. No record version has both a topic id and a retention time, so a
 //! commit with a retention time writes two records: one with the id, then the one that Apache Kafka would write.
@@ -38,8 +38,8 @@ pub(super) struct KnownTopics {
 pub(super) enum TopicStatus {
     /// The topic exists, and has this id.
     Exists(Uuid),
-    /// The topic exists, and its id was derived from its name because ZooKeeper had none. Offsets with an
-    /// earlier id are still valid.
+    /// The topic exists, but ZooKeeper had no id for it, so its id was derived from its name. Offsets that
+    /// were stored with a different id are still valid.
     Reidentified(Uuid),
     /// No topic has the name.
     Deleted,
@@ -50,7 +50,8 @@ pub(super) enum TopicStatus {
 }
 
 impl TopicStatus {
-    /// Whether the offset was committed for a topic that is deleted.
+    /// Whether the offset belongs to a topic that has been deleted, even if a new topic now has the same
+    /// name.
     pub(super) fn is_stale(&self, offset: &CommittedOffset) -> bool {
         let has_id = !offset.topic_id.is_nil();
         match self {

@@ -1,7 +1,7 @@
 //! An undo log for the offset changes that are not below the high watermark yet.
 //!
 //! The offsets in memory include everything that was written. OffsetFetch must not return changes that can
-//! still be lost, so it undoes them in a copy.
+//! still be lost, so it works on a copy of the offsets in which those changes are undone.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -54,8 +54,11 @@ impl Uncommitted {
         }
     }
 
-    /// Accounts for a transactional offset that precedes the uncommitted changes in the log, but whose marker
-    /// was only just committed. Undoing those changes must reveal it.
+    /// Inserts a transactional offset into the undo log, as the value from before the partition's uncommitted
+    /// changes.
+    ///
+    /// The offset's record precedes those changes in the log, but its transaction has only just committed.
+    /// From now on, undoing the changes must yield this offset.
     pub(super) fn insert_earlier_write(&mut self, earlier: Replaced) {
         let changes = self.changes.get_mut(&earlier.group).into_iter().flatten();
         let mut changes =
@@ -72,7 +75,8 @@ impl Uncommitted {
         Some(self.changes.get(group)?.back()?.written)
     }
 
-    /// The offsets of a group in the committed part of the log. `latest` are the offsets after all written changes.
+    /// A copy of a group's offsets with all uncommitted changes undone. `latest` holds the offsets with those
+    /// changes applied.
     pub(super) fn rolled_back(&self, group: &str, latest: Option<&GroupOffsets>) -> GroupOffsets {
         let mut offsets = latest.cloned().unwrap_or_default();
         for change in self.changes.get(group).into_iter().flatten().rev() {

@@ -7,7 +7,7 @@
 //! Invariants:
 //! - `\w`, `\d`, `\s` and `\b` match only ASCII, as in RE2. With Unicode, `\w` alone compiles to 50 KB.
 //! - The parentheses of the result are balanced, so it can be wrapped in a group.
-//! - Constructs that take the crate milliseconds to compile are limited in number.
+//! - A pattern may contain only a limited number of the constructs that are slow to compile.
 
 use regex::Regex;
 
@@ -15,8 +15,8 @@ use regex::Regex;
 const NOT_ASCII: u8 = 0x80;
 /// The maximum number of classes like `\pL` in one pattern. Each is slow to compile.
 const MAX_UNICODE_CLASSES: usize = 32;
-/// The maximum number of non-ASCII ranges in a case-insensitive pattern. The crate case-folds every character
-/// in them.
+/// The maximum number of non-ASCII ranges in a case-insensitive pattern. They are slow to compile, because
+/// the `regex` crate case-folds every character in a range.
 const MAX_FOLDED_RANGES: usize = 16;
 /// The classes of Perl, as RE2 defines them.
 const PERL_CLASSES: [(&str, &str); 6] = [
@@ -28,7 +28,7 @@ const PERL_CLASSES: [(&str, &str); 6] = [
     (r"\W", "[^0-9A-Za-z_]"),
 ];
 
-/// The characters of the names that a translation is for.
+/// Whether a translated pattern will be matched only against ASCII names, or against any names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Alphabet {
     Ascii,
@@ -49,7 +49,8 @@ struct Translation<'a> {
     ignores_case: bool,
 }
 
-/// Translates a pattern for [`regex::bytes::Regex`], which is left to validate repetitions and ranges.
+/// Translates a pattern for [`regex::bytes::Regex`]. Repetitions and ranges are not validated here, because
+/// the `regex` crate does that.
 pub(super) fn translate(pattern: &str, alphabet: Alphabet) -> Result<String, Invalid> {
     let mut translation = Translation {
         rest: pattern,
@@ -109,7 +110,7 @@ impl<'a> Translation<'a> {
                 return Err("invalid capture group name");
             }
 
-            // The name does not affect matching.
+            // Drop the group's name, which does not affect matching.
             self.out.push('(');
             self.open_groups += 1;
             return Ok(());
@@ -125,7 +126,8 @@ impl<'a> Translation<'a> {
         if self.copy(&[":", ")"]) { Ok(()) } else { Err("invalid or unsupported Perl syntax") }
     }
 
-    /// Translates a character class after its `[`. The first character may be a `]`.
+    /// Translates a character class whose opening `[` has been consumed. A `]` in the first position is a
+    /// literal.
     fn class(&mut self) -> Result<(), Invalid> {
         self.out.push('[');
         self.copy(&["^"]);
@@ -196,7 +198,8 @@ impl<'a> Translation<'a> {
         if self.alphabet == Alphabet::Unicode {
             self.out.push_str(class.as_str());
         } else {
-            // List the ASCII members. Adding NOT_ASCII keeps the class from being empty.
+            // For ASCII names, list the class's ASCII characters explicitly. Also add `NOT_ASCII`, which no
+            // such name contains, so that the class is never empty.
             let members = (0..NOT_ASCII).filter(|byte| class.is_match(&char::from(*byte).to_string()));
             members.chain([NOT_ASCII]).for_each(|byte| self.literal(byte.into()));
         }
@@ -241,7 +244,8 @@ impl<'a> Translation<'a> {
         if byte.is_ascii_alphanumeric() {
             self.out.push(char::from(byte));
         } else if byte == NOT_ASCII && self.alphabet == Alphabet::Unicode {
-            // The crate rejects surrogates, and no name contains one.
+            // Replace a surrogate code point with U+FFFD. The `regex` crate rejects surrogates, and no name
+            // contains one.
             self.out.push(char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER));
         } else {
             self.out.push_str(r"\x");
@@ -274,7 +278,8 @@ impl<'a> Translation<'a> {
         copies
     }
 
-    /// Consumes and returns the next bytes that `wanted` accepts. It must accept only ASCII.
+    /// Consumes and returns up to `longest` bytes, for as long as `wanted` accepts them. `wanted` must accept
+    /// only ASCII bytes.
     fn take(&mut self, longest: usize, wanted: impl Fn(u8) -> bool) -> &'a str {
         let length = self.rest.bytes().take(longest).take_while(|byte| wanted(*byte)).count();
         let (taken, rest) = self.rest.split_at(length);

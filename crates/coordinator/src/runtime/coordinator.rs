@@ -3,10 +3,14 @@
 //! A request takes effect during the method call, and the returned [`Reply`] only waits for the response. The
 //! requests of one connection therefore take effect in order, and dropping a reply cancels nothing.
 //!
-//! Each shard has one mutex. An event holds it until the event is complete, also during the
-//! append, but never across an await. Lock order: the shard, then the partition's log (inside
-//! [`TopicLog::append`]), and the alarms last. One task ([`Coordinator::run`]) sleeps until the
-//! earliest timer of all shards.
+//! Each shard has one mutex. It is held for a whole request or timer, including the append, but never across
+//! an await.
+//!
+//! The time of each shard's next timer is called its alarm. A single task ([`Coordinator::run`]) sleeps until
+//! the earliest alarm of all shards.
+//!
+//! Locks are taken in this order: the shard, the partition's log (inside [`TopicLog::append`]), and the set
+//! of alarms.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -31,11 +35,11 @@ use super::{
     TransactionalBatch,
 };
 
-/// How long a request waits for a shard's lock, unless the disk is stalled. [`TopicLog::request_wait`] can
-/// extend it.
+/// How long a request waits for a shard's lock. It gives up earlier if the disk is stalled, and waits longer
+/// if [`TopicLog::request_wait`] is longer.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
-/// The delay before retrying a shard's timers when its lock is unavailable, or a failed removal of deleted
-/// topics.
+/// The delay before a retry, either when a shard's timers could not fire because its lock was unavailable, or
+/// when removing the state of deleted topics has failed.
 const RETRY_BACKOFF_MS: i64 = 1_000;
 /// The longest time between two checks of [`Coordinator::in_each_shard`].
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -49,7 +53,7 @@ pub struct Coordinator<S: Shard> {
     partitions: AtomicI32,
     next_token: AtomicU64,
     started: Instant,
-    /// The tick of each shard's next timer, with its partition.
+    /// Each shard's alarm: the time of its next timer on the monotonic clock, and its partition.
     alarms: Mutex<BTreeSet<(i64, i32)>>,
     alarm_changed: Notify,
     memory_freed: Notify,
@@ -64,7 +68,8 @@ pub(crate) struct Cell<S: Shard> {
     applied_watermark: AtomicI64,
     /// Whether the shard has yet to process a topic deletion.
     has_deleted_topics: AtomicBool,
-    /// The deletions to process. They are added before `has_deleted_topics` is set.
+    /// The topic deletions that the shard has yet to process. A deletion is added here before
+    /// `has_deleted_topics` is set.
     deleted_topics: Mutex<Vec<Arc<DeletedTopics>>>,
     inner: Mutex<Inner<S>>,
 }
@@ -73,7 +78,7 @@ struct Inner<S: Shard> {
     state: CellState<S>,
     /// The parked requests.
     waiting: HashMap<Token, oneshot::Sender<S::Response>>,
-    /// The tick of this shard's entry in `Coordinator::alarms`.
+    /// The time of this shard's entry in `Coordinator::alarms`, if it has one.
     alarm: Option<i64>,
     /// When to retry a failed removal of deleted topics.
     retry_drop_at: Option<i64>,
@@ -82,14 +87,15 @@ struct Inner<S: Shard> {
 enum CellState<S: Shard> {
     Loading {
         epoch: i32,
-        /// The number of the load that will end this state.
+        /// The unique number of the load in progress. The result of any other load is discarded.
         load: u64,
     },
     Active {
         epoch: i32,
         shard: Box<S>,
     },
-    /// This broker lost the leadership in this epoch or earlier.
+    /// This broker does not lead the partition. It can become the leader again only in an epoch after this
+    /// one.
     Resigned {
         epoch: i32,
     },
@@ -196,7 +202,8 @@ impl<S: Shard> Coordinator<S> {
     pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
         loop {
             let next = self.alarms.lock().first().map(|(at, _)| *at);
-            // Sleep until the exact tick. Waking even slightly earlier would cost a second sleep.
+            // Sleep until the exact time of the alarm. If the task woke even slightly earlier, it would have
+            // to sleep a second time.
             let wake = next.map(|at| self.started + Duration::from_millis(at.max(0).cast_unsigned()));
 
             tokio::select! {
@@ -229,7 +236,8 @@ impl<S: Shard> Coordinator<S> {
 
             if let Some(cell) = self.cell(partition) {
                 let Ok(mut inner) = cell.lock(&*self.log) else {
-                    // The shard is stuck, perhaps on a slow disk. Move on to the others and retry it later.
+                    // The shard's lock is unavailable, perhaps because of a slow disk. Go on with the other
+                    // shards, and retry this one later.
                     self.alarms.lock().insert((now + RETRY_BACKOFF_MS, partition));
                     continue;
                 };
@@ -240,7 +248,8 @@ impl<S: Shard> Coordinator<S> {
                 changes::tell();
             }
 
-            // Let the tasks that were just woken run. They are queued on this thread.
+            // Yield, so that the requests that just got their responses can run. Their tasks are queued on
+            // this thread.
             tokio::task::yield_now().await;
         }
     }
@@ -284,7 +293,8 @@ impl<S: Shard> Coordinator<S> {
 
         match &mut inner.state {
             CellState::Active { epoch, .. } | CellState::Loading { epoch, .. } => {
-                // This broker never resigned, so its state is still current. Only the epoch changes.
+                // This broker has not resigned since it began loading the partition, so nothing needs to be
+                // reloaded. Only update the epoch.
                 *epoch = leader_epoch.max(*epoch);
                 self.release(&cell, inner, Vec::new());
                 return None;
@@ -293,7 +303,7 @@ impl<S: Shard> Coordinator<S> {
             CellState::Resigned { .. } => {}
         }
 
-        // The number lets `finish_load` recognize a load that has been superseded.
+        // Give the load a unique number, so that `finish_load` can tell whether a newer load has replaced it.
         let number = self.token().0;
         inner.state = CellState::Loading { epoch: leader_epoch, load: number };
         cell.high_watermark.store(0, Ordering::SeqCst);
@@ -320,7 +330,8 @@ impl<S: Shard> Coordinator<S> {
         self.release(&cell, inner, Vec::new());
     }
 
-    /// The whole log has been read. The shard is available from now on, unless this broker has lost the leadership.
+    /// Makes a shard available once its whole log has been read. The load is discarded if this broker has
+    /// lost the leadership in the meantime.
     pub fn finish_load(&self, load: Load<S>, high_watermark: i64) {
         let Some(cell) = self.cell(load.partition) else { return };
         let mut inner = cell.inner.lock();
@@ -337,7 +348,8 @@ impl<S: Shard> Coordinator<S> {
         let mut cx = Cx { now: self.now(), leader_epoch: epoch, log: &log, responses: &mut responses };
         shard.loaded(end_offset, high_watermark, &mut cx);
 
-        // A topic may have been deleted while the partition had no coordinator.
+        // Make the shard check for deleted topics. A topic may have been deleted while the partition had no
+        // coordinator.
         cell.has_deleted_topics.store(true, Ordering::SeqCst);
 
         inner.state = CellState::Active { epoch, shard: Box::new(shard) };
@@ -346,18 +358,21 @@ impl<S: Shard> Coordinator<S> {
         changes::tell();
     }
 
-    /// This broker no longer leads a partition. `leader_epoch` is the epoch of the new
-    /// leader, or this broker's own epoch if its log failed or could not be loaded. `None`
-    /// means that the partition was deleted. Parked and later requests get NOT_COORDINATOR.
+    /// Unloads a partition that this broker has stopped leading. Parked requests and later ones fail with
+    /// NOT_COORDINATOR.
+    ///
+    /// `leader_epoch` is normally the epoch of the new leader. If this broker's log has failed or could not
+    /// be loaded, it is this broker's own epoch. It is `None` if the partition was deleted.
     pub fn resign(&self, partition: i32, leader_epoch: Option<i32>) {
         let Some(cell) = self.cell(partition) else { return };
         let Ok(mut inner) = cell.lock(&*self.log) else {
-            // The lock holder is stuck. Replace the cell, and leave the old one to that thread.
+            // The thread that holds the shard's lock is stuck. Replace the partition's cell with an empty
+            // one, so that requests get NOT_COORDINATOR. The stuck thread keeps the old cell.
             self.shards.insert(partition, Arc::new(Cell::new(partition)));
             return;
         };
 
-        // Ignore a resignation that is older than the current leadership.
+        // Ignore the call if this broker already knows a newer leader epoch.
         if leader_epoch.is_some_and(|epoch| inner.state.epoch() > epoch) {
             return self.release(&cell, inner, Vec::new());
         }
@@ -431,7 +446,7 @@ impl<S: Shard> Coordinator<S> {
         let mut all = Vec::new();
         for partition in self.known_partitions() {
             match self.with(partition, |shard, _| list(shard)).flatten() {
-                // Skip the partitions that this broker has resigned from.
+                // Skip the partitions that this broker does not lead any more.
                 Err(ErrorCode::NOT_COORDINATOR) => {}
                 listed => all.extend(listed?),
             }
@@ -459,7 +474,8 @@ impl<S: Shard> Coordinator<S> {
         let (result, parked) =
             call(shard, &mut Cx { now: self.now(), leader_epoch, log: &log, responses: &mut responses });
 
-        // Register the request before any response is delivered, since its own may already be among them.
+        // Register the parked request before delivering responses, because `call` may already have produced
+        // the response to it.
         let receiver = parked.map(|token| {
             let (sender, receiver) = oneshot::channel();
             inner.waiting.insert(token, sender);
@@ -484,9 +500,11 @@ impl<S: Shard> Coordinator<S> {
             .unwrap_or_else(|error| Reply::ready(error.into()))
     }
 
-    /// Calls `begin` on each shard until it returns `Some`, then waits until `is_done` holds for all the
-    /// results. A shard that moves to another broker is skipped: the new coordinator does the work after its
-    /// load.
+    /// Starts some work in every shard, and waits until it is done everywhere.
+    ///
+    /// `begin` starts the work, and is retried until it returns `Some`. Its result is then passed to
+    /// `is_done` until that returns true. A shard that moves to another broker is skipped, because the new
+    /// coordinator does the work after loading it.
     pub(crate) async fn in_each_shard<T>(
         &self,
         begin: impl Fn(&mut S, &mut Cx<'_, S::Response>) -> Option<T>,
@@ -514,10 +532,12 @@ impl<S: Shard> Coordinator<S> {
                 return done;
             }
             if pending.iter().all(|(_, begun)| begun.is_some()) {
-                // A commit wakes the listener, but a loss of leadership does not, hence the timeout.
+                // Wait for a change. A commit wakes the listener, but a loss of leadership does not, so also
+                // check again after a timeout.
                 let _ = tokio::time::timeout(RECHECK_INTERVAL, changed).await;
             } else {
-                // Back off, because each failed attempt to begin may log a warning.
+                // `begin` has not succeeded in some shard yet. Sleep for the full interval before retrying,
+                // because each failed attempt may log a warning.
                 tokio::time::sleep(RECHECK_INTERVAL).await;
             }
         }
@@ -536,7 +556,8 @@ impl<S: Shard> Coordinator<S> {
         let log = self.partition_log(cell.partition);
         let mut cx = Cx { now: self.now(), leader_epoch: *epoch, log: &log, responses: &mut responses };
 
-        // Drop the state of deleted topics. A failure is retried, and only the first in a row is logged.
+        // Drop the state of deleted topics, and retry later if that fails. Of several failures in a row, only
+        // the first is logged.
         let is_retry_due = inner.retry_drop_at.is_some_and(|at| at <= cx.now.ticks_ms);
         if cell.has_deleted_topics.swap(false, Ordering::SeqCst) || is_retry_due {
             let deleted = std::mem::take(&mut *cell.deleted_topics.lock());
@@ -562,7 +583,8 @@ impl<S: Shard> Coordinator<S> {
             self.memory_freed.notify_one();
         }
 
-        // Only ever move the alarm earlier. An alarm that fires too early merely costs one extra check.
+        // Move the shard's alarm only if its next timer is now earlier. An alarm that fires too early is
+        // harmless, and costs only one extra check.
         if let Some(next) = shard.next_timer_ms().into_iter().chain(inner.retry_drop_at).min()
             && inner.alarm.is_none_or(|at| next < at)
         {
@@ -574,7 +596,8 @@ impl<S: Shard> Coordinator<S> {
             let is_first = alarms.first() == Some(&(next, cell.partition));
             drop(alarms);
 
-            // The timer task sleeps until the first alarm, so it only needs waking if that has changed.
+            // The timer task sleeps until the earliest alarm of all shards, so wake it only if this alarm is
+            // now the earliest.
             if is_first {
                 self.alarm_changed.notify_one();
             }
@@ -597,7 +620,8 @@ impl<S: Shard> Coordinator<S> {
         {
             let Some(mut inner) = cell.inner.try_lock() else { return };
             if !matches!(inner.state, CellState::Active { .. }) {
-                // The queued deletions are not needed, because a shard checks all topics after its load.
+                // The shard is not loaded, so discard the queued deletions. A shard checks all its topics
+                // after it is loaded anyway.
                 cell.deleted_topics.lock().clear();
                 return;
             }
@@ -610,8 +634,8 @@ impl<S: Shard> Coordinator<S> {
 }
 
 impl<S: Shard> Cell<S> {
-    /// Locks the shard, or fails with COORDINATOR_NOT_AVAILABLE. The wait is bounded because the holder may
-    /// be stuck in an append to `log`.
+    /// Locks the shard, or fails with COORDINATOR_NOT_AVAILABLE. The wait has a time limit, because the
+    /// thread that holds the lock may be stuck in an append to `log`.
     fn lock(&self, log: &dyn TopicLog) -> Result<MutexGuard<'_, Inner<S>>, ErrorCode> {
         let wait = || {
             let began = Instant::now();
@@ -620,7 +644,8 @@ impl<S: Shard> Cell<S> {
             lock::late(&self.inner, may_wait)
         };
 
-        // Try briefly first. A longer wait must not block an async worker.
+        // First wait only briefly. A longer wait goes through `block_in_place`, so that it does not hold up
+        // other async tasks.
         let inner = lock::soon(&self.inner).or_else(|| tokio::task::block_in_place(wait));
         inner.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
@@ -671,7 +696,8 @@ fn deliver<S: Shard>(mut inner: MutexGuard<'_, Inner<S>>, responses: Vec<(Token,
 
 /// Turns a receiver into a [`Reply`], without allocating if the response has already arrived.
 fn receive<R: From<ErrorCode> + Send + 'static>(mut receiver: oneshot::Receiver<R>) -> Reply<R> {
-    // A sender is dropped without a response only when its whole cell is dropped.
+    // If the sender was dropped without a response, the partition's whole cell was dropped, so respond with
+    // NOT_COORDINATOR.
     let gone = || ErrorCode::NOT_COORDINATOR.into();
     match receiver.try_recv() {
         Ok(response) => Reply::ready(response),

@@ -9,14 +9,15 @@ use storage::AppendOrigin;
 pub struct TransactionMarker {
     /// The producer of the transaction.
     pub producer_id: i64,
-    /// Fences earlier epochs of the producer. With transactions v2, it is above the epoch of the records.
+    /// The producer epoch, which fences earlier epochs of the producer. With transactions v2, it is higher
+    /// than the epoch of the transaction's records.
     pub producer_epoch: i16,
     /// Fences earlier coordinators.
     pub coordinator_epoch: i32,
     /// Whether the transaction is committed. Otherwise it is aborted.
     pub is_commit: bool,
-    /// Whether the transaction had its own producer epoch (transactions v2), so that a late marker cannot end
-    /// the next transaction.
+    /// Whether the transaction had a producer epoch of its own (transactions v2). The log can then reject a
+    /// late marker, which would otherwise end the producer's next transaction.
     pub has_own_epoch: bool,
 }
 

@@ -6,8 +6,8 @@ use protocol::wire::DecodeError;
 
 use super::{Shard, StoredRecord};
 
-/// Why a partition cannot be read. The broker still leads the partition,
-/// and its log does not change, but the coordinator is not available.
+/// Why a partition could not be loaded. The broker remains its leader and leaves its log unchanged, but does
+/// not act as its coordinator.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// The batch is damaged.
@@ -99,8 +99,8 @@ impl<S: Shard> Load<S> {
         Ok(())
     }
 
-    /// Skips an unreadable record, which must not make the whole partition unavailable. Only the first is
-    /// logged.
+    /// Skips an unreadable record, so that one such record does not make the whole partition unavailable.
+    /// Only the first one in each load is logged.
     fn skip_unreadable(&mut self, error: DecodeError, offset: i64) {
         if self.unreadable == 0 {
             tracing::warn!(

@@ -1,5 +1,7 @@
 //! Keyed timers, optimized for deadlines that are often postponed and rarely expire.
 //!
+//! A map holds the deadline of each key, and a heap orders the timers.
+//!
 //! Invariant: for every active key, the heap has an entry at or before the key's deadline. Postponing a
 //! deadline only updates the map, and the heap entry is requeued when it comes due. A heartbeat therefore
 //! costs one hash lookup, and [`Timers::next_ms`] may be early but never late.
@@ -14,7 +16,8 @@ pub struct Timers<K> {
     armed: HashMap<K, Armed>,
     /// The time and the number of each entry, earliest first.
     heap: BinaryHeap<Reverse<(i64, u64)>>,
-    /// The key of each live heap entry. An entry that is missing here is stale.
+    /// The key of each valid heap entry, by entry number. A heap entry whose number is missing here was
+    /// cancelled or replaced, and is skipped.
     keys: HashMap<u64, K>,
     next_entry: u64,
 }
@@ -24,7 +27,7 @@ struct Armed {
     deadline_ms: i64,
     /// The number of the timer's heap entry.
     entry: u64,
-    /// The time of that entry, at or before the deadline.
+    /// The time of the timer's heap entry, which is at or before the deadline.
     entry_ms: i64,
 }
 
@@ -43,7 +46,8 @@ impl<K: Clone + Eq + Hash> Timers<K> {
                 return;
             }
 
-            // The deadline has moved before the heap entry, so the entry must be replaced.
+            // The new deadline is earlier than the timer's heap entry. Invalidate that entry, and push a new
+            // one.
             let stale = armed.entry;
             self.keys.remove(&stale);
         }
@@ -55,8 +59,8 @@ impl<K: Clone + Eq + Hash> Timers<K> {
         if let Some(armed) = self.armed.remove(key) {
             self.keys.remove(&armed.entry);
 
-            // Purge stale entries once they dominate the heap. Otherwise it would grow without limit when a
-            // group keeps rebalancing and no timer expires.
+            // Remove the heap entries of cancelled timers once they make up most of the heap. Otherwise the
+            // heap would grow without limit when a group keeps rebalancing and no timer expires.
             if self.heap.len() > 64 && self.heap.len() > 4 * self.keys.len() {
                 let keys = &self.keys;
                 self.heap.retain(|Reverse((_, entry))| keys.contains_key(entry));
@@ -103,7 +107,7 @@ impl<K: Clone + Eq + Hash> Timers<K> {
                 return Some(key);
             }
 
-            // The deadline was postponed after the entry was queued.
+            // The deadline was postponed after this entry was queued, so queue the timer again.
             self.push(key, deadline_ms);
         }
         None

@@ -51,8 +51,9 @@ impl<T: Clone + PartialEq> Ranges<T> {
         next > last
     }
 
-    /// Updates the values from `first` to `last`. `change` is called for each range and each gap in between,
-    /// in ascending order. It returns the new value, or `None` to leave a gap.
+    /// Updates the values of the offsets from `first` to `last`. `change` is called in ascending order for
+    /// each existing range in that span, and for each gap between ranges. It returns the new value, or `None`
+    /// to leave those offsets without a value.
     pub fn update(
         &mut self,
         first: i64,
@@ -65,7 +66,8 @@ impl<T: Clone + PartialEq> Ranges<T> {
             return;
         }
 
-        // Split at both ends, so that every range is entirely inside or outside.
+        // Split the ranges at both ends, so that every range is entirely inside or entirely outside
+        // `first..=last`.
         self.split(first);
         self.split(last + 1);
 
@@ -86,7 +88,8 @@ impl<T: Clone + PartialEq> Ranges<T> {
             self.put(next, last, value);
         }
 
-        // Reinsert the following range, so that it merges if it has the same value.
+        // Reinsert the range after `last`, so that it merges with the preceding range if they have the same
+        // value.
         if let Some(after) = self.0.remove(&(last + 1)) {
             self.put(last + 1, after.last, Some(after.value));
         }

@@ -7,9 +7,9 @@
 //! - A response that depends on a record is sent only once the record is committed.
 //! - A snapshot is pruned only once the record that replaces it is committed.
 //! - Writes with a stale leader epoch or state epoch are rejected.
-//! - Once a state has a start offset, only a deletion unsets it.
-//! - Of two writes for the same record, the one with the higher delivery count wins, regardless of their
-//!   order.
+//! - Once a state has a start offset, it keeps one until the state is deleted.
+//! - If two writes report the delivery state of the same record, the one with the higher delivery count wins,
+//!   whichever arrives first.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -30,11 +30,13 @@ use super::{PartitionState, ShareKey, ShareTopics, StateRequest};
 #[cfg(test)]
 mod tests;
 
-/// The log is pruned once it has this many records more than twice the number of states.
+/// The log is pruned when it holds more than `SPARE_RECORDS + 2 * n` records, where `n` is the number of
+/// share partitions in the shard.
 const SPARE_RECORDS: i64 = 10_000;
 /// The maximum number of snapshots or tombstones in one batch.
 const SNAPSHOTS_AT_ONCE: usize = 100;
-/// The delivery states Acknowledged and Archived.
+/// The codes of the delivery states Acknowledged and Archived. A record in either state is called finished,
+/// because it is never delivered again.
 const FINISHED: [i8; 2] = [2, 4];
 
 /// The settings of the share coordinator.
@@ -74,8 +76,8 @@ struct StateEntry {
     state: PartitionState,
     snapshot_epoch: i32,
     created_ms: i64,
-    /// The highest leader epoch seen so far. It survives a reinitialization, which resets the state's own
-    /// leader epoch to 0.
+    /// The highest leader epoch seen so far, which is used for fencing. Unlike `state.leader_epoch`, it is
+    /// not reset to 0 when the state is initialized again.
     highest_leader_epoch: i32,
     /// The number of updates since the last snapshot.
     updates: i32,
@@ -104,17 +106,18 @@ pub struct StateShard {
     entries: HashMap<ShareKey, StateEntry>,
     /// The keys of `entries`, by topic.
     by_topic: BTreeMap<Uuid, BTreeSet<ShareKey>>,
-    /// The topics to check for deletion. `None` means all topics, as after a load.
+    /// The topics that may have been deleted, and must be checked. `None` means all topics, which is the case
+    /// after a load.
     topics_to_check: Option<BTreeSet<Uuid>>,
     /// The last snapshot of each state, in the order of the log.
     snapshots: BTreeSet<(i64, ShareKey)>,
-    /// Keyed by the high watermark to wait for, and a unique number.
+    /// The responses that wait for a commit, keyed by the high watermark that they need and a unique number.
     waiting: BTreeMap<(i64, u64), Waiting>,
     end_offset: i64,
     high_watermark: i64,
-    /// The log start offset that was last requested.
+    /// The offset up to which the shard last asked the log to delete records.
     pruned_to: i64,
-    /// The pruning that is waiting for a commit.
+    /// A planned pruning that must wait until the newest snapshots are committed.
     pending_prune: Option<PendingPrune>,
 }
 
@@ -206,7 +209,8 @@ impl StateShard {
     pub(super) fn answer(&mut self, key: &ShareKey, request: &StateRequest, token: Token, cx: &mut Cx<'_>) {
         let answered = self.execute(key, request, cx);
 
-        // Even a read waits, because it may depend on a record that is not committed yet.
+        // Hold back a successful response until the whole log is committed. This includes reads, whose result
+        // may come from a record that is not committed yet.
         let is_committed = self.end_offset <= self.high_watermark;
         if answered.is_err() || is_committed {
             return cx.responses.push((token, StateResponse(answered)));
@@ -233,8 +237,9 @@ impl StateShard {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
                 }
                 if existing.is_some() && *start_offset < 0 {
-                    // This is a retry by the group coordinator or its successor. Starting again at the log
-                    // end would skip records.
+                    // The state already exists, so this is a retry by the group coordinator or its successor.
+                    // Keep the state: resetting it would let the leader start again at the log end, which
+                    // skips records.
                     return Ok(PartitionState::default());
                 }
 
@@ -252,7 +257,7 @@ impl StateShard {
                     return Err(ErrorCode::FENCED_LEADER_EPOCH);
                 }
 
-                // A new leader's epoch is written, which fences the earlier leaders.
+                // If the leader epoch is new, write it to the log, which fences the earlier leaders.
                 let is_new = existing.highest_leader_epoch != *leader_epoch;
                 let update = ShareUpdateValue {
                     leader_epoch: *leader_epoch,
@@ -375,7 +380,7 @@ impl StateShard {
             ShareStateRecord::Update(key, value) => {
                 let key =
                     ShareKey { group: key.group_id.into(), topic: key.topic_id, partition: key.partition };
-                // An update without its snapshot belongs to a state that was deleted.
+                // Ignore an update that has no earlier snapshot. It belongs to a state that was deleted.
                 let Some(existing) = self.entries.get_mut(&key) else { return };
                 existing.highest_leader_epoch = existing.highest_leader_epoch.max(value.leader_epoch);
                 existing.updates += 1;
@@ -384,7 +389,8 @@ impl StateShard {
         }
     }
 
-    /// Prunes the log once it has grown too long. Old snapshots that would prevent this are rewritten first.
+    /// Deletes the beginning of the log once the log has grown too long. Old snapshots that are still needed
+    /// are first copied to the end of the log.
     fn prune(&mut self, cx: &Cx<'_>) {
         self.finish_prune(cx);
         let limit = SPARE_RECORDS + 2 * i64::try_from(self.entries.len()).unwrap_or(i64::MAX / 4);
@@ -411,7 +417,7 @@ impl StateShard {
             return;
         }
 
-        // Everything before the oldest live snapshot can go.
+        // Delete everything before the oldest snapshot that is still needed.
         let needed = self.snapshots.first().map_or(self.end_offset, |(at, _)| *at);
         if needed > self.pruned_to && self.pending_prune.is_none() {
             self.pending_prune = Some(PendingPrune { start_offset: needed, end_offset: self.end_offset });
@@ -419,8 +425,9 @@ impl StateShard {
         }
     }
 
-    /// Advances the log start offset once the newer snapshots are committed. Until then, a leader change
-    /// could truncate them, and leave these states without any snapshot.
+    /// Carries out a planned pruning once the snapshots that replace the pruned ones are committed. Before
+    /// that, a leader change could truncate the new snapshots, and their share partitions would have no
+    /// snapshot at all.
     fn finish_prune(&mut self, cx: &Cx<'_>) {
         let Some(pending) = self.pending_prune.filter(|pending| pending.end_offset <= self.high_watermark)
         else {
@@ -439,14 +446,16 @@ impl PartitionState {
             self.leader_epoch = update.leader_epoch;
         }
 
-        // A leader's writes can arrive out of order, so take the maximum. The start offset only moves
-        // forward, and so does its sum with the finished count, because a record finishes only once.
+        // A leader's writes can arrive out of order, so keep the maximum of two values that never decrease.
+        // One is the start offset. The other is the start offset plus the number of finished records after
+        // it, which cannot decrease because a finished record stays finished.
         let sum = |start: i64, finished: i32| start + i64::from(finished.max(0));
         let finished_total = sum(self.start_offset, self.finished)
             .max(sum(update.start_offset, update.delivery_complete_count));
         self.start_offset = self.start_offset.max(update.start_offset);
 
-        // For each record, the higher delivery count wins, and then the higher state.
+        // For each record, keep the higher delivery count. If the counts are equal, keep the delivery state
+        // with the higher code.
         let mut ranges: Ranges<(i16, i8)> = Ranges::default();
         for batch in self.batches.iter().chain(&update.state_batches) {
             let reported = (batch.delivery_count, batch.delivery_state);
@@ -478,8 +487,9 @@ impl PartitionState {
     }
 }
 
-/// The number of finished records at or after the start offset. The leader's `reported` count can exceed what the
-/// batches show, because it includes offsets that have no record.
+/// The number of acknowledged or archived records at or after the start offset. This is the larger of the
+/// count in `batches` and the count that the leader `reported`. The leader's count can be higher, because it
+/// includes offsets without a data record, such as transaction markers.
 fn finished(start_offset: i64, reported: i64, batches: &[StateBatch]) -> i32 {
     if start_offset < 0 {
         return -1;

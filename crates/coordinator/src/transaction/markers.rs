@@ -26,7 +26,7 @@ const MAX_TRANSACTIONS_PER_REQUEST: usize = 500;
 /// Where the marker of a partition goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
-    /// To this broker.
+    /// To the broker with this id, which leads the partition.
     Leader(i32),
     /// The partition has no leader, or this broker does not know the leader yet.
     Nowhere,
@@ -37,7 +37,7 @@ pub enum Route {
 /// Finds the leader of a partition.
 pub type Router<'a> = &'a dyn Fn(&str, i32) -> Route;
 
-/// Partitions of one transaction that go to the same broker.
+/// Some of the partitions of one transaction, whose markers are sent or retried together.
 #[derive(Debug)]
 pub struct Piece {
     transaction: u64,
@@ -58,7 +58,7 @@ pub struct Markers {
     next: u64,
     /// The markers to send, by broker.
     queues: BTreeMap<i32, Vec<Piece>>,
-    /// The markers that have no leader or could not be written.
+    /// The markers to retry, because their partition had no leader or their write failed.
     retries: Vec<Piece>,
     complete: Vec<Order>,
 }
@@ -77,7 +77,8 @@ impl Markers {
         self.maybe_complete(transaction);
     }
 
-    /// Reroutes the markers that could not be written. Drops the orders for which `renew` returns false.
+    /// Looks up the leaders again for the markers that could not be written, and queues those markers. An
+    /// order is dropped instead if `renew` returns false for it.
     pub fn try_again(&mut self, route: Router<'_>, renew: impl Fn(&mut Order) -> bool) {
         for piece in std::mem::take(&mut self.retries) {
             let transaction = piece.transaction;
@@ -113,7 +114,8 @@ impl Markers {
         for piece in self.queues.remove(&broker).unwrap_or_default() {
             let Some(pending) = self.transactions.get(&piece.transaction) else { continue };
 
-            // A producer can have two orders: a stale one from before a coordinator change, and the one for
+            // Take at most one marker per producer, because the response identifies markers only by producer
+            // id. A producer can have two orders: a stale one from before a coordinator change, and one for
             // its next transaction.
             if taken.len() < MAX_TRANSACTIONS_PER_REQUEST && producers.insert(pending.order.producer.id) {
                 taken.push(piece);
@@ -213,7 +215,8 @@ fn count(partitions: &Partitions) -> usize {
     partitions.values().map(|partitions| partitions.len()).sum()
 }
 
-/// Removes the partitions that need no marker any more. Returns their number.
+/// Removes the partitions for which the response shows that no further marker is needed. Returns how many
+/// were removed.
 fn remove_written(partitions: &mut Partitions, result: &WritableTxnMarkerResult) -> usize {
     let before = count(partitions);
     for topic in &result.topics {

@@ -52,8 +52,8 @@ pub(super) fn read(value: TransactionLogValue) -> Option<Transaction> {
     let topics = value.transaction_partitions.into_iter().flatten();
     Some(Transaction {
         producer: Producer { id: value.producer_id, epoch: value.producer_epoch },
-        // The last epoch is not stored. As with Apache Kafka, a client that retries after a failover is
-        // fenced.
+        // The epoch before the last bump is not stored. As with Apache Kafka, a client that retries with that
+        // epoch after a coordinator failover is therefore fenced.
         last_epoch: NONE.into(),
         previous_id: value.previous_producer_id,
         next_id: value.next_producer_id,

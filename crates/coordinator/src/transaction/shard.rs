@@ -10,8 +10,8 @@
 //!
 //! Invariants:
 //! - Each id has at most one uncommitted write.
-//! - Every decided transaction has an order, or gets one when the high watermark reaches the end of the
-//!   loaded log.
+//! - Every transaction in PrepareCommit or PrepareAbort has an order. After a load, the orders are issued as
+//!   soon as the whole loaded log is below the high watermark.
 
 mod clock_advances;
 
@@ -51,7 +51,7 @@ pub(super) type Cx<'a> = runtime::Cx<'a, Answer>;
 /// A write that the log has not committed yet.
 struct Write {
     change: Change,
-    /// The request that waits for it, and its response.
+    /// The request that waits for this write, and the response to send once the write is committed.
     answer: Option<(Token, Answer)>,
     /// When the request times out. The write itself stays pending.
     deadline_ms: i64,
@@ -62,7 +62,8 @@ enum Change {
     Delete(Vec<Arc<str>>),
 }
 
-/// A request that starts a new transaction, held back until the previous one has completed.
+/// A request to add partitions that is held back while its transactional id is busy, typically until the
+/// previous transaction has completed.
 struct Held {
     token: Token,
     producer: Producer,
@@ -72,7 +73,8 @@ struct Held {
     deadline_ms: i64,
 }
 
-/// How long a request may be held. Holding it saves the client a retry backoff of at least 20 ms.
+/// How long a request to add partitions may wait for the previous transaction to complete. Failing it at once
+/// would cost the client a retry backoff of at least 20 ms.
 const MAX_REQUEST_HOLD_MS: i64 = 100;
 /// The largest number of tombstones in one batch.
 const TOMBSTONES_PER_BATCH: usize = 1_000;
@@ -90,10 +92,11 @@ pub struct TransactionShard {
     hold_deadlines: VecDeque<(i64, Arc<str>)>,
     /// The uncommitted writes, by the high watermark that commits them.
     writes: BTreeMap<i64, Write>,
-    /// The requests that wait for writes up to this offset have already timed out.
+    /// The end offset of the last write whose request has timed out. Writes up to this offset need no timer.
     timed_out_up_to: i64,
     high_watermark: i64,
-    /// The end of the log when it was read. Until the high watermark reaches it, the ids are not available.
+    /// The log end offset at the time of the load, until the high watermark reaches it. While this is set,
+    /// requests fail with COORDINATOR_LOAD_IN_PROGRESS.
     loaded_end: Option<i64>,
     /// When to look for timed-out transactions next. `None` if no transaction is open.
     next_abort_ms: Option<i64>,
@@ -170,7 +173,8 @@ impl Shard for TransactionShard {
             self.loaded_end = None;
             self.resume(cx);
 
-            // The previous coordinator may have missed a clock advance.
+            // Apply any earlier clock advance of `minikafka dev`, which the previous coordinator may have
+            // missed.
             if self.advances().older_by(i64::MIN) > 0 {
                 self.end_aged(cx);
             }
@@ -221,7 +225,7 @@ impl TransactionShard {
         let next = current.init(request, self.common.version(), cx.now.wall_ms);
         let Some(next) = state_to_write(next, token, cx) else { return };
         let answer = match next.state {
-            // The open transaction must be aborted first. The client retries in the meantime.
+            // The previous producer's open transaction must be aborted first, so tell the client to retry.
             State::PrepareAbort => ErrorCode::CONCURRENT_TRANSACTIONS.into(),
             _ => Answer::Done(next.producer),
         };
@@ -248,7 +252,8 @@ impl TransactionShard {
         }
     }
 
-    /// Adds the partitions, or holds the request while the id is busy. Returns the id if the request is held.
+    /// Adds the partitions to the transaction. If the transactional id is busy with a write or with ending a
+    /// transaction, the request is held until its deadline instead. In that case, the id is returned.
     fn add_or_hold(&mut self, id: &str, request: Held, cx: &mut Cx<'_>) -> Option<Arc<str>> {
         let Held { token, producer, version, ref partitions, deadline_ms } = request;
 
@@ -314,7 +319,8 @@ impl TransactionShard {
         if self.loaded_end.is_some() { Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS) } else { Ok(()) }
     }
 
-    /// Responds at once if the request changes nothing, or else once the next state is committed.
+    /// Writes the next state, and responds once it is committed. If the request failed or changes nothing,
+    /// responds at once.
     fn write_or_respond(
         &mut self,
         id: &str,
@@ -338,7 +344,8 @@ fn state_to_write(next: Result<Next, ErrorCode>, token: Token, cx: &mut Cx<'_>) 
     let answer = match next {
         Ok(Next::Write(next)) => return Some(next),
         Ok(Next::NeedsProducerId) => Answer::NeedsProducerId,
-        // Only `add` and `end` get this result, and `write_or_respond` has already handled it.
+        // This cannot happen. Only `add` and `end` produce `Next::Done`, and `write_or_respond` handles it
+        // before calling this function.
         Ok(Next::Done) => ErrorCode::UNKNOWN_SERVER_ERROR.into(),
         Err(error) => error.into(),
     };
@@ -348,7 +355,7 @@ fn state_to_write(next: Result<Next, ErrorCode>, token: Token, cx: &mut Cx<'_>) 
 
 /// Writing state changes, and applying them once they are committed.
 impl TransactionShard {
-    /// Like `append`, but a failure goes to the waiting request.
+    /// Like `append`, but if the write fails, the error is sent as the response to the waiting request.
     fn write(&mut self, id: &str, next: Box<Transaction>, answer: Option<(Token, Answer)>, cx: &mut Cx<'_>) {
         let id: Arc<str> = match self.transactions.get_key_value(id) {
             Some((id, _)) => id.clone(),
@@ -364,7 +371,8 @@ impl TransactionShard {
         }
     }
 
-    /// Appends the next state of an id, and blocks further changes to the id until it is committed.
+    /// Appends the next state of a transactional id. Until the record is committed, the id accepts no further
+    /// changes.
     fn append(
         &mut self,
         id: &Arc<str>,
@@ -460,7 +468,7 @@ impl TransactionShard {
         }
     }
 
-    /// Orders the markers of a transaction that is ending.
+    /// Issues the order to write a transaction's markers, if it is in PrepareCommit or PrepareAbort.
     fn order_markers(&mut self, id: &Arc<str>, cx: &Cx<'_>) {
         self.orders.remove(id);
         let Some(current) = self.transactions.get(id).filter(|current| current.state.is_ending()) else {
@@ -505,7 +513,8 @@ impl TransactionShard {
             }
         }
 
-        // Bumping the epoch fences the producer. A failed write is retried at the next check.
+        // Write each abort. Its bumped epoch fences the producer. If a write fails, the next periodic check
+        // tries again.
         let mut aborted = Vec::new();
         for (id, next) in late {
             tracing::info!(
@@ -541,7 +550,8 @@ impl TransactionShard {
         };
         let unused: Vec<_> = self.transactions.iter().filter(is_expired).map(|(id, _)| id.clone()).collect();
 
-        // If a batch is too large for the log, the later ones start from the size that did fit.
+        // If a batch is too large for the log, only part of it is appended. The following batches then use
+        // that smaller size.
         let mut left = &unused[..];
         let mut batch_size = TOMBSTONES_PER_BATCH;
         while !left.is_empty() {

@@ -26,7 +26,7 @@ use protocol::ErrorCode;
 
 /// The highest epoch that a client can get.
 const LAST_EPOCH: i16 = i16::MAX - 1;
-/// No producer id, epoch or time.
+/// The value that stands for a missing producer id, epoch or timestamp.
 pub(crate) const NONE: i8 = -1;
 
 /// The state of a transaction. The discriminants are Kafka's status codes in the log.
@@ -36,9 +36,9 @@ pub enum State {
     Empty = 0,
     /// A transaction is open.
     Ongoing = 1,
-    /// The transaction is committed. The markers are on their way.
+    /// The decision to commit is made, and the markers are being written.
     PrepareCommit = 2,
-    /// The transaction is aborted. The markers are on their way.
+    /// The decision to abort is made, and the markers are being written.
     PrepareAbort = 3,
     /// All partitions have the marker for the commit.
     CompleteCommit = 4,
@@ -62,7 +62,7 @@ impl State {
         (State::PrepareEpochFence, "PrepareEpochFence"),
     ];
 
-    /// The name for clients.
+    /// The name of the state in DescribeTransactions and ListTransactions.
     pub fn name(self) -> &'static str {
         Self::ALL[self as usize].1
     }
@@ -99,9 +99,9 @@ pub type Partitions = BTreeMap<Arc<str>, BTreeSet<i32>>;
 /// How a transaction ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Its records become visible.
+    /// The transaction's records become visible to `read_committed` consumers.
     Commit,
-    /// Its records are dropped.
+    /// `read_committed` consumers skip the transaction's records.
     Abort,
 }
 
@@ -112,7 +112,7 @@ pub struct TransactionVersion(pub i16);
 impl TransactionVersion {
     /// Versions 0 and 1. They differ only in the format of the records.
     pub const V1: Self = Self(0);
-    /// Every transaction has its own epoch.
+    /// Version 2 (KIP-890), in which every commit or abort bumps the producer epoch.
     pub const V2: Self = Self(2);
 
     fn bumps_epochs(self) -> bool {
@@ -127,7 +127,7 @@ pub struct Init {
     pub timeout_ms: i32,
     /// The client's current producer id and epoch, if it is recovering from an error (KIP-360).
     pub expected: Option<Producer>,
-    /// A newly allocated producer id, if the first attempt needed one.
+    /// A newly allocated producer id. Set when the request is retried after `Answer::NeedsProducerId`.
     pub fresh_id: Option<i64>,
 }
 
@@ -138,9 +138,9 @@ pub struct End {
     pub producer: Producer,
     /// Commit or abort.
     pub outcome: Outcome,
-    /// The version that the client uses.
+    /// The transaction version that the client uses.
     pub version: TransactionVersion,
-    /// A newly allocated producer id, if the first attempt needed one.
+    /// A newly allocated producer id. Set when the request is retried after `Answer::NeedsProducerId`.
     pub fresh_id: Option<i64>,
 }
 
@@ -161,11 +161,12 @@ pub struct Transaction {
     /// The producer id and epoch. While a v2 transaction is ending, this is the bumped epoch that its markers
     /// carry.
     pub producer: Producer,
-    /// The epoch before the last bump. A client may retry its last request with it.
+    /// The epoch before the last bump. A client that lost the response to the bump may retry with this epoch.
     pub(crate) last_epoch: i16,
-    /// The producer id before this one, if its epochs were exhausted.
+    /// The previous producer id, if it was replaced because its epochs were exhausted. Otherwise -1.
     pub(crate) previous_id: i64,
-    /// The producer id after the end of this transaction, if the epochs are exhausted.
+    /// The producer id to switch to when this transaction completes, if it has used up the last epoch.
+    /// Otherwise -1.
     pub(crate) next_id: i64,
     /// The timeout of a transaction.
     pub timeout_ms: i32,
@@ -177,7 +178,7 @@ pub struct Transaction {
     pub started_ms: i64,
     /// The last change, by the wall clock.
     pub(crate) updated_ms: i64,
-    /// The version that the client used last.
+    /// The transaction version that the client used last.
     pub version: TransactionVersion,
     /// Whether a write of the next state is waiting to be committed.
     pub(crate) is_changing: bool,
@@ -201,9 +202,9 @@ impl Transaction {
         }
     }
 
-    /// InitProducerId: bumps the epoch for a producer that is starting or recovering from an error. If a
-    /// transaction is open, it is aborted instead, and the client gets CONCURRENT_TRANSACTIONS so that it
-    /// retries.
+    /// Handles an InitProducerId, which bumps the epoch for a producer that is starting or recovering from an
+    /// error. If a transaction is open, the next state aborts it instead. The client then gets
+    /// CONCURRENT_TRANSACTIONS, and retries.
     pub(crate) fn init(
         &self,
         request: Init,
@@ -214,7 +215,8 @@ impl Transaction {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
 
-        // A recovering client must have the current producer id, or the previous one with an exhausted epoch.
+        // A client that is recovering from an error must send the current producer id. The previous producer
+        // id is accepted too if the client had reached its last epoch, because it may have missed the switch.
         let is_new = self.producer.epoch == i16::from(NONE);
         let is_known = |expected: Producer| {
             is_new
@@ -242,9 +244,11 @@ impl Transaction {
             ..self.clone()
         };
 
-        // Switch to a new producer id when the epochs are exhausted. If fencing has used the reserved epoch,
-        // this includes a client that recovers with the epoch before it, since no client may get the reserved
-        // one.
+        // Switch to a new producer id when the epochs are exhausted.
+        //
+        // The epoch after `LAST_EPOCH` is reserved for fencing, and no client may get it. If the coordinator
+        // has fenced the producer with that epoch, a client that recovers with `LAST_EPOCH` therefore gets a
+        // new producer id too.
         let is_exhausted =
             |epoch: i16| epoch == current || (current > LAST_EPOCH && epoch == self.last_epoch);
         if current >= LAST_EPOCH && expected_epoch.is_none_or(is_exhausted) {
@@ -314,7 +318,8 @@ impl Transaction {
 
     fn check(&self, producer: Producer) -> Result<(), ErrorCode> {
         if self.next_id != i64::from(NONE) && producer == self.next_producer() {
-            // The client already has its next producer id, which takes effect when this transaction has ended.
+            // The client is already using its next producer id, which becomes valid only when the current
+            // transaction has completed. Tell it to retry.
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
         if producer.id != self.producer.id {
@@ -355,26 +360,28 @@ impl Transaction {
         }
     }
 
-    /// EndTxn with transactions v2. The epoch distinguishes a retry from the end of the next transaction.
+    /// Handles an EndTxn with transactions v2. The epoch in the request shows whether it is a retry of the
+    /// previous EndTxn, or ends a new transaction.
     fn end_v2(&self, request: End, now_ms: i64) -> Result<Next, ErrorCode> {
         let Producer { id, epoch } = request.producer;
 
-        // The client already has its next producer id, which takes effect when this transaction has
-        // completed.
+        // The client is already using its next producer id, which becomes valid only when the current
+        // transaction has completed. Tell it to retry.
         if self.next_id != i64::from(NONE) && request.producer == self.next_producer() {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
 
-        // A retry carries the epoch from before the bump, or the old producer id if that bump exhausted the
-        // epochs.
+        // Detect a retry. The first attempt bumped the epoch, so a retry carries the current epoch minus one.
+        // If that bump exhausted the epochs, a retry carries the previous producer id and its last epoch.
         let is_retry_after_new_id = self.previous_id == id && epoch == LAST_EPOCH && self.producer.epoch == 0;
         let is_retry = is_retry_after_new_id || i32::from(self.producer.epoch) == i32::from(epoch) + 1;
         if id != self.producer.id && !is_retry_after_new_id {
             return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
         }
 
-        // Check this before the epoch. The client may already be aborting its next transaction, which the
-        // coordinator has not seen yet, and must not be fenced while the previous markers are being written.
+        // While the previous transaction is still ending, tell the client to retry. This must come before the
+        // epoch check, so that the client is not fenced. It may already be aborting its next transaction,
+        // which the coordinator has not seen yet.
         if self.is_changing || self.state.is_ending() {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
@@ -390,8 +397,8 @@ impl Transaction {
 
         match (self.state, request.outcome) {
             (State::Ongoing, _) => {}
-            // The coordinator aborted the transaction with the reserved epoch, so the client needs a new
-            // producer id.
+            // The coordinator has aborted the transaction itself, using the highest epoch, which is reserved
+            // for fencing. No client may get that epoch, so the client needs a new producer id.
             (State::CompleteAbort, Outcome::Abort) if is_retry && self.producer.epoch > LAST_EPOCH => {
                 let Some(fresh_id) = request.fresh_id else { return Ok(Next::NeedsProducerId) };
                 let producer = Producer { id: fresh_id, epoch: 0 };
@@ -401,8 +408,8 @@ impl Transaction {
             (State::CompleteCommit, Outcome::Commit) | (State::CompleteAbort, Outcome::Abort) if is_retry => {
                 return Ok(Next::Done);
             }
-            // A client may abort a transaction that does not exist, because it cannot know whether any of its
-            // requests reached the coordinator.
+            // Allow an abort although no transaction is open. The client cannot know whether any request of
+            // its transaction has reached the coordinator.
             (State::Empty | State::CompleteCommit | State::CompleteAbort, Outcome::Abort) if !is_retry => {}
             _ => return Err(ErrorCode::INVALID_TXN_STATE),
         }
@@ -459,7 +466,7 @@ impl Transaction {
         next
     }
 
-    /// The producer of the next transaction. The client gets it with the response to EndTxn.
+    /// The producer id and epoch for the next transaction. The client gets them in the EndTxn response.
     pub(crate) fn next_producer(&self) -> Producer {
         if self.next_id == i64::from(NONE) { self.producer } else { Producer { id: self.next_id, epoch: 0 } }
     }

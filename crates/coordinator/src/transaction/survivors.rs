@@ -1,7 +1,9 @@
 //! Lets transactional producers outlive a reset of a `dev` cluster.
 //!
-//! A reset restores `__transaction_state` like any other topic, but a running producer has moved on to a later epoch and would
-//! be fenced. So the latest state of each id is also kept here, where no client sees it until a producer uses the id again.
+//! A reset restores an earlier copy of `__transaction_state`, like that of any other topic. A running
+//! producer has a later epoch than the restored one, and would be fenced. The latest state of each
+//! transactional id is therefore also kept here, outside the log. Clients do not see that state until a
+//! producer uses the id again.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,8 +12,8 @@ use parking_lot::Mutex;
 
 use super::state::{State, Transaction, TransactionVersion};
 
-/// The maximum size of each map. A full map is cleared, and active producers are added back by their next
-/// transaction.
+/// The maximum number of transactional ids in each map of [`Ids`]. A full map is cleared. The ids of active
+/// producers are added again with their next transaction.
 const IDS_MAX: usize = 100_000;
 
 /// The latest state of each transactional id, shared by the brokers of a cluster.
@@ -20,15 +22,15 @@ pub struct Survivors(Mutex<Ids>);
 
 #[derive(Default)]
 struct Ids {
-    /// The states that the next reset carries over.
+    /// The states written since the last reset. The next reset moves them to `former`.
     current: HashMap<Arc<str>, Transaction>,
-    /// The states that the last reset has carried over.
+    /// The states from before the last reset. A coordinator restores one when a producer uses its id again.
     former: HashMap<Arc<str>, Transaction>,
 }
 
 impl Survivors {
-    /// Records a state that a coordinator has written. An open transaction is recorded as aborted, with its
-    /// producer fenced, because a reset discards its records.
+    /// Records a state that a coordinator has written. A reset would discard the records of an open
+    /// transaction, so such a transaction is recorded as aborted, and its producer as fenced.
     pub(super) fn written(&self, id: &Arc<str>, next: &Transaction, cluster: TransactionVersion) {
         let ended = match next.state {
             State::Ongoing => next.fenced(cluster, next.updated_ms).complete(next.updated_ms),
@@ -43,8 +45,8 @@ impl Survivors {
         current.insert(id.clone(), ended);
     }
 
-    /// Records that a coordinator has deleted an id. If the id was used since the last reset, its older state
-    /// must not come back.
+    /// Records that a coordinator has deleted a transactional id. If the id was used since the last reset,
+    /// its state from before that reset is dropped, so that it cannot be restored.
     pub(super) fn deleted(&self, id: &str) {
         let mut ids = self.0.lock();
         if ids.current.contains_key(id) {
@@ -52,14 +54,16 @@ impl Survivors {
         }
     }
 
-    /// The state of an id at the last reset, unless the coordinator knows a newer one.
+    /// The state that a transactional id had before the last reset. Returns `None` if there is none, or if
+    /// the coordinator's own state, `known`, is newer or has a transaction in progress.
     pub(super) fn newer_than(&self, id: &str, known: Option<&Transaction>) -> Option<Transaction> {
         let is_newer =
             |last: &&Transaction| known.is_none_or(|known| known.is_unused_for(0, last.updated_ms));
         self.0.lock().former.get(id).filter(is_newer).cloned()
     }
 
-    /// Expires the ids that have not been used since the last reset. The next reset brings them back.
+    /// Expires the transactional ids that have not been used since the last reset, so that they cannot be
+    /// restored. Their states are kept, and become available again after the next reset.
     pub(crate) fn expire(&self) {
         let ids = &mut *self.0.lock();
         for (id, last) in ids.former.drain() {
@@ -67,7 +71,7 @@ impl Survivors {
         }
     }
 
-    /// Carries the current states over a reset. All nodes must be down.
+    /// Makes the latest states available for restoring after a cluster reset. All nodes must be down.
     pub fn reset(&self) {
         let ids = &mut *self.0.lock();
         if ids.former.len() >= IDS_MAX {

@@ -8,8 +8,11 @@ use protocol::internal_topics::offsets::GroupMetadataValue;
 use super::{CONSUMER_PROTOCOL_TYPE, ClassicGroup, Member, Now, State};
 
 impl ClassicGroup {
-    /// Creates a stable group. `assignment` gets the id of a member and its metadata for the chosen protocol. Without a
-    /// `leader`, the group rebalances when it is loaded.
+    /// Creates a Stable classic group from the members of a consumer group.
+    ///
+    /// `assignment` is called with each member's id and its metadata for the selected protocol, and returns
+    /// that member's assignment. If `leader` is `None`, the group starts a rebalance in
+    /// [`ClassicGroup::loaded`].
     pub(in crate::group) fn converted(
         generation: i32,
         leader: Option<&Arc<str>>,
@@ -36,9 +39,10 @@ impl ClassicGroup {
         group
     }
 
-    /// The record of a converted group. The partitions of departed members stay unassigned until the next
-    /// rebalance completes. The record therefore names no leader, which makes a new coordinator restart that
-    /// rebalance.
+    /// The record for a group that was just downgraded.
+    ///
+    /// The partitions of the members that have left stay unassigned until the next rebalance completes. The
+    /// record therefore names no leader. A new coordinator that loads such a record restarts the rebalance.
     pub(in crate::group) fn stored_converted(&self) -> GroupMetadataValue {
         GroupMetadataValue { leader: None, ..self.stored() }
     }

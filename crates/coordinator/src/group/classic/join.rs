@@ -15,7 +15,7 @@ use super::{
 pub struct JoinRequest {
     /// Empty if the member has no id yet.
     pub member_id: Arc<str>,
-    /// A unique id, for a member that has none.
+    /// A newly generated member id, which is used if `member_id` is empty.
     pub new_member_id: Arc<str>,
     /// `group.instance.id` of a static member.
     pub instance_id: Option<Arc<str>>,
@@ -31,9 +31,11 @@ pub struct JoinRequest {
     pub protocol_type: Arc<str>,
     /// The protocols that the member offers, the preferred one first. No name occurs twice.
     pub protocols: Vec<Protocol>,
-    /// From version 4, a dynamic member must already have an id (KIP-394).
+    /// Whether a new dynamic member must first fetch a member id, and then join again with it (KIP-394). True
+    /// from version 4.
     pub requires_member_id: bool,
-    /// From version 9, the response can tell a leader to skip the assignment (KIP-814).
+    /// Whether the response can tell the leader to skip computing an assignment (KIP-814). True from version
+    /// 9.
     pub can_skip_assignment: bool,
 }
 
@@ -42,7 +44,7 @@ pub struct JoinRequest {
 pub struct JoinReply {
     /// Error, or NONE.
     pub error: ErrorCode,
-    /// -1 in an error response.
+    /// The generation of the group. -1 in an error response.
     pub generation: i32,
     /// The protocol type of the group.
     pub protocol_type: Option<Arc<str>>,
@@ -50,11 +52,11 @@ pub struct JoinReply {
     pub protocol: Option<Arc<str>>,
     /// The member id of the leader. Empty in an error response.
     pub leader: Arc<str>,
-    /// The leader must keep the current assignment.
+    /// Whether the leader must keep the current assignment instead of computing a new one.
     pub skip_assignment: bool,
     /// The id of the member that sent the request.
     pub member_id: Arc<str>,
-    /// All members. Only the leader gets them.
+    /// All members of the group in the response to the leader. Empty for other members.
     pub members: Vec<JoinMember>,
 }
 
@@ -91,7 +93,8 @@ impl ClassicGroup {
         !protocol_type.is_empty() && !protocols.is_empty()
     }
 
-    /// JoinGroup. The response to `token` comes as an effect, now or when the join phase ends.
+    /// Handles a JoinGroup. The response is emitted as an [`Effect`] for `token`, either now or when the join
+    /// phase ends.
     pub fn join(
         &mut self,
         request: JoinRequest,
@@ -103,7 +106,8 @@ impl ClassicGroup {
         let refused =
             |member_id: &Arc<str>, error| Effect::Join(token, JoinReply::error(member_id.clone(), error));
 
-        // A full group also evicts the member, which may be the last one that the join phase waited for.
+        // If the group is full, reject the request and remove the member. The join phase may have been
+        // waiting only for this member, so check whether it can end now.
         if !self.has_room_for(&request.member_id, settings) {
             self.remove(&request.member_id, out);
             out.push(refused(&"".into(), ErrorCode::GROUP_MAX_SIZE_REACHED));
@@ -120,7 +124,8 @@ impl ClassicGroup {
             return;
         }
 
-        // A pending member returns with the id from MEMBER_ID_REQUIRED. Static members are never pending.
+        // A pending member is joining again with the id that it got in the MEMBER_ID_REQUIRED response.
+        // Static members skip that step, so an instance id is an error here.
         if self.pending_joins.contains(&request.member_id) {
             if request.instance_id.is_some() {
                 out.push(refused(&request.member_id, ErrorCode::UNKNOWN_SERVER_ERROR));
@@ -140,8 +145,8 @@ impl ClassicGroup {
     fn has_room_for(&self, member_id: &str, settings: &Settings) -> bool {
         match self.state {
             State::Empty => true,
-            // Counts the members that have joined, not all members. If the
-            // limit was lowered, the last members to rejoin are refused.
+            // During the join phase, count only the members that have rejoined. If `group.max.size` was
+            // lowered, the last members to rejoin are then the ones that are rejected.
             State::PreparingRebalance => self.has_joined(member_id) || self.joining < settings.max_size,
             State::CompletingRebalance | State::Stable => {
                 self.members.contains_key(member_id) || self.members.len() < settings.max_size
@@ -166,7 +171,8 @@ impl ClassicGroup {
             // A static member has restarted, and takes over from its previous incarnation.
             self.replace_static(old_id, request, token, now, settings, out);
         } else if request.instance_id.is_none() && request.requires_member_id {
-            // KIP-394: the client must join again with its id, so that its retries cannot add more members.
+            // Hand out a member id, and make the client join again with it (KIP-394). Otherwise every retry
+            // of a JoinGroup would add another member.
             self.pending_joins.insert(id.clone());
             let deadline = now.ticks_ms + i64::from(request.session_timeout_ms);
             out.push(Effect::SetTimer(Timer::Session(id.clone()), deadline));
@@ -224,8 +230,8 @@ impl ClassicGroup {
     ) {
         let id = request.member_id.clone();
 
-        // A member whose metadata is unchanged may just have lost the response. It gets that again, without a
-        // rebalance.
+        // If the member's metadata is unchanged, it may be retrying because it lost the previous response. In
+        // that case, send the response again instead of starting a rebalance.
         let unchanged = self.members.get(&id).is_some_and(|member| member.protocols == request.protocols);
         let is_retry = match self.state {
             State::PreparingRebalance => false,
@@ -273,8 +279,8 @@ impl ClassicGroup {
             .collect()
     }
 
-    /// Updates a member from its JoinGroup and parks the request. An earlier parked JoinGroup gets
-    /// REBALANCE_IN_PROGRESS.
+    /// Updates a member from its JoinGroup, and parks the request. If the member already had a parked
+    /// JoinGroup, that older request fails with REBALANCE_IN_PROGRESS.
     fn update(&mut self, id: &Arc<str>, request: JoinRequest, token: Token, out: &mut Vec<Effect>) {
         self.set_protocols_and_timeouts(
             id,
@@ -317,7 +323,7 @@ impl ClassicGroup {
         settings: &Settings,
         out: &mut Vec<Effect>,
     ) {
-        // Remember the old values, so that a failed write can be undone.
+        // Remember the member's old values, so that they can be restored if the write fails.
         let old_leader = self.leader.clone();
         let new_id = request.new_member_id.clone();
         let can_skip_assignment = request.can_skip_assignment;
@@ -347,8 +353,9 @@ impl ClassicGroup {
                 };
                 out.push(Effect::Write(self.stored(), AfterWrite::StaticMember(Box::new(undo))));
             }
-            // In Completing, the leader may have received the old member id
-            // already. Its assignment for that id would then reach no member.
+            // Start a new rebalance. In Stable, the selected protocol has changed. In CompletingRebalance,
+            // the leader may already be computing an assignment for the old member id, which no member would
+            // receive.
             State::Stable | State::CompletingRebalance => self.prepare_rebalance(now, settings, out),
             State::PreparingRebalance | State::Empty => self.maybe_complete_join(now, out),
         }
@@ -389,7 +396,8 @@ impl ClassicGroup {
         now: Now,
         out: &mut Vec<Effect>,
     ) {
-        // If a rebalance has begun since then, the member waits in it like any other member that has joined.
+        // If a rebalance has started during the write, do not respond now. The member's JoinGroup stays
+        // parked, and gets its response when the join phase ends.
         let is_still_parked =
             self.members.get(&done.new_member_id).is_some_and(|member| member.joining == Some(done.token));
         if self.state != State::Stable || !is_still_parked {
@@ -407,8 +415,9 @@ impl ClassicGroup {
                 reply.skip_assignment = self.is_leader(&done.new_member_id);
                 reply
             }
-            // An older client cannot skip the assignment, so it must not believe that it is the leader. It
-            // gets the previous leader id, which may be its own old id.
+            // An older client cannot be told to skip the assignment, so it must not learn that it is the
+            // leader. Respond with the leader's id from before the restart. If this member is the leader,
+            // that is its old member id, which it does not recognize as its own.
             Ok(()) => JoinReply {
                 leader: done.old_leader.clone().unwrap_or_default(),
                 ..self.join_reply(&done.new_member_id)
@@ -435,7 +444,7 @@ impl ClassicGroup {
             reply.members.clear();
         }
 
-        // The session was suspended while the request was parked.
+        // Restart the session timer, because the session could not expire while the request was parked.
         let id = if outcome.is_ok() { &done.new_member_id } else { &done.old_member_id };
         if let Some(member) = self.members.get(id) {
             self.restart_session(id, member, now, out);
@@ -472,8 +481,8 @@ impl ClassicGroup {
 
         self.enter(State::PreparingRebalance, now);
         if self.came_from_empty {
-            // The first rebalance waits for more members, so that consumers that start together cause only
-            // one.
+            // The first rebalance of an empty group waits for more members, so that consumers that start at
+            // about the same time cause only one rebalance.
             let delay_ms = settings.initial_rebalance_delay_ms;
             let remaining_ms = (self.max_rebalance_timeout_ms() - delay_ms).max(0);
             self.initial_delay = Some(InitialDelay { delay_ms, remaining_ms });
@@ -486,7 +495,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Ends the join phase if all members have joined. The first rebalance of a group ends only by its timer.
+    /// Ends the join phase if all members have joined. The first rebalance of an empty group is the
+    /// exception: it waits for more members until the join timer expires.
     pub(super) fn maybe_complete_join(&mut self, now: Now, out: &mut Vec<Effect>) {
         if self.state == State::PreparingRebalance && !self.came_from_empty && self.all_joined() {
             self.complete_join(now, out);
@@ -498,7 +508,7 @@ impl ClassicGroup {
         self.initial_delay.is_some()
     }
 
-    /// The join timer has expired.
+    /// Handles the expiry of the join timer: extends the initial delay, or ends the join phase.
     pub(super) fn join_expired(&mut self, now: Now, settings: &Settings, out: &mut Vec<Effect>) {
         if self.state != State::PreparingRebalance {
             return;
@@ -539,7 +549,8 @@ impl ClassicGroup {
         }
 
         if self.members.is_empty() {
-            // No SyncGroup will follow to write this generation, so write it now.
+            // The group is now empty. A generation is normally written when the leader sends SyncGroup, but
+            // there is no leader, so write it now.
             self.generation = self.generation.wrapping_add(1);
             self.protocol = None;
             self.subscribed = self.subscribed_topics();
@@ -548,14 +559,15 @@ impl ClassicGroup {
         } else if self.elect_leader() {
             self.begin_generation(now, out);
         } else {
-            // Only static members are left, and none of them has joined.
-            // The group waits until one joins or the sessions end.
+            // Only static members are left, and none of them has rejoined. Keep waiting until one of them
+            // rejoins or their sessions expire.
             let wait_ms = self.max_rebalance_timeout_ms().max(MIN_STATIC_WAIT_MS);
             out.push(Effect::SetTimer(Timer::Join, now.ticks_ms + wait_ms));
         }
     }
 
-    /// Keeps the leader if it has joined. Otherwise selects a member that has joined. Returns false if there is none.
+    /// Makes sure that the leader is a member that has rejoined, and keeps the current leader if possible.
+    /// Returns false if no member has rejoined.
     fn elect_leader(&mut self) -> bool {
         if self.leader.as_ref().is_some_and(|leader| self.has_joined(leader)) {
             return true;

@@ -18,9 +18,9 @@ pub struct LeaveRequest {
 /// The result for one member.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LeaveResult {
-    /// As in the request.
+    /// The member id from the request.
     pub member_id: Arc<str>,
-    /// As in the request.
+    /// The instance id from the request.
     pub instance_id: Option<Arc<str>>,
     /// Error, or NONE.
     pub error: ErrorCode,
@@ -57,7 +57,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Removes members. Returns one result per request, in the same order.
+    /// Handles a LeaveGroup. Returns one result for each entry of `requests`, in the same order.
     pub fn leave(
         &mut self,
         requests: Vec<LeaveRequest>,
@@ -90,7 +90,7 @@ impl ClassicGroup {
         results
     }
 
-    /// Finds the id of the member, or the pending id, for a LeaveGroup request.
+    /// Finds the member, or pending member, that an entry of a LeaveGroup request refers to.
     fn resolve_leaving_member(
         &self,
         member_id: &Arc<str>,
@@ -120,8 +120,9 @@ impl ClassicGroup {
         if self.pending_joins.contains(id) {
             self.remove(id, out);
         } else if let Some(member) = self.members.get(id) {
-            // A member cannot send heartbeats while its request is parked, so it stays. A new member is the
-            // exception: its timer is the join timeout, and its client may be gone.
+            // Keep a member whose request is parked, because it cannot send heartbeats while it waits. A new
+            // member is removed anyway: its timer is set to `NEW_MEMBER_JOIN_TIMEOUT_MS`, and after that long
+            // its client may be gone.
             if !member.is_new && (member.joining.is_some() || member.syncing.is_some()) {
                 return;
             }
@@ -135,7 +136,7 @@ impl ClassicGroup {
             return;
         }
 
-        // The removed member may have been the last one that the join phase waited for.
+        // The join phase may have been waiting only for the removed member.
         if self.state == State::PreparingRebalance && self.all_joined() {
             self.complete_join(now, out);
         }
@@ -168,8 +169,9 @@ impl ClassicGroup {
             return Ok(());
         }
 
-        // A sender that claims to be a member must be in the current generation. Any other sender must be
-        // transactional, because old TxnOffsetCommit versions carry no member id.
+        // A sender that claims to be a member must be in the current generation. A sender that does not
+        // identify itself is accepted only in a transaction, because old versions of TxnOffsetCommit carry no
+        // member id.
         if generation >= 0 || !member_id.is_empty() || instance_id.is_some() {
             self.check_member(member_id, instance_id)?;
             if generation != self.generation {
@@ -179,33 +181,38 @@ impl ClassicGroup {
             return Err(ErrorCode::UNKNOWN_MEMBER_ID);
         }
 
-        // The member has the new generation, but not its new assignment yet.
+        // Reject the commit while the member knows the new generation, but has not received its new
+        // assignment.
         if !transactional && self.state == State::CompletingRebalance {
             return Err(ErrorCode::REBALANCE_IN_PROGRESS);
         }
         Ok(())
     }
 
-    /// A commit counts as a heartbeat.
+    /// Extends a member's session after an offset commit, which counts as a heartbeat.
     pub fn committed(&self, member_id: &str, now: Now, out: &mut Vec<Effect>) {
         if matches!(self.state, State::Stable | State::PreparingRebalance) {
             self.extend_session(member_id, now, out);
         }
     }
 
-    /// The log has been read. Each member now has one session timeout to send a request.
+    /// Starts the timers once the log has been read. Each member now has one session timeout to send a
+    /// request.
     pub fn loaded(&mut self, now: Now, settings: &Settings, out: &mut Vec<Effect>) {
         for (id, member) in &self.members {
             self.restart_session(id, member, now, out);
         }
 
-        // If `group.max.size` was lowered, the rebalance removes the surplus members. They can still commit before it.
+        // Rebalance if the group was just downgraded, or if `group.max.size` was lowered below its size. In
+        // the second case, the rebalance removes the surplus members, which can still commit their offsets
+        // until then.
         if std::mem::take(&mut self.must_rebalance) || self.members.len() > settings.max_size {
             self.prepare_rebalance(now, settings, out);
         }
     }
 
-    /// Leadership is lost. Every parked request gets `error`. The group must not be used after this call.
+    /// Fails every parked request with `error`, for example when this broker loses the leadership. The group
+    /// must not be used after this call.
     pub fn unload(&mut self, error: ErrorCode, out: &mut Vec<Effect>) {
         self.joining = 0;
         for (id, member) in &mut self.members {

@@ -17,9 +17,9 @@ pub struct SyncRequest {
     pub instance_id: Option<Arc<str>>,
     /// The generation from the response to JoinGroup.
     pub generation: i32,
-    /// Set from version 5.
+    /// The protocol type that the member expects. Sent from version 5.
     pub protocol_type: Option<Arc<str>>,
-    /// Set from version 5.
+    /// The protocol name that the member expects. Sent from version 5.
     pub protocol: Option<Arc<str>>,
     /// The assignments by member id. Only the leader sends them.
     pub assignments: HashMap<Arc<str>, Bytes>,
@@ -46,7 +46,8 @@ impl SyncReply {
 }
 
 impl ClassicGroup {
-    /// SyncGroup. The response to `token` comes as an effect, now or when the leader's assignment is written.
+    /// Handles a SyncGroup. The response is emitted as an [`Effect`] for `token`, either now or when the
+    /// leader's assignment is committed.
     pub fn sync(&mut self, request: SyncRequest, token: Token, now: Now, out: &mut Vec<Effect>) {
         if let Err(error) = self.check_sync(&request) {
             out.push(Effect::Sync(token, SyncReply::error(error)));
@@ -64,7 +65,8 @@ impl ClassicGroup {
                 }
                 self.sync_arrived(&request.member_id, out);
 
-                // A member that the leader omitted gets an empty assignment.
+                // The leader's request carries the assignment, so write it. A member that the leader omitted
+                // gets an empty assignment.
                 if self.is_leader(&request.member_id) {
                     let assignments = request.assignments;
                     let record = self.stored_with(|id, _| assignments.get(id).cloned().unwrap_or_default());
@@ -121,7 +123,8 @@ impl ClassicGroup {
         }
     }
 
-    /// A write from [`Effect::Write`] is committed, or has failed. `outcome` has the error code for clients.
+    /// Handles the result of an [`Effect::Write`]. If the write failed, `outcome` holds the error code to
+    /// send to clients.
     pub fn written(
         &mut self,
         after: AfterWrite,
@@ -134,8 +137,8 @@ impl ClassicGroup {
             AfterWrite::Nothing => {}
             AfterWrite::StaticMember(done) => self.static_member_written(*done, outcome, now, out),
             AfterWrite::Assignment { generation, assignments } => {
-                // While the record was being written, another join may have
-                // begun a rebalance, and that rebalance may even have ended.
+                // Ignore an outdated assignment. While its record was being written, a new rebalance may have
+                // started, or even reached the next generation.
                 if self.state != State::CompletingRebalance || self.generation != generation {
                     return;
                 }
@@ -149,7 +152,7 @@ impl ClassicGroup {
                         self.enter(State::Stable, now);
                     }
                     Err(error) => {
-                        // The assignment may be lost, so no member may act on it.
+                        // The write failed and the assignment may be lost, so discard it and rebalance.
                         self.reset_assignments(error, now, out);
                         self.prepare_rebalance(now, settings, out);
                     }
@@ -182,7 +185,7 @@ impl ClassicGroup {
             };
             out.push(Effect::Sync(token, reply));
 
-            // The session was suspended while the request was parked.
+            // Restart the session timer, because the session could not expire while the request was parked.
             let deadline = now.ticks_ms + i64::from(member.session_timeout_ms);
             out.push(Effect::SetTimer(Timer::Session(id.clone()), deadline));
         }

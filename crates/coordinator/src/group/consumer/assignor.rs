@@ -22,7 +22,7 @@ use uuid::Uuid;
 
 use super::partitions::Partitions;
 
-/// An assignor, with Kafka's name.
+/// A server-side assignor. The names are the same as in Apache Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assignor {
     /// All members get the same number of partitions. Few partitions move.
@@ -44,7 +44,7 @@ impl Assignor {
         }
     }
 
-    /// The assignor with this name, or with this class in Apache Kafka.
+    /// Looks up an assignor by its name, or by the name of its Java class in Apache Kafka.
     pub fn by_name(name: &str) -> Option<Self> {
         let class = name.strip_prefix("org.apache.kafka.coordinator.group.assignor.");
         let name = class.and_then(|class| class.strip_suffix("Assignor")).unwrap_or(name);
@@ -73,7 +73,8 @@ pub(super) struct Candidate<'a> {
 /// The number of partitions of each subscribed topic.
 pub(super) type PartitionCounts = HashMap<Uuid, i32>;
 
-/// Computes an assignment. Sorts the members, and returns the partitions of each in the new order.
+/// Computes a target assignment. This reorders `members`, and the result lists each member's partitions in
+/// that new order.
 pub(super) fn assign(
     assignor: Assignor,
     subscribed: SubscriptionType,

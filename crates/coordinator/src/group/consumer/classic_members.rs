@@ -1,8 +1,8 @@
 //! Members that use the classic protocol in an upgraded consumer group.
 //!
-//! Their JoinGroup and SyncGroup together do the work of a ConsumerGroupHeartbeat. The member epoch serves as
-//! their generation, and the coordinator computes their assignment. A classic member learns of a new
-//! assignment when Heartbeat tells it to rejoin.
+//! For such a member, JoinGroup and SyncGroup together do the work of a ConsumerGroupHeartbeat. The member
+//! epoch serves as its generation, and the coordinator computes its assignment. A classic member learns of a
+//! new assignment when Heartbeat tells it to rejoin.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::group::classic::{
 };
 use crate::group::modern::{Alarm, MemberTimer, Reconciliation, Refused, STATIC_LEAVE_EPOCH, When};
 
-/// The newest version of a consumer's assignment.
+/// The newest supported version of `ConsumerProtocolAssignment`.
 const ASSIGNMENT_VERSION: i16 = 3;
 
 impl ConsumerGroup {
@@ -55,16 +55,16 @@ impl ConsumerGroup {
         let owned = owned(&subscription, view);
 
         if !is_unknown && request.instance_id.is_some() {
-            // A replaced static member must get FENCED_INSTANCE_ID. After any other error it would join
-            // afresh, and replace its successor.
+            // Check the instance id first, so that a static member that was replaced gets FENCED_INSTANCE_ID.
+            // After any other error, it would join again without a member id, and replace its own successor.
             self.known(member_id, request.instance_id.as_deref())?;
         }
 
         let was_removed = !is_unknown && !self.members.contains_key(member_id);
         if was_removed && !owned.is_empty() && !planted::is(planted::Bug::RemovedMemberForgiven) {
-            // The member was removed, and its partitions may have new owners. This error makes it give them
-            // up. Apache Kafka instead readmits the member, which then keeps reading them until its next
-            // assignment.
+            // The member was removed from the group but still claims partitions, which may have new owners by
+            // now. UNKNOWN_MEMBER_ID makes it give them up. Apache Kafka instead readmits the member, which
+            // then keeps reading those partitions until its next assignment.
             return Err(ErrorCode::UNKNOWN_MEMBER_ID.into());
         }
 
@@ -120,7 +120,8 @@ impl ConsumerGroup {
             return Err(Refused::new(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, message));
         }
 
-        // A member with an outdated assignment must rejoin, unless it first has to learn what to revoke.
+        // A member with an outdated assignment must rejoin. The exception is a member that has partitions to
+        // revoke: it needs this response to learn which ones.
         if self.is_behind(member) && member.current.state != Reconciliation::Unrevoked {
             let mut change = self.unchanged(SyncReply::error(ErrorCode::REBALANCE_IN_PROGRESS));
             change.alarms.push(join_timeout(id, member));
@@ -168,9 +169,12 @@ impl ConsumerGroup {
         Ok(change)
     }
 
-    /// Whether a classic member must rejoin to get a newer assignment. If that assignment has not been
-    /// computed yet, rejoining would only interrupt the member. It is then left to a member with the consumer
-    /// protocol to trigger the computation, if there is one.
+    /// Whether a classic member must rejoin to get a newer assignment.
+    ///
+    /// It must if a newer assignment exists. If a new assignment is due but has not been computed yet,
+    /// rejoining would interrupt the member needlessly, because the next ConsumerGroupHeartbeat computes the
+    /// assignment anyway. In that case, the member rejoins only if no member is left to send such a
+    /// heartbeat.
     fn is_behind(&self, member: &Member) -> bool {
         let can_trigger_assignment =
             |other: &Member| other.metadata.classic.is_none() && other.current.epoch != STATIC_LEAVE_EPOCH;
@@ -227,7 +231,8 @@ impl ConsumerGroup {
         Ok((id, member, classic))
     }
 
-    /// Whether all classic members support one of the protocols.
+    /// Whether a joining member is compatible with the group: it must offer at least one protocol that all
+    /// classic members support.
     pub(super) fn supports(&self, protocol_type: &str, protocols: &[Protocol]) -> bool {
         let classic = || self.members.values().filter_map(|member| member.metadata.classic.as_ref());
         let by_all = |(name, _): &Protocol| {
@@ -246,7 +251,7 @@ impl ConsumerGroup {
     }
 }
 
-/// Gives the member its rebalance timeout to rejoin.
+/// Starts the timer that removes the member unless it rejoins within its rebalance timeout.
 fn join_timeout(id: &Arc<str>, member: &Member) -> Alarm {
     let when = When::InUnlessSet(member.metadata.rebalance_timeout_ms);
     Alarm { member: id.clone(), timer: MemberTimer::Join, when }
@@ -294,7 +299,7 @@ pub(super) fn owned(subscription: &ConsumerProtocolSubscription, view: &View<'_>
     owned.flatten().collect()
 }
 
-/// The version prefix of an embedded message, clamped to the supported range.
+/// Reads the version from the first two bytes of a subscription, and clamps it to the supported range.
 pub(super) fn version_of(metadata: &[u8]) -> i16 {
     metadata.first_chunk().map_or(0, |version| i16::from_be_bytes(*version)).clamp(0, ASSIGNMENT_VERSION)
 }
@@ -311,7 +316,7 @@ pub(super) fn assignment(partitions: &Partitions, version: i16, topics: &TopicsI
     out.put_i16(version);
     match assignment.encode(&mut out, version) {
         Ok(()) => out.freeze(),
-        // Encoding fails only for a name that is too long, and topic names never are.
+        // Encoding fails only if a string is too long, which cannot happen with a topic name.
         Err(_) => Bytes::new(),
     }
 }

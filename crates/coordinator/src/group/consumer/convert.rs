@@ -3,20 +3,22 @@
 //! A classic group is upgraded when the first member with the consumer protocol joins. A consumer group is
 //! downgraded when the last such member leaves. All members keep their partitions.
 //!
-//! A downgraded group must rebalance, unless a static member has merely switched protocols. Until it does:
-//! - It stores the partitions that its members own, not their targets. It can thus be upgraded again at once
-//!   without giving a partition a second owner.
-//! - Its record names no leader, so a new coordinator restarts the rebalance and no partition is left
-//!   unassigned.
+//! A downgraded group must rebalance, unless the only change is that a static member has switched protocols.
+//! Until that rebalance completes:
+//! - The group stores the partitions that its members currently own, not their target assignments. If it is
+//!   upgraded again right away, no partition gets a second owner.
+//! - The group's record names no leader. This makes a new coordinator restart the rebalance, so that no
+//!   partition is left unassigned.
 //!
-//! A cooperative member keeps reading its partitions during a rebalance, when the classic group may already
-//! have cleared its assignment. In an upgrade, a member therefore also keeps the owned partitions from its
-//! JoinGroup, unless they were reassigned. Apache Kafka 4.1 ignores them, and can give such a partition a
-//! second owner.
+//! A cooperative member keeps reading its partitions during a rebalance, although the classic group may
+//! already have cleared its assignment. An upgrade therefore also lets each member keep the partitions that
+//! it reported as owned in its JoinGroup, unless they were reassigned. Apache Kafka 4.1 ignores the reported
+//! partitions, and can give one of them a second owner.
 //!
 //! An upgrade can happen while partitions are unassigned: during a rebalance, or before the leader has
-//! noticed new partitions. A static member that rejoins under a new member id does not trigger an assignment,
-//! so the upgrade itself must. In Apache Kafka 4.1, these partitions stay unassigned.
+//! noticed new partitions. If the joining member is a restarted static member, its join does not trigger a
+//! new assignment. The upgrade therefore triggers one itself. In Apache Kafka 4.1, these partitions stay
+//! unassigned.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -77,7 +79,7 @@ impl ConsumerGroup {
             return refuse("it has too many members");
         }
 
-        // Convert each member. One that cannot be converted prevents the upgrade.
+        // Convert each member. If any member cannot be converted, the upgrade is refused.
         let mut members: Vec<(&Arc<str>, MemberMetadata, Partitions)> = Vec::new();
         let mut claims: Vec<Claim> = Vec::new();
         for (member_id, member) in &classic.members {
@@ -133,8 +135,8 @@ impl ConsumerGroup {
         let assigned: usize = targets.iter().map(|target| target.iter().count()).sum();
         let is_complete =
             classic.state() == State::Stable && assigned == subscriptions.partitions(view.metadata);
-        // If partitions may be unassigned, store a hash of 0. The mismatch forces a new assignment, even if
-        // the joining member changes nothing.
+        // If partitions may be unassigned, store a metadata hash of 0. It differs from the real hash, which
+        // forces a new assignment even if the joining member changes nothing else.
         let hash = if is_complete { subscriptions.hash(view.metadata) } else { 0 };
 
         let mut records: Vec<OffsetsRecord> = Vec::with_capacity(3 * members.len() + 2);
@@ -165,9 +167,11 @@ impl ConsumerGroup {
         Upgrade { group, records, alarms }
     }
 
-    /// Downgrades the group, leaving out the members in `gone`. The classic group rebalances unless it is
-    /// given a `leader`. `None` if a remaining member uses the consumer protocol, or the downgrade is not
-    /// allowed.
+    /// Downgrades the group to a classic group, without the members in `gone`. If `leader` is `None`, the
+    /// classic group starts with a rebalance.
+    ///
+    /// Returns `None` if a downgrade is not possible: no member remains, a remaining member uses the consumer
+    /// protocol, the migration policy forbids it, or the group exceeds `group.max.size`.
     pub(super) fn to_classic(
         &self,
         gone: &[&Arc<str>],
@@ -200,8 +204,8 @@ impl ConsumerGroup {
             return None;
         }
 
-        // Store the partitions that the members own, not their targets. The group may be upgraded again
-        // before they rejoin, and the new member must not get those partitions.
+        // Store the partitions that the members currently own, not their target assignments. If the group is
+        // upgraded again before they rejoin, the joining member must not get partitions that they still read.
         let assigned = |member_id: &str, metadata: &Bytes| {
             let held = if planted::is(Bug::TargetsTakenForHeld) {
                 self.targets.get(member_id).cloned()
@@ -217,15 +221,17 @@ impl ConsumerGroup {
         Some(Change { records: self.tombstone_records(), alarms, classic, ..self.unchanged(()) })
     }
 
-    /// Downgrades the group after `member` has replaced the last member with the consumer protocol. If the
-    /// group is stable, it does not rebalance, and `member` becomes its leader.
+    /// Downgrades the group after its last member with the consumer protocol has restarted as the classic
+    /// member `member`. If the group is stable, no rebalance is needed, and `member` becomes the leader.
     pub(crate) fn led_by(&self, member: &Arc<str>, view: &View<'_>) -> Option<Change<()>> {
         self.to_classic(&[], (self.state() == GroupState::Stable).then_some(member), view)
     }
 
-    /// Whether this JoinGroup comes from a restart of the only member with the consumer protocol, which is
-    /// static. A request with a member id does not qualify: it comes from a replaced process, which must not
-    /// take its place back.
+    /// Whether this JoinGroup replaces the last member that uses the consumer protocol. That happens when a
+    /// static member restarts with the classic protocol.
+    ///
+    /// A restarted member sends no member id. A request that has one comes from an older process that was
+    /// itself replaced, and that process must not take its place back.
     pub(crate) fn is_last_replaced_by(&self, request: &JoinRequest) -> bool {
         let Some(id) = request.instance_id.as_ref().and_then(|instance| self.static_members.get(instance))
         else {
@@ -238,9 +244,12 @@ impl ConsumerGroup {
     }
 }
 
-/// The initial target assignments: each member's existing partitions of its subscribed topics, with no
-/// partition assigned twice. The assignors rely on this, but the classic leader may have had stale metadata
-/// or other rules.
+/// Computes the target assignments that an upgraded group starts with.
+///
+/// Each member keeps its assigned partitions, except those that do not exist, belong to a topic that it does
+/// not subscribe to, or were already given to another member. The server-side assignors rely on these
+/// conditions. The classic leader's assignment may violate them, because the leader may have had stale
+/// metadata or a custom assignor.
 fn targets(members: &[(&Arc<str>, MemberMetadata, Partitions)], view: &View<'_>) -> Vec<Partitions> {
     let mut taken: HashSet<(Uuid, i32)> = HashSet::new();
     let mut targets: Vec<Partitions> = Vec::with_capacity(members.len());
@@ -258,15 +267,16 @@ fn targets(members: &[(&Arc<str>, MemberMetadata, Partitions)], view: &View<'_>)
 
 /// The partitions that a member reported as owned when it joined.
 struct Claim {
-    /// The member's index.
+    /// The index of the member in the list of members.
     member: usize,
-    /// The generation in which it got them.
+    /// The generation in which the member was assigned these partitions.
     generation: i32,
     partitions: Partitions,
 }
 
-/// Lets members keep the partitions that they claim, unless those are assigned to another member. The newest
-/// generation wins, because a member that missed a generation may claim partitions that have moved since.
+/// Lets members keep the partitions that they report as owned, unless those are assigned to another member.
+/// If two members claim a partition, the claim from the newer generation wins. A member that missed a
+/// generation may claim partitions that have moved since.
 fn keep_claimed(members: &mut [(&Arc<str>, MemberMetadata, Partitions)], mut claims: Vec<Claim>) {
     let mut taken: HashSet<(Uuid, i32)> =
         members.iter().flat_map(|(_, _, assigned)| assigned.iter()).collect();

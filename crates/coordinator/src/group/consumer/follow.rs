@@ -29,8 +29,8 @@ pub(super) struct Sender<'a> {
 }
 
 impl ConsumerGroup {
-    /// Runs the three steps for the sender of a request. `records` has any records that must be written
-    /// first.
+    /// Runs the three steps of the module documentation for the sender of a request. `records` holds any
+    /// records that must be written before those of these steps.
     #[expect(clippy::ptr_arg, reason = "owned metadata has changed, borrowed metadata has not")]
     pub(super) fn update_group_and_member<'a>(
         &self,
@@ -99,7 +99,7 @@ impl ConsumerGroup {
         Ok(Change { records, alarms, soft, look_up, classic: None, answer })
     }
 
-    /// Moves the member one step towards its target assignment, and writes a record if its state changes.
+    /// Moves the member one step towards its target assignment, and adds a record if its state changes.
     fn reconcile<'a>(
         &self,
         sender: &'a Sender<'_>,
@@ -115,8 +115,8 @@ impl ConsumerGroup {
             return Ok((Cow::Borrowed(before), Vec::new()));
         }
 
-        // Drop unsubscribed topics from the target, which may predate the subscription. A pattern has no
-        // topics until it is resolved.
+        // The target may have been computed before the member changed its subscription, so drop the topics
+        // that it does not subscribe to. A pattern that is not resolved yet matches no topics.
         let topics: HashSet<_> = self.topics_of(metadata, &view.metadata.topics).iter().copied().collect();
         let (partitions, _) = target.partitions.split(|topic, _| topics.contains(&topic));
         let target = Target { epoch: target.epoch, partitions: &partitions };
@@ -139,7 +139,7 @@ impl ConsumerGroup {
 
         // The rebalance timeout limits how long a member may take to revoke partitions.
         let when = match next.state {
-            // A classic member has its join timer instead.
+            // A classic member is limited by its join timer instead of the rebalance timer.
             Reconciliation::Unrevoked if metadata.classic.is_none() => {
                 When::In(metadata.rebalance_timeout_ms)
             }
@@ -149,8 +149,9 @@ impl ConsumerGroup {
         Ok((Cow::Owned(next), vec![alarm]))
     }
 
-    /// Handles a change to the member's pattern. Returns whether it requires a new group epoch, and the
-    /// patterns that are due to be resolved. Resolving is slow, so the heartbeat does not wait for it.
+    /// Handles a change to the member's subscription pattern. Returns whether the group epoch must be bumped,
+    /// and the patterns that must now be resolved to topics. Resolving is slow, so it runs in the background
+    /// and the heartbeat does not wait for it.
     fn check_patterns(
         &self,
         before: &MemberMetadata,
@@ -168,7 +169,8 @@ impl ConsumerGroup {
             records.push(self.pattern_record(dropped, None));
         }
 
-        // A new pattern bumps the epoch now if it is already resolved, and otherwise when the result arrives.
+        // If the member's new pattern is already resolved, bump the group epoch now. Otherwise the epoch is
+        // bumped when the pattern has been resolved.
         let is_unknown = old != new && new.is_some_and(|new| users(new) == 0);
         let has_changed = old != new && new.is_none_or(|new| self.matches.contains_key(new));
         if is_unknown && let Some(new) = new {
@@ -178,7 +180,8 @@ impl ConsumerGroup {
             })?;
         }
 
-        // Resolutions run one at a time, and are rate limited.
+        // Do not resolve the patterns while an earlier resolution is still running, or if the last one was
+        // very recent.
         let has_patterns = is_unknown || !self.patterns.is_empty();
         if !has_patterns || self.soft.is_looking_up {
             return Ok((has_changed, BTreeSet::new()));
@@ -200,8 +203,9 @@ impl ConsumerGroup {
         Ok((has_changed, if is_due { patterns } else { BTreeSet::new() }))
     }
 
-    /// Whether a member with this pattern, which matches nothing, still has target partitions from its
-    /// previous pattern.
+    /// Whether a member that uses `pattern` has target partitions of a topic that it does not subscribe to by
+    /// name. The caller knows that `pattern` matches nothing, so such partitions are left over from the
+    /// member's previous pattern.
     fn has_targets_from_old_pattern(&self, pattern: &Arc<str>, view: &View<'_>) -> bool {
         let mut users = self.members.iter().filter(|(_, member)| member.metadata.pattern() == Some(pattern));
         users.any(|(id, member)| {
@@ -220,7 +224,8 @@ impl ConsumerGroup {
         let mut change = self.unchanged(());
         change.soft.is_looking_up = false;
 
-        // Skip the patterns that lost their last user during the resolution.
+        // Skip the patterns that no member uses any more. Members may have left or resubscribed during the
+        // resolution.
         let mut matches = self.matches.clone();
         let mut has_changed = false;
         for (pattern, found) in found.into_iter().filter(|(pattern, _)| self.patterns.contains_key(pattern)) {

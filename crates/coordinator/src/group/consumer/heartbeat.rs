@@ -47,11 +47,12 @@ impl ConsumerGroup {
 
         let metadata = updated_metadata(&sender.member.metadata, request, client);
         let mut change = self.update_group_and_member(&sender, &metadata, owned.as_ref(), view, records)?;
-        // Only a heartbeat starts the resolution of patterns. A classic JoinGroup leaves it due.
+        // Record that a background resolution of the patterns is starting. Only this kind of heartbeat starts
+        // one. After a classic JoinGroup, the resolution is left to the next ConsumerGroupHeartbeat.
         change.soft.is_looking_up |= !change.look_up.is_empty();
 
-        // Send the assignment only if it has changed, the member is joining, or the request has all fields,
-        // as it does after an error.
+        // Send the assignment only if it has changed, the member is joining, or the request is a full one. A
+        // client sends a full request, with all fields set, after an error.
         let current = &change.answer;
         let is_full_request = request.rebalance_timeout_ms != -1
             && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
@@ -68,7 +69,8 @@ impl ConsumerGroup {
         Ok(change.map(|_| answer))
     }
 
-    /// Refuses a new member if the group is full. A static member that restarts is not new, although its member id is.
+    /// Rejects a new member if the group is full. A restarted static member is always accepted, although it
+    /// has a new member id.
     pub(super) fn check_capacity(
         &self,
         member_id: &str,
@@ -86,8 +88,9 @@ impl ConsumerGroup {
         Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
     }
 
-    /// Finds the sender of a heartbeat with epoch 0. It is new, was fenced, or is a restarted static member.
-    /// In the last case, this also returns the records that replace its old member id.
+    /// Finds the sender of a heartbeat with epoch 0. The sender is a new member, a member that was fenced, or
+    /// a restarted static member. For a restarted static member, this also returns the records that move it
+    /// to its new member id.
     fn joining_sender(
         &self,
         member_id: &str,
@@ -98,7 +101,8 @@ impl ConsumerGroup {
             return Ok((self.new_or_known(member_id), Vec::new()));
         };
 
-        // The previous incarnation must have left first, unless it used the classic protocol.
+        // The instance id is in use. Its current member must have left temporarily before another member id
+        // can take over, unless that member uses the classic protocol.
         if old.metadata.classic.is_none() && old.current.epoch != STATIC_LEAVE_EPOCH {
             if **old_id == *member_id {
                 return Ok((self.new_or_known(member_id), Vec::new()));
@@ -141,9 +145,11 @@ impl ConsumerGroup {
 }
 
 impl Sender<'_> {
-    /// Fences a member whose epoch is wrong. The previous epoch is accepted if the member may have missed the
-    /// last response. Epoch 0 is accepted too: a fenced member gives up its partitions and rejoins with it
-    /// (KAFKA-19233).
+    /// Checks the member epoch of a heartbeat, and returns FENCED_MEMBER_EPOCH if it is wrong. Two epochs are
+    /// accepted besides the current one:
+    /// - The previous epoch, if the member owns only partitions that are still assigned to it. It may have
+    ///   missed the last response.
+    /// - Epoch 0, with which a fenced member rejoins after giving up its partitions (KAFKA-19233).
     fn check_epoch(&self, epoch: i32, owned: Option<&Partitions>) -> Result<(), Refused> {
         let current = &self.member.current;
         let has_missed_response = epoch == current.previous_epoch
@@ -156,8 +162,8 @@ impl Sender<'_> {
     }
 }
 
-/// The member's metadata after the request. A null field keeps its value. The result is borrowed if nothing
-/// has changed.
+/// Merges the request into the member's metadata. A field that is null in the request keeps its previous
+/// value. The result is borrowed if nothing has changed.
 fn updated_metadata<'a>(
     known: &'a MemberMetadata,
     request: &ConsumerGroupHeartbeatRequest,

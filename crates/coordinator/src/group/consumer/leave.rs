@@ -27,7 +27,7 @@ impl ConsumerGroup {
         // The static member keeps its partitions until its session expires.
         let away =
             Current { epoch: STATIC_LEAVE_EPOCH, revoking: Partitions::default(), ..member.current.clone() };
-        // It will rejoin with epoch 0, so reset the assignment epochs to match.
+        // The member will rejoin with epoch 0, so record its partitions as assigned since epoch 0.
         let away = away.with_assignment_epochs(&Current::default(), 0);
         Ok(Change { records: vec![self.current_record(id, Some(&away))], ..self.unchanged(answer) })
     }
@@ -66,8 +66,9 @@ impl ConsumerGroup {
             let subscriptions = Subscriptions::of(self, gone.iter().copied(), None, &self.matches);
             let unused = self.matches.keys().filter(|pattern| !subscriptions.has_pattern(pattern));
             records.extend(unused.map(|pattern| self.pattern_record(pattern, None)));
-            // If the old metadata record exists, leave the check to the next heartbeat, which also deletes
-            // it.
+            // Mark the topics as checked, unless the group still has a partition metadata record from Kafka
+            // before 4.1. In that case, the next heartbeat must repeat the check, because that check deletes
+            // the record.
             if !self.has_old_metadata {
                 soft.checked_at = Some(view.metadata.provenance.last_offset);
             }
@@ -89,8 +90,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// Whether the hash is up to date and stays the same without this member. Only the member's own
-    /// subscription is examined.
+    /// Whether the metadata hash is up to date, and removing this member cannot change it. To be fast in
+    /// large groups, this looks only at the member's own subscription.
     fn keeps_hash_without(&self, member_id: &str, view: &View<'_>) -> bool {
         let Some(Member { metadata, .. }) = self.members.get(member_id) else { return false };
         let stays =
@@ -101,7 +102,8 @@ impl ConsumerGroup {
             && metadata.topics.iter().all(stays)
     }
 
-    /// Handles an expired member timer. `None` if the member need not be removed.
+    /// Removes a member whose timer has expired. Returns `None` if the member is already gone, or if the
+    /// timer does not apply to its current state.
     pub(crate) fn expired(&self, member_id: &str, timer: MemberTimer, view: &View<'_>) -> Option<Change<()>> {
         let (id, member) = self.members.get_key_value(member_id)?;
         let must_remove = match timer {
@@ -114,7 +116,8 @@ impl ConsumerGroup {
         must_remove.then(|| self.without(&[id], view, ()))
     }
 
-    /// The timers to start after a load. Each member has one session timeout to send a heartbeat.
+    /// The timers to start after the group is loaded from the log. Each member has one session timeout to
+    /// send a heartbeat.
     pub(crate) fn loaded(&self, settings: &Settings) -> Vec<Alarm> {
         let mut alarms = Vec::with_capacity(self.members.len());
         for (id, member) in &self.members {

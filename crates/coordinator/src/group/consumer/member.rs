@@ -27,13 +27,13 @@ pub(crate) struct MemberMetadata {
     pub(crate) rack_id: Option<Arc<str>>,
     pub(crate) client_id: Arc<str>,
     pub(crate) client_host: Arc<str>,
-    /// The topics that it subscribes to by name.
+    /// The topics that the member subscribes to by name.
     pub(crate) topics: BTreeSet<Arc<str>>,
-    /// The regular expression for further topics. Empty if there is none.
+    /// The regular expression with which the member subscribes to further topics. Empty if there is none.
     pub(crate) pattern: Arc<str>,
     /// How long the member may take to revoke partitions.
     pub(crate) rebalance_timeout_ms: i32,
-    /// The server-side assignor that it prefers.
+    /// The server-side assignor that the member prefers.
     pub(crate) assignor: Option<Arc<str>>,
     /// Set if the member uses the classic protocol.
     pub(crate) classic: Option<ClassicMemberMetadata>,
@@ -51,7 +51,7 @@ pub(crate) struct Current {
     pub(crate) assigned: Partitions,
     /// The partitions pending revocation. No other member may get them yet.
     pub(super) revoking: Partitions,
-    /// The epoch in which the member got each assigned or revoking partition.
+    /// For each partition in `assigned` or `revoking`, the member epoch in which it was assigned.
     pub(super) assigned_since: BTreeMap<(Uuid, i32), i32>,
 }
 
@@ -135,8 +135,8 @@ impl Current {
         self.assigned.iter().chain(self.revoking.iter())
     }
 
-    /// Sets the assignment epochs. Partitions that the member owned `before` keep theirs, and new ones get
-    /// `epoch`.
+    /// Fills in `assigned_since`. A partition that the member already owned in `before` keeps its epoch from
+    /// there. A newly assigned partition gets `epoch`.
     pub(super) fn with_assignment_epochs(self, before: &Self, epoch: i32) -> Self {
         let with_epoch =
             |partition| (partition, before.assigned_since.get(&partition).copied().unwrap_or(epoch));
@@ -151,7 +151,8 @@ impl Current {
     pub(super) fn from_record(value: &ConsumerGroupCurrentMemberAssignmentValue) -> Self {
         let assigned_since =
             value.assigned_partitions.iter().chain(&value.partitions_pending_revocation).flat_map(|topic| {
-                // Records of Apache Kafka 4.2 and older have no epochs.
+                // Apache Kafka 4.2 and older do not store an epoch for each partition, so fall back to the
+                // member epoch.
                 let epochs = topic
                     .assignment_epochs
                     .iter()

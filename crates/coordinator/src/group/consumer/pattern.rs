@@ -36,8 +36,8 @@ impl Matches {
     }
 }
 
-/// Resolves each pattern to the matching topics that `may_describe` allows. An invalid pattern, which an older broker
-/// may have accepted, matches nothing.
+/// Resolves each pattern to the topics that match it and that `may_describe` allows. An invalid pattern
+/// matches nothing. The log can contain one if an older broker accepted it.
 pub(crate) fn look_up(
     patterns: &BTreeSet<Arc<str>>,
     metadata: &MetadataImage,

@@ -36,8 +36,8 @@ pub(super) struct Target<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct UnknownState;
 
-/// Computes a member's next state. `owned` has the partitions that the member reports, if it reports any.
-/// `is_held` tells whether any member still owns a partition.
+/// Computes a member's next state. `owned` holds the partitions that the member reported as owned, or `None`
+/// if its request omitted them. `is_held` tells whether any member still owns a partition.
 pub(super) fn next(
     current: &Current,
     target: Target<'_>,
@@ -58,8 +58,8 @@ pub(super) fn next(
         Reconciliation::Unknown => return Err(UnknownState),
     };
 
-    // Revoke first. The member stays in its epoch until it has given up the partitions that are not in its
-    // target.
+    // Revoke first. The member keeps its current epoch until it has given up the partitions that are not in
+    // its target assignment.
     let (mut assigned, revoking) =
         current.assigned.split(|topic, partition| target.partitions.contains(topic, partition));
     if !revoking.is_empty() && still_has(&revoking) {
@@ -75,7 +75,8 @@ pub(super) fn next(
         return Ok(next.with_assignment_epochs(current, from_epoch));
     }
 
-    // Then assign the new partitions that are free. The others must wait until their owners revoke them.
+    // Then assign the new partitions that have no owner. The rest are assigned once their owners have revoked
+    // them.
     let mut has_unreleased = false;
     for (topic, partition) in
         target.partitions.iter().filter(|(topic, partition)| !current.assigned.contains(*topic, *partition))
@@ -87,7 +88,8 @@ pub(super) fn next(
         }
     }
 
-    // A partition that was revoked and is assigned again at once gets a new assignment epoch.
+    // If a partition was just revoked and is now assigned to the same member again, treat it as newly
+    // assigned in the target epoch.
     let mut kept = current.clone();
     kept.assigned_since.retain(|(topic, partition), _| current.assigned.contains(*topic, *partition));
     let next = Current {
@@ -100,8 +102,8 @@ pub(super) fn next(
     Ok(next.with_assignment_epochs(&kept, target.epoch))
 }
 
-/// Revokes the partitions of topics that are not in `subscribed`, without waiting for a new target or an
-/// earlier revocation.
+/// Revokes the partitions of the topics that the member has unsubscribed from. This happens at once, without
+/// waiting for a new target assignment or for an earlier revocation to finish.
 pub(super) fn revoke_unsubscribed(
     current: Current,
     subscribed: &HashSet<Uuid>,

@@ -11,7 +11,7 @@ use super::assignor::SubscriptionType;
 use super::member::MemberMetadata;
 use super::pattern::Matches;
 
-/// How a topic is subscribed to.
+/// Counts the subscriptions to one topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Subscribers {
     /// The number of members that name the topic.
@@ -38,8 +38,9 @@ impl<'a> Subscriptions<'a> {
         Self::default().with(members, matches)
     }
 
-    /// The subscriptions of a group after removing the members in `removed` and adding `added`. It starts from
-    /// the group's counts, and does not iterate over the other members.
+    /// The subscriptions that `group` will have once the members in `removed` are removed and `added` is
+    /// added. To be fast in large groups, this adjusts the group's existing counts instead of iterating over
+    /// all members.
     pub(super) fn of(
         group: &'a ConsumerGroup,
         removed: impl IntoIterator<Item = &'a Arc<str>>,
@@ -69,7 +70,7 @@ impl<'a> Subscriptions<'a> {
         all.with(added, matches)
     }
 
-    /// Adds members, and then the topics of all patterns.
+    /// Adds the subscriptions of these members, and then the topics that match each pattern in use.
     fn with(
         mut self,
         members: impl IntoIterator<Item = &'a MemberMetadata>,
@@ -121,7 +122,8 @@ impl<'a> Subscriptions<'a> {
     }
 }
 
-/// Kafka's hash of a list of topics, which must be sorted by name. 0 if none of them exists.
+/// Hashes the metadata of these topics in the same way as Apache Kafka. The names must be sorted. Returns 0
+/// if none of the topics exists.
 pub(crate) fn hash_of_topics<'a>(names: impl IntoIterator<Item = &'a str>, image: &MetadataImage) -> i64 {
     let mut hasher = XxHash3_64::with_seed(0);
     let mut is_empty = true;

@@ -32,7 +32,8 @@ impl ConsumerGroup {
         others.map(|(id, member)| (id, &member.metadata)).chain([(updated.id, updated.metadata)])
     }
 
-    /// A member's target assignment, which may still be stored under the id that it replaces.
+    /// A member's target assignment. For a restarted static member, it is still stored under the old member
+    /// id, `replaces`.
     pub(super) fn target_of(&self, id: &str, replaces: Option<&Arc<str>>) -> Option<&Partitions> {
         self.targets.get(replaces.map_or(id, |old| old))
     }
@@ -110,7 +111,7 @@ pub(super) fn preferred_assignor<'a>(members: impl Iterator<Item = &'a MemberMet
 
 fn partition_counts(candidates: &[Candidate<'_>], topics: &TopicsImage) -> PartitionCounts {
     let mut counts = PartitionCounts::new();
-    // Members with the same subscription share their list.
+    // Neighbouring members often share the same list of topics, which needs to be visited only once.
     let lists = candidates.chunk_by(|a, b| Rc::ptr_eq(&a.topics, &b.topics));
     for id in lists.flat_map(|alike| alike[0].topics.iter()) {
         counts.entry(*id).or_insert_with(|| {

@@ -17,7 +17,7 @@ use crate::group::wire_text;
 pub(crate) enum State {
     /// The group has no members.
     Empty,
-    /// The next heartbeat computes a new assignment.
+    /// The group epoch is ahead of the assignment epoch. A later heartbeat computes the new assignment.
     Assigning,
     /// Some members have not reached their target assignment.
     Reconciling,
@@ -60,7 +60,8 @@ impl ConsumerGroup {
 
     /// Checks whether this sender may commit offsets. `epoch` is negative for a sender outside of the group.
     ///
-    /// An older epoch is accepted if the member has owned all the partitions since then (KIP-1251).
+    /// An outdated member epoch is accepted if every partition in the commit was assigned to the member in
+    /// that epoch or earlier (KIP-1251).
     pub(crate) fn check_commit(
         &self,
         member_id: &str,

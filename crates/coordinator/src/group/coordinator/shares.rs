@@ -27,7 +27,8 @@ impl GroupCoordinator {
         })
     }
 
-    /// Records whether the share coordinator succeeded in initializing the state of these partitions.
+    /// Records the result of asking the share coordinator to initialize the state of these partitions.
+    /// `is_done` is true if it succeeded.
     pub fn share_states_begun(
         &self,
         group_id: &str,
@@ -37,8 +38,8 @@ impl GroupCoordinator {
         self.change_share_group(group_id, |group, view| Ok(group.initialized(partitions, is_done, view)))
     }
 
-    /// Records the intent to alter the start offsets of an empty group, and returns the group epoch. As in
-    /// Apache Kafka 4.2, a group that does not exist is created.
+    /// Records that the start offsets of an empty share group are about to be altered, and returns the group
+    /// epoch. As in Apache Kafka 4.2, the group is created if it does not exist.
     pub fn alter_share_offsets(
         &self,
         group_id: &str,
@@ -54,8 +55,8 @@ impl GroupCoordinator {
         })
     }
 
-    /// Records the intent to delete an empty group's share state, for some topics or for all. Returns the
-    /// partitions that have state.
+    /// Records that the share state of an empty group is about to be deleted, for `topics` or, with `None`,
+    /// for all topics. Returns the partitions whose state the share coordinator must delete.
     pub fn delete_share_states(
         &self,
         group_id: &str,

@@ -15,12 +15,14 @@ use super::super::cluster_view::within_limits;
 use super::GroupCoordinator;
 
 impl GroupCoordinator {
-    /// Makes the limits in the broker's properties apply to the groups' own configuration.
+    /// Supplies the broker's configuration, whose minimums and maximums then limit the settings of each
+    /// group.
     pub fn limit_settings_by(&self, properties: &Arc<StaticConfig>) {
         self.shared.cluster.properties.get_or_init(|| properties.clone());
     }
 
-    /// Sets the assignment intervals of consumer, share and streams groups that have none of their own.
+    /// Sets the default assignment intervals of consumer, share and streams groups, in that order. A group's
+    /// configuration can override them.
     pub fn set_assignment_intervals(&self, intervals_ms: [i32; 3]) {
         let cluster = &self.shared.cluster;
         let intervals = ["consumer", "share", "streams"].into_iter().zip(intervals_ms);
@@ -30,12 +32,15 @@ impl GroupCoordinator {
         }
     }
 
-    /// Announces a metadata change. This must return before the change causes any shard to load.
+    /// Tells the coordinator about new metadata before the broker applies it. The call must return before the
+    /// new metadata causes a shard to be loaded, because a loaded shard checks its offsets against these
+    /// topics.
     pub fn metadata_coming(self: &Arc<Self>, delta: &MetadataDelta, image: Arc<MetadataImage>) {
         let cluster = &self.shared.cluster;
         cluster.known.write().follow(delta, image);
 
-        // Start the task that confirms deletions on the first call.
+        // On the first call, start the task that asks the metadata source whether missing topics were
+        // deleted.
         cluster.missing.get_or_init(|| {
             let (sender, names) = mpsc::unbounded_channel();
             tokio::spawn(look_for_missing(Arc::downgrade(self), cluster.rules.clone(), names));
@@ -49,7 +54,8 @@ impl GroupCoordinator {
     }
 }
 
-/// Confirms the deletion of topics that have offsets but are missing from the metadata.
+/// Receives the names of topics that have offsets but are missing from the metadata, and asks the metadata
+/// source whether they were deleted. The offsets of those that were deleted are then dropped.
 async fn look_for_missing(
     groups: Weak<GroupCoordinator>,
     rules: Arc<dyn SourceRules>,

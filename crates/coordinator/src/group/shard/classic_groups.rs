@@ -15,7 +15,7 @@ use super::super::classic::{ClassicGroup, State};
 #[derive(Default)]
 pub(super) struct ClassicGroups {
     groups: HashMap<Arc<str>, ClassicGroup>,
-    /// Indexed by `State as usize`.
+    /// The number of groups in each state, indexed by `State as usize`.
     counts: [u64; 4],
 }
 

@@ -1,8 +1,10 @@
-//! How the control API's clock affects groups: offsets age, sessions can be held, and disconnected members
-//! time out.
+//! How the clock of `minikafka dev` affects groups. Advancing the clock makes offsets older, and makes
+//! disconnected members time out. The control API can also hold sessions, which keeps members in their groups
+//! past their timeouts.
 //!
-//! A running member would have sent heartbeats during an advance, so its session is left alone. A member counts as running
-//! while the connection of its last heartbeat, join or sync is open. Otherwise it is absent.
+//! A running member would have sent heartbeats during the skipped time, so an advance does not shorten its
+//! session. A member counts as running while the connection that carried its last Heartbeat, JoinGroup or
+//! SyncGroup is open. Otherwise it is called absent.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -19,15 +21,15 @@ use crate::dev::connections::Connected;
 use crate::group::modern::MemberTimer;
 use crate::runtime::Coordinator;
 
-/// The minimum interval between checks of an overdue member while sessions are held.
+/// While sessions are held, the timer of a member that has timed out is postponed by at least this much.
 const MIN_GRACE_MS: i64 = 10;
 
 /// Which members of a shard are running. Empty except under `dev`.
 pub(super) struct Presence {
-    /// By group id and member id.
+    /// The connection that each member last used, by group id and member id.
     connections: HashMap<(Arc<str>, Arc<str>), Weak<Connected>>,
-    /// The total clock advance that has been applied to the sessions. It starts at the current total, because
-    /// a new coordinator starts new sessions.
+    /// How much of the total clock advance has already been applied to the sessions. A new coordinator starts
+    /// fresh sessions, which earlier advances must not shorten, so this starts at the current total.
     advanced_ms: i64,
 }
 
@@ -41,7 +43,7 @@ impl Presence {
 }
 
 impl Coordinator<Shard> {
-    /// Records a member's connection. `None` means that the member has said that it is leaving.
+    /// Records the connection that a member uses. `peer` is `None` if the member is leaving its group.
     pub fn note_connection(&self, group_id: &str, member_id: &str, peer: Option<SocketAddr>) {
         if self.shared.cluster.dev_clock.get().is_some() {
             // If the shard is not loaded, the member's next heartbeat records the connection.
@@ -49,7 +51,8 @@ impl Coordinator<Shard> {
         }
     }
 
-    /// Registers a new connection, if the clock can be advanced.
+    /// Registers a new connection, until the returned guard is dropped. Returns `None` except under
+    /// `minikafka dev`.
     pub fn connected(&self, peer: SocketAddr) -> Option<Arc<Connected>> {
         let cluster = &self.shared.cluster;
         cluster.dev_clock.get().map(|_| cluster.connections.open(peer))
@@ -66,9 +69,12 @@ impl Coordinator<Shard> {
             .await;
     }
 
-    /// Expires the sessions of absent members after a clock advance, and waits for the commit. `is_cut_off`
-    /// means that no client can reach the broker. Each shard calls `next_timeout` with the time until its
-    /// next such session expires.
+    /// Applies a clock advance to the sessions of disconnected members, and waits until the resulting
+    /// removals are committed.
+    ///
+    /// `is_cut_off` means that no client can reach this broker, so that all members count as disconnected. If
+    /// a shard still has disconnected members afterwards, it calls `next_timeout` with the time until the
+    /// first of them expires.
     pub async fn age_sessions(&self, is_cut_off: bool, next_timeout: impl Fn(i64)) {
         let age = |shard: &mut Shard, cx: &mut Cx<'_>| {
             let before = shard.end_offset;
@@ -80,7 +86,8 @@ impl Coordinator<Shard> {
         self.in_each_shard(age, Shard::has_committed).await;
     }
 
-    /// Deletes expired offsets now, and waits for the commit. `count` gets the numbers of deleted groups and offsets.
+    /// Deletes expired offsets now, and waits until the deletions are committed. Each shard calls `count`
+    /// with the number of groups and the number of offsets that it deleted.
     pub async fn expire_offsets(&self, count: impl Fn(usize, usize)) {
         let expire = |shard: &mut Shard, cx: &mut Cx<'_>| {
             let Expiry { groups, offsets, is_complete } = shard.expire(cx);
@@ -111,7 +118,8 @@ impl Shard {
         }
     }
 
-    /// The session timers that an advance affects, with their deadlines. `is_cut_off` means that no client reaches the broker.
+    /// The session timers of the members without an open connection, with their deadlines. With `is_cut_off`,
+    /// no client can reach the broker, so all members are included. Empty while sessions are held.
     fn absent_sessions(&self, is_cut_off: bool) -> Vec<(ShardTimer, i64)> {
         if self.cluster.dev_clock.get().is_none_or(|dev_clock| dev_clock.holds_sessions()) {
             return Vec::new();
@@ -134,8 +142,9 @@ impl Shard {
             .collect()
     }
 
-    /// Shortens the sessions of absent members by the advances since the last call, and ends those that are over. Returns the
-    /// time until the next one ends.
+    /// Shortens the sessions of disconnected members by the time that the clock was advanced since the last
+    /// call, and removes the members whose sessions have run out. Returns the time until the session of the
+    /// next disconnected member expires.
     fn age_sessions(&mut self, is_cut_off: bool, cx: &mut Cx<'_>) -> Option<i64> {
         let advanced_ms = self.advances().older_by(i64::MIN);
         let by_ms = advanced_ms - std::mem::replace(&mut self.presence.advanced_ms, advanced_ms);
@@ -154,19 +163,21 @@ impl Shard {
         self.absent_sessions(is_cut_off).iter().map(|(_, deadline_ms)| deadline_ms - cx.now.ticks_ms).min()
     }
 
-    /// Schedules an immediate retention check if the clock was ever advanced. The previous coordinator may
-    /// have missed the advance.
+    /// Schedules an immediate check for expired offsets if the clock was ever advanced, because the previous
+    /// coordinator may not have applied the advance.
     pub(super) fn expire_aged_soon(&mut self, cx: &Cx<'_>) {
         if self.advances().older_by(i64::MIN) > 0 {
             self.timers.set(ShardTimer::Retention, cx.now.ticks_ms);
         }
     }
 
-    /// How long to postpone a timer that would remove a member while sessions are held.
+    /// How long to postpone this timer because sessions are held. Only timers that would remove a member are
+    /// postponed. `None` if the timer should fire now.
     pub(super) fn spared_ms(&self, timer: &ShardTimer) -> Option<i64> {
         let (dev_clock, config) = (self.cluster.dev_clock.get()?, &self.config);
         let removes = match timer {
-            // A pending member is not spared: it may never join, and would then block every rebalance.
+            // Do not postpone the timer of a pending member, which has an id but has not joined. It may never
+            // join, and would then block every rebalance.
             ShardTimer::Group(id, Timer::Session(member)) => {
                 self.groups.get(id)?.members.contains_key(member)
             }

@@ -22,13 +22,15 @@ pub struct CommitRequest<'a> {
     pub instance_id: Option<&'a str>,
     /// Negative for a client outside of a group.
     pub generation: i32,
-    /// The error for a member of an unknown group: GROUP_ID_NOT_FOUND from version 9, ILLEGAL_GENERATION before.
+    /// The error to return if a member commits to a group that does not exist. It is GROUP_ID_NOT_FOUND from
+    /// version 9, and ILLEGAL_GENERATION in older versions.
     pub unknown_group: ErrorCode,
     /// How long to keep the offsets, if the client sets it (versions 2 to 4).
     pub retention_ms: Option<i64>,
-    /// Set if the offsets belong to a transaction. They are then visible when it is committed.
+    /// Set if the offsets belong to a transaction. They become visible only when that transaction commits.
     pub transaction: Option<TransactionWriter>,
-    /// The offsets to commit. Their topics exist, and their metadata is short enough.
+    /// The offsets to commit. The caller has checked that their topics exist, and that their metadata is not
+    /// too long.
     pub offsets: Vec<PartitionCommit<'a>>,
 }
 
@@ -76,17 +78,19 @@ pub(in crate::group) struct FetchRequest<'a> {
     pub(in crate::group) is_stable: bool,
 }
 
-/// The two possible results of a fetch that waits.
+/// The result of an OffsetFetch. If the fetch waits for pending writes, the response depends on whether they
+/// commit in time, so both results are prepared in advance.
 pub(in crate::group) struct Fetched {
     /// The result if the awaited writes are committed in time.
     pub(in crate::group) in_time: FetchedTopics,
-    /// The result if they time out. `None` if the shard does not know which offsets are committed.
+    /// The result if the awaited writes time out. `None` if the fetch does not wait, or if the shard was just
+    /// loaded and does not know which offsets are committed.
     pub(in crate::group) late: Option<FetchedTopics>,
 }
 
 impl CommitRequest<'_> {
-    /// Whether the request has version 9 or later, which supports member epochs. Only those versions use
-    /// GROUP_ID_NOT_FOUND.
+    /// Whether the request has version 9 or later, which supports member epochs. The version is inferred from
+    /// `unknown_group`, since only those versions use GROUP_ID_NOT_FOUND.
     fn has_member_epochs(&self) -> bool {
         self.unknown_group == ErrorCode::GROUP_ID_NOT_FOUND
     }
@@ -112,7 +116,8 @@ impl FetchedOffset {
     }
 }
 
-/// The largest number of tombstones in one batch. The batches are independent of each other.
+/// The maximum number of tombstones in one batch. Tombstones need not be written atomically, so they can be
+/// split into several batches.
 pub(super) const TOMBSTONES_PER_BATCH: usize = 1_000;
 
 impl Shard {
@@ -126,8 +131,8 @@ impl Shard {
     ) -> Result<Wait, ErrorCode> {
         self.check_committer(group_id, &request, cx)?;
 
-        // Tag each offset with its topic id, which tells it apart from offsets of a later topic with the same
-        // name.
+        // Store the topic id with each offset. If the topic is later deleted and recreated, the id shows that
+        // the offset belongs to the old topic.
         let mut committed = Vec::with_capacity(request.offsets.len());
         let image = self.cluster.topics.metadata();
         for of_topic in request.offsets.chunk_by(|a, b| a.topic == b.topic) {
@@ -162,8 +167,9 @@ impl Shard {
         let mut append =
             |version| self.append_offsets(group_id, &mut committed, version, request.transaction, cx);
         match append(newest) {
-            // An offset with a retention time takes two records. If that makes the batch too large, fall back
-            // to the older version, which takes one.
+            // An offset with a retention time is written as two records, one of which carries the topic id.
+            // If that makes the batch too large, retry with the older format, which has no topic id and needs
+            // only one record.
             Err(ErrorCode::MESSAGE_TOO_LARGE) if request.retention_ms.is_some() => {
                 append(newest.min(records::VERSION_WITH_TOPIC_ID - 1))?
             }
@@ -224,7 +230,7 @@ impl Shard {
             return Ok(());
         }
 
-        // A transactional producer need not name a member.
+        // A transactional commit may omit the member id and epoch, in which case they are not checked.
         let must_be_member = !is_transactional || !request.is_anonymous();
         let knows_epochs = is_transactional || request.has_member_epochs();
 
@@ -254,12 +260,13 @@ impl Shard {
             return Ok(());
         }
 
-        // The group does not exist. A client that does not claim to be a member creates it by committing.
+        // The group does not exist. A client that does not claim to be a member may still commit, which
+        // creates the group.
         if request.generation >= 0 { Err(request.unknown_group) } else { Ok(()) }
     }
 
-    /// Stores or removes a committed offset. While the write can
-    /// still be lost, the shard also remembers the previous value.
+    /// Stores a committed offset, or removes it if `to` is `None`. If the write is not below the high
+    /// watermark yet, the previous value is kept for OffsetFetch.
     fn set_offset(
         &mut self,
         group: &Arc<str>,
@@ -279,22 +286,24 @@ impl Shard {
 
     /// OffsetFetch: returns the offsets of a group that are below the high watermark.
     ///
-    /// A fetch of stable offsets waits for the group's pending writes until their commit timeout, because the
-    /// client may be about to take over partitions from the writer. No fetch waits for the writes of other
-    /// groups.
+    /// A fetch of stable offsets first waits until the group's pending writes are committed or have timed
+    /// out. The client may be about to take over partitions from the member that made those writes, and needs
+    /// its latest offsets. A fetch never waits for the writes of other groups.
     pub(in crate::group) fn fetch(
         &mut self,
         asked: FetchRequest<'_>,
         token: Token,
         now: Now,
     ) -> (Fetched, Wait) {
-        // Memory includes the uncommitted writes. If the group has any, undo them in a copy.
+        // The offsets in memory include writes that are not committed yet. If the group has such writes, undo
+        // them in a copy of its offsets.
         let last = self.uncommitted.last_of(asked.group_id);
         let latest = self.offsets.group(asked.group_id);
         let committed = last.map(|_| self.uncommitted.rolled_back(asked.group_id, latest));
         let visible = |offsets: Option<&GroupOffsets>| self.visible_offsets(asked, offsets);
 
-        // A fetch that waits gets the latest offsets if they commit in time, or else the older ones.
+        // If the fetch waits, prepare both results: the latest offsets in case the pending writes commit in
+        // time, and the previous offsets in case they do not.
         let awaited = last.filter(|written| asked.is_stable && written.deadline_ms > now.ticks_ms);
         let fetched = match (&committed, awaited) {
             (None, _) => Fetched { in_time: visible(latest), late: None },
@@ -304,8 +313,8 @@ impl Shard {
             }
         };
 
-        // Right after a load, any offset may still be uncommitted. There is nothing safe to fall back on, so
-        // always wait.
+        // Right after a load, any of the loaded offsets may still be uncommitted, so no older value is known
+        // to be safe. Every fetch then waits for the high watermark, and fails if that times out.
         if self.loaded_end > self.high_watermark {
             let end_offset = awaited.map_or(self.loaded_end, |written| written.end_offset);
             let deadline_ms = now.ticks_ms + self.config.commit_timeout_ms;
@@ -318,8 +327,8 @@ impl Shard {
         (fetched, Wait::Yes)
     }
 
-    /// Selects the requested offsets. Those of deleted topics are hidden, even before their tombstones are
-    /// committed.
+    /// Selects the requested offsets. Offsets of deleted topics are left out, even if their tombstones are
+    /// not committed yet.
     fn visible_offsets(&self, asked: FetchRequest<'_>, offsets: Option<&GroupOffsets>) -> FetchedTopics {
         let FetchRequest { group_id, topics, is_stable } = asked;
         let topics_now = self.cluster.known.read();
@@ -355,8 +364,8 @@ impl Shard {
         asked.collect()
     }
 
-    /// Deletes committed offsets, with one error code per partition. An error
-    /// of the whole request is not yet mapped by [`super::write_error`].
+    /// Deletes committed offsets, and returns one error code per partition. If the whole request fails, the
+    /// error has not yet been converted into the code for clients by [`super::write_error`].
     pub(in crate::group) fn delete_offsets(
         &mut self,
         group_id: &str,
@@ -366,7 +375,8 @@ impl Shard {
     ) -> Result<(Vec<ErrorCode>, Wait), ErrorCode> {
         let group = self.groups.get(group_id);
         match group {
-            // The subscriptions of other protocol types are opaque, so any offset may be in use.
+            // The members are not consumers, so their subscriptions cannot be parsed, and any offset may be
+            // in use.
             Some(group) if group.state() != State::Empty && !group.is_consumer_type() => {
                 return Err(ErrorCode::NON_EMPTY_GROUP);
             }
@@ -394,7 +404,8 @@ impl Shard {
 
         self.tombstone_offsets(group_id, &to_delete, cx)?;
 
-        // The wait also covers an earlier deletion of the same offsets.
+        // Wait for the group's last uncommitted write, even if this request wrote nothing. An earlier request
+        // may have deleted the same offsets, and its tombstones can still be lost.
         let Some(last) = self.uncommitted.last_of(group_id) else { return Ok((codes, Wait::No)) };
         let deadline_ms = cx.now.ticks_ms + self.config.commit_timeout_ms;
         self.defer(Deferred::Answer(token), Written { deadline_ms, ..last });
@@ -412,13 +423,15 @@ impl Shard {
         self.tombstone(&partitions.iter().map(key).collect::<Vec<_>>(), cx)
     }
 
-    /// Writes and applies tombstones for offsets, by group, topic and partition. Many groups share a batch.
+    /// Writes and applies tombstones for the offsets in `keys`, each given as group, topic and partition. One
+    /// batch can hold tombstones of several groups.
     pub(super) fn tombstone(
         &mut self,
         keys: &[(Arc<str>, Arc<str>, i32)],
         cx: &mut Cx<'_>,
     ) -> Result<(), ErrorCode> {
-        // If a batch is too large for the log, the later ones start from the size that did fit.
+        // If a batch is too large for the log, only part of it is appended. The following batches then use
+        // that smaller size.
         let mut left = keys;
         let mut batch_size = TOMBSTONES_PER_BATCH;
         while !left.is_empty() {
@@ -457,7 +470,7 @@ impl Shard {
             return Err(ErrorCode::GROUP_ID_NOT_FOUND);
         }
 
-        // The offsets go first, because a group must exist for as long as it has any.
+        // Delete the offsets before the group, because a group must exist for as long as it has offsets.
         let offsets: Vec<_> = self.offsets.partitions(group_id).into_iter().collect();
         self.tombstone_offsets(group_id, &offsets, cx)?;
         self.tombstone_group(group_id, cx)?;

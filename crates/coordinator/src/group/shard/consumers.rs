@@ -2,8 +2,8 @@
 //! them.
 //!
 //! A classic group is upgraded when the first member with the consumer protocol joins, and downgraded when
-//! the last one leaves. Each conversion is a single batch, so the log never has the group as both types or as
-//! neither.
+//! the last one leaves. Each conversion is a single batch, so the log always holds the group as exactly one
+//! of the two types.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -54,8 +54,8 @@ impl Shard {
             }
         };
 
-        // Measure the request's own records before adding those of an upgrade, which the sender is not
-        // charged for.
+        // Measure the sender's own records first. The records that create or upgrade the group are added
+        // afterwards, because they do not count against the sender's memory limit.
         let look_up = change.look_up.clone();
         let sender = (&*id, request.member_id.as_str(), client);
         let sizes = RecordSizes::of(&change.records);
@@ -79,7 +79,7 @@ impl Shard {
             None => ConsumerGroup::empty(id.clone()),
         };
 
-        // The same batch deletes the classic group.
+        // Delete the classic group in the same batch that creates the consumer group.
         if classic.is_some() {
             let tombstone = OffsetsRecord::Group(GroupMetadataKey { group: id.to_string() }, None);
             upgrade.records.insert(0, tombstone);
@@ -107,7 +107,8 @@ impl Shard {
                 error = error.name(),
                 "cannot write the topics that match a subscription pattern"
             );
-            // Clear the in-progress flag anyway, so that the next heartbeat resolves the patterns again.
+            // Store the in-memory state although the write failed. It marks the resolution as finished, so
+            // that a later heartbeat resolves the patterns again.
             self.consumers.note(&id, soft);
         }
     }
@@ -136,8 +137,8 @@ impl Shard {
         }
 
         self.consumers.note(id, soft);
-        // In a downgrade, insert the classic group before stopping the members' timers. Otherwise the members
-        // would count as gone, and their memory charges would be released.
+        // In a downgrade, insert the classic group before stopping the consumer group's timers. Stopping a
+        // session timer releases the member's memory charge, unless the member is still found in a group.
         let is_classic = classic.is_some();
         if let Some(classic) = classic {
             self.groups.insert(id.clone(), *classic);
@@ -195,7 +196,7 @@ impl Shard {
                 // The group is too large for a classic group, so it was not downgraded.
                 Ok(()) if self.is_consumer_group(group_id) => self.join(group_id, request, token, cx),
                 Ok(()) => {
-                    // The member is already counted, so the size limit does not apply.
+                    // The restarted member takes its own place in the group, so bypass the size limit.
                     self.with_group(&id, cx, |group, now, settings, out| {
                         group.join(
                             request,
@@ -225,10 +226,13 @@ impl Shard {
     /// Downgrades a group whose last member with the consumer protocol has restarted as a classic static
     /// member.
     ///
-    /// The member first replaces its old incarnation under an interim member id, and then the group is
-    /// converted. It then joins the classic group like any restarted static member, which tells it that it is
-    /// the leader. This matters because only the leader watches for new partitions. In Apache Kafka, no
-    /// member of such a group knows that it leads.
+    /// First, the member joins the consumer group under a temporary member id, which replaces its old id.
+    /// Then the group is converted. Finally, the caller lets the member join the classic group like any
+    /// restarted static member.
+    ///
+    /// The response to that last join tells the member that it is the leader. This matters because only the
+    /// leader watches for new partitions. After such a downgrade in Apache Kafka, no member knows that it is
+    /// the leader.
     fn downgrade(
         &mut self,
         id: &Arc<str>,

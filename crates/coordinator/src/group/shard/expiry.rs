@@ -23,8 +23,8 @@ pub(super) struct Expiry {
 }
 
 impl Shard {
-    /// Deletes expired offsets, and empty groups without offsets. If a write fails, the rest waits for the
-    /// next check.
+    /// Deletes expired offsets, and empty groups without offsets. If a write fails, the remaining groups are
+    /// left for the next periodic check.
     pub(super) fn expire(&mut self, cx: &mut Cx<'_>) -> Expiry {
         let newer = self.consumers.keys().chain(self.streams.keys());
         let mut ids: Vec<Arc<str>> = self.groups.keys().chain(newer).cloned().collect();
@@ -62,7 +62,8 @@ impl Shard {
         let group = self.groups.get(id);
         let consumers = self.consumers.get(id).map(|entry| &entry.group);
 
-        // An offset stays while the group subscribes to its topic, or a transaction is about to replace it.
+        // An offset does not expire while the group subscribes to its topic, or while an open transaction has
+        // a newer offset for its partition.
         let mut expired = Vec::new();
         let advances = self.advances();
         let mut all_expired = true;
@@ -100,8 +101,9 @@ impl Shard {
         wall_ms: i64,
         advances: &Advances,
     ) -> bool {
-        // Retention runs from the time a classic group became empty, or else from the commit (KIP-211).
-        // Nothing expires while a classic group rebalances or has unknown subscriptions.
+        // Find when the retention period began (KIP-211). For an empty classic group, that is when it became
+        // empty. Otherwise it is the time of the commit. No offset expires while a classic group is
+        // rebalancing, or while its subscriptions are unknown.
         let since_ms = match group {
             Some(group) if group.protocol_type.is_some() => match group.state() {
                 State::Empty => group.state_since_ms.unwrap_or(offset.commit_ms),
@@ -122,15 +124,16 @@ impl Shard {
 
     /// Deletes the offsets of deleted topics, and fills in the topic id of the other offsets.
     ///
-    /// Only the topics in `topics_to_check` are checked. A topic stays there until each of its offsets has the
-    /// current topic id or has been deleted.
+    /// Only the topics in `topics_to_check` are checked. A topic stays in that set, to be checked again
+    /// later, until each of its offsets has either been deleted or been given the current topic id.
     pub(super) fn drop_stale_offsets(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
         let known = self.cluster.known.read();
         let stores_ids = self.cluster.rules.offset_version() >= VERSION_WITH_TOPIC_ID;
         let topics_to_check =
             self.topics_to_check.get_or_insert_with(|| self.offsets.topics().cloned().collect());
 
-        // Find the stale offsets, and the topics that the metadata cannot decide yet.
+        // Find the offsets that belong to deleted topics. Also collect the topics for which the metadata does
+        // not show yet whether their offsets are valid.
         let mut stale = BTreeSet::new();
         let mut missing = BTreeSet::new();
         let mut undecided = BTreeSet::new();
@@ -152,8 +155,9 @@ impl Shard {
             });
         }
 
-        // A tombstone would also delete a pending transactional offset for a recreated topic with the same
-        // name. Such a partition stays undecided.
+        // A partition can have both a stale offset and a valid one, for example if an open transaction has
+        // committed an offset for the recreated topic. A tombstone would delete both, so skip the partition
+        // and check its topic again later.
         stale.retain(|(group, topic, partition)| {
             let status = known.status(topic);
             let all_stale =
@@ -167,7 +171,7 @@ impl Shard {
 
         // Ask the metadata source whether the missing topics were really deleted.
         if let Some(lookups) = self.cluster.missing.get().filter(|_| !missing.is_empty()) {
-            // The receiver is gone only while the node stops.
+            // Sending fails only while the broker is shutting down, so the error can be ignored.
             let _ = lookups.send(missing.into_iter().collect());
         }
 

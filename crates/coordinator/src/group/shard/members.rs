@@ -40,8 +40,8 @@ impl Shard {
         });
     }
 
-    /// Creates an empty classic group. The group is written at once, so that it still exists after a failover
-    /// when the member returns with the id from this join.
+    /// Creates an empty classic group, and writes its record at once. A new member is given an id and then
+    /// joins again with it, so the group must still exist if the coordinator fails over in between.
     fn create(&mut self, group_id: &str, request: &JoinRequest, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
         let is_running = self.streams.get(group_id).is_some_and(|entry| !entry.group.is_empty());
         if is_running || self.shares.contains_key(group_id) {
@@ -113,11 +113,13 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) -> Wait {
         for member_id in member_ids.iter().map(|id| Arc::from(id.as_str())) {
-            // Check for each member, because a removal can downgrade a consumer group.
+            // Check the group's type for each member, because removing one member can downgrade a consumer
+            // group to a classic group.
             if self.is_modern(group_id) {
                 self.member_expired(&group_id.into(), &member_id, MemberTimer::Session, cx);
             } else {
-                // Firing the session timer would not remove a member whose request is parked.
+                // Remove the member as if it had sent LeaveGroup. Firing its session timer would have no
+                // effect while its request is parked.
                 self.leave(group_id, vec![LeaveRequest { member_id, instance_id: None }], cx);
             }
         }

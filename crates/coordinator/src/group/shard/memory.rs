@@ -1,7 +1,9 @@
-//! Charges the members of a shard's groups, of all types, to [`member_memory`](super::super::member_memory).
+//! Counts the memory that the members of a shard's groups use against the limits in
+//! [`member_memory`](super::super::member_memory). The amount counted for a member is called its charge.
 //!
-//! A member is charged before its group changes, and keeps its highest charge until it leaves. Every member
-//! has a session timer, so the shard releases charges when that timer fires or is cancelled.
+//! A member is charged before its request changes the group. The charge never shrinks, and is released when
+//! the member leaves. The shard checks for that whenever a session timer fires or is cancelled, since every
+//! member has such a timer.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,19 +20,20 @@ use super::super::{ClientContext, subscription};
 use super::{Cx, Shard, ShardResponse};
 use crate::group::modern::ModernGroup;
 
-/// The member id under which a group's own data is charged: the assignment of a classic group, or a topology.
+/// A placeholder member id, under which the memory for the group as a whole is counted. That is the
+/// assignment of a classic group, or the topology of a streams group.
 const WHOLE_GROUP: &str = "";
-/// The overhead of a member, besides its strings.
+/// The estimated memory for one member, not counting its strings.
 const MEMBER_BYTES: usize = 512;
-/// The overhead of a string, besides its bytes.
+/// The estimated memory for one string, not counting its contents.
 const TEXT_BYTES: usize = 48;
-/// The shortest time between two warnings of a shard.
+/// The minimum time between two warnings that a shard has rejected a member for lack of memory.
 const WARNING_INTERVAL_MS: i64 = 60_000;
 
-/// The charges of one shard.
+/// The memory that the members of one shard's groups are charged for.
 pub(super) struct Charges {
     memory: Arc<MemberMemory>,
-    /// By group and member.
+    /// The charges, by group id and member id.
     held: HashMap<Arc<str>, HashMap<Arc<str>, Charge>>,
     warned_ms: Option<i64>,
 }
@@ -53,7 +56,8 @@ impl Charges {
 }
 
 impl Shard {
-    /// JoinGroup, if there is memory for the member.
+    /// Reserves memory for the member, and then handles its JoinGroup. The request fails if the memory limit
+    /// is reached.
     pub(in crate::group) fn charge_and_join(
         &mut self,
         (group_id, client): (&str, ClientContext<'_>),
@@ -86,7 +90,8 @@ impl Shard {
         self.note_connection(group_id, &member, Some(client.peer));
     }
 
-    /// SyncGroup, if there is memory for the assignment.
+    /// Reserves memory for the leader's assignment, and then handles the SyncGroup. The request fails if the
+    /// memory limit is reached.
     pub(in crate::group) fn charge_and_sync(
         &mut self,
         (group_id, client): (&str, ClientContext<'_>),
@@ -96,7 +101,8 @@ impl Shard {
     ) {
         self.note_connection(group_id, &request.member_id, Some(client.peer));
 
-        // Only the leader's assignment is stored, so nothing else is charged.
+        // Reserve memory only for the leader's request, because the group stores no assignments from other
+        // members.
         let is_kept = self.groups.get(group_id).is_some_and(|group| group.expects_assignments_from(&request));
         let bytes = request.assignments.values().map(|assignment| assignment.len()).sum();
         if is_kept && let Err(error) = self.charge((group_id, WHOLE_GROUP), bytes, client, cx.now) {
@@ -105,8 +111,8 @@ impl Shard {
         self.sync(group_id, request, token, cx);
     }
 
-    /// Charges a member of a consumer, share or streams group for its records, then calls `write` to write
-    /// them.
+    /// Reserves memory for the records of a heartbeat in a consumer, share or streams group, and then calls
+    /// `write` to write them.
     pub(super) fn charged<T>(
         &mut self,
         (group_id, member_id, client): (&str, &str, ClientContext<'_>),
@@ -131,8 +137,8 @@ impl Shard {
         written
     }
 
-    /// Raises a charge to `bytes`. Fails with COORDINATOR_NOT_AVAILABLE, which clients retry, if that exceeds
-    /// a limit.
+    /// Raises the memory reserved for a member to `bytes`. If that exceeds a limit, this fails with
+    /// COORDINATOR_NOT_AVAILABLE, so that the client retries.
     fn charge(
         &mut self,
         (group, member): (&str, &str),
@@ -172,8 +178,8 @@ impl Shard {
             || self.streams.get(group_id).is_some_and(|entry| entry.group.has_member(member_id))
     }
 
-    /// Releases the charge of a member that has left, and the group's own charge if it holds no assignment or
-    /// topology.
+    /// Releases the memory reserved for a member, unless it is still in the group. Also releases the memory
+    /// for the group's assignment or topology, if the group has none any more.
     pub(super) fn release(&mut self, group_id: &str, member_id: &str) {
         let is_member = self.knows_member(group_id, member_id);
         if !is_member {
@@ -201,7 +207,8 @@ impl Shard {
     }
 }
 
-/// The memory needed for the records of a heartbeat. A field is 0 if the records do not change that part.
+/// The memory needed to store a heartbeat, for the member's metadata and for the topology. A field is 0 if
+/// the heartbeat does not change that part.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct RecordSizes {
     member: usize,
@@ -209,7 +216,8 @@ pub(super) struct RecordSizes {
 }
 
 impl RecordSizes {
-    /// Measures the records of a request. A record has the member's full state, including what earlier requests sent.
+    /// Measures the records that a request has produced. A member's record holds all its metadata, so the
+    /// result includes what earlier requests have sent.
     pub(super) fn of(records: &[OffsetsRecord]) -> Self {
         let mut sizes = Self::default();
         for record in records {
@@ -250,7 +258,8 @@ impl RecordSizes {
         sizes
     }
 
-    /// Adds the task offsets of a heartbeat, which the group keeps without a record.
+    /// Adds the memory for the task offsets in a heartbeat. They are kept only in memory, so no record
+    /// accounts for them.
     pub(super) fn with_task_offsets(self, request: &StreamsGroupHeartbeatRequest) -> Self {
         let offsets = request.task_offsets.iter().chain(&request.task_end_offsets).flatten();
         let bytes: usize = offsets.map(|task| task.subtopology_id.len() + 2 * TEXT_BYTES).sum();

@@ -31,7 +31,8 @@ pub(in crate::group) struct GroupEntry<G> {
     /// The end offset of the group's latest write.
     end_offset: i64,
     followed: Followed,
-    /// The state under which the group is counted.
+    /// The state under which `ModernGroups::counts` currently counts this group. `None` if the group has
+    /// changed since it was last counted.
     counted_as: Option<&'static str>,
 }
 
@@ -40,8 +41,8 @@ pub(in crate::group) struct ModernGroups<G> {
     groups: HashMap<Arc<str>, GroupEntry<G>>,
     /// The number of groups in each state, without those in `uncounted`.
     counts: BTreeMap<&'static str, u64>,
-    /// The groups that have changed since they were last counted. A group's state depends on all its members,
-    /// so it is computed only on demand.
+    /// The groups that have changed since they were last counted. Computing a group's state means looking at
+    /// all its members, so that is put off until the counts are requested.
     uncounted: BTreeSet<Arc<str>>,
 }
 
@@ -87,7 +88,7 @@ impl<G: ModernGroup> ModernGroups<G> {
         created
     }
 
-    /// Stores a group's soft state, which has no record.
+    /// Stores the part of a group's state that is kept only in memory.
     pub(super) fn note(&mut self, id: &Arc<str>, soft: G::SoftState) {
         if self.groups.get_mut(id).is_some_and(|entry| entry.group.note(soft)) {
             self.uncount(id);
@@ -101,7 +102,7 @@ impl<G: ModernGroup> ModernGroups<G> {
         self.uncounted.remove(id);
     }
 
-    /// Takes a group out of `counts` until the next call to [`Self::counts`].
+    /// Removes a changed group from the counts by state. The next call to [`Self::counts`] counts it again.
     fn uncount(&mut self, id: &Arc<str>) {
         if let Some(state) = self.groups.get_mut(id).and_then(|entry| entry.counted_as.take()) {
             self.counts.entry(state).and_modify(|count| *count -= 1);
@@ -176,7 +177,8 @@ impl Shard {
         Ok(Some(self.end_offset))
     }
 
-    /// Writes and applies a change of one of these `groups`, and sets the timers. If the write fails, nothing changes.
+    /// Writes and applies the records of a change, and then updates the timers. `groups` selects the shard's
+    /// map for this type of group. If the write fails, nothing changes.
     pub(super) fn write_change<G: ModernGroup, T>(
         &mut self,
         groups: fn(&mut Self) -> &mut ModernGroups<G>,
@@ -228,7 +230,7 @@ impl Shard {
     /// Sets and stops timers of members.
     pub(super) fn set_alarms(&mut self, id: &Arc<str>, alarms: Vec<Alarm>, now: Now) {
         for Alarm { member, timer, when } in alarms {
-            // A session timer is cancelled when its member leaves.
+            // A session timer is cancelled when its member leaves, so release the member's memory.
             if (timer, when) == (MemberTimer::Session, When::Never) {
                 self.release(id, &member);
             }

@@ -1,8 +1,8 @@
 //! The shard's support for the control API: reporting membership changes, and rebalancing on request.
 //!
 //! Changes are found by comparing a group before and after a request or timer, so the state machines know
-//! nothing about the observer. Without an observer this costs one atomic load. With one, an ordinary
-//! heartbeat still does not iterate over the members.
+//! nothing about the observer. Without an observer, the only cost is one atomic load. With an observer, an
+//! ordinary heartbeat still does not iterate over the members.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -15,16 +15,18 @@ use super::{Cx, Shard, Wait};
 use crate::group::modern::ModernGroup;
 use crate::runtime::{Coordinator, Token};
 
-/// When assignments last changed, as positions in the request log.
+/// When the assignment of each group last changed. The time is given as a sequence number in the control
+/// API's request log.
 #[derive(Default)]
 pub(super) struct AssignedAt {
-    /// Has only groups with members.
+    /// The sequence number for each group that has changed since the load. Groups without members have no
+    /// entry.
     groups: HashMap<String, u64>,
-    /// The position for the groups that have not changed since the shard was loaded.
+    /// The sequence number at the time of the load, which applies to all other groups.
     loaded: u64,
 }
 
-/// The parts of a group that are compared.
+/// The parts of a group that are compared before and after an event, to find joins, leaves and rebalances.
 #[derive(Default, PartialEq)]
 struct Membership {
     /// The client id of each member id.
@@ -73,7 +75,8 @@ impl Coordinator<Shard> {
         self.with_id(id, |shard, _| (shard.kind_of(id), shard.subscribed_topics(id)))
     }
 
-    /// The sequence number of the first request that arrived after the last change of a group.
+    /// When a group last changed, given as the sequence number in the request log of the first request after
+    /// the change.
     pub fn assigned_at(&self, id: &str) -> Result<u64, ErrorCode> {
         self.with_id(id, |shard, _| *shard.assigned_at.groups.get(id).unwrap_or(&shard.assigned_at.loaded))
     }
@@ -105,7 +108,8 @@ impl Shard {
     }
 
     fn membership(&self, id: &str, cause: ChangeCause<'_>) -> Membership {
-        // A subscription change adds and removes no members, so it is enough to know whether there are any.
+        // A subscription change neither adds nor removes members. Copy at most one member then, which is
+        // enough to tell whether the group is empty.
         let limit = if cause == ChangeCause::Subscription { 1 } else { usize::MAX };
 
         if let Some(group) = self.groups.get(id) {
@@ -125,7 +129,8 @@ impl Shard {
         self.assigned_at.loaded = self.cluster.observer.get().map_or(0, |observer| observer.next_request());
     }
 
-    /// Makes the members of a classic group rejoin, or bumps the epoch of any other group.
+    /// Starts a rebalance. The members of a classic group must rejoin. Any other group gets a new group
+    /// epoch, so that its assignment is computed again.
     pub(in crate::group) fn rebalance(
         &mut self,
         id: &str,

@@ -29,7 +29,7 @@ impl Shard {
         let (id, change) = match self.shares.get_key_value(request.group_id.as_str()) {
             Some((id, entry)) => (id.clone(), entry.group.heartbeat(request, client, &context.view())?),
             None => {
-                // Only a joining member creates a group, and only under an unused id.
+                // Create the group only if the sender is joining, and no group of another type has this id.
                 let id: Arc<str> = request.group_id.as_str().into();
                 if self.is_known(&id) || request.member_epoch != 0 {
                     return Err(self.no_group(&id, SHARE));
@@ -61,7 +61,8 @@ impl Shard {
         Ok(())
     }
 
-    /// Writes a change to a share group other than a heartbeat. The response waits until it is committed.
+    /// Writes a change to a share group that does not come from a heartbeat. The response waits until the
+    /// change is committed.
     pub(in crate::group) fn change_share_group<T>(
         &mut self,
         group_id: &str,

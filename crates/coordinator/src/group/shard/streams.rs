@@ -44,7 +44,7 @@ impl Shard {
 
                 let mut change = StreamsGroup::new(id.clone()).heartbeat(request, client, &context.view())?;
                 if classic.is_some() {
-                    // The same batch deletes the empty classic group.
+                    // Delete the empty classic group in the same batch that creates the streams group.
                     let key = GroupMetadataKey { group: id.to_string() };
                     change.records.insert(0, OffsetsRecord::Group(key, None));
                 }

@@ -1,6 +1,7 @@
-//! Rewrites the offsets whose records have no topic id. With the id, any later coordinator can tell them
-//! apart from offsets of a recreated topic with the same name, even if it saw neither the deletion nor the
-//! creation.
+//! Adds the topic id to committed offsets whose records lack it, by writing them again.
+//!
+//! If the topic is later deleted and recreated, the id shows that these offsets belong to the old topic. That
+//! works even for a coordinator that saw neither the deletion nor the creation.
 //!
 //! Invariant: a rewrite changes nothing that a client can see, either now or after a load.
 
@@ -36,7 +37,8 @@ impl Shard {
         partitions: &mut Vec<(Arc<str>, i32)>,
         cx: &Cx<'_>,
     ) -> Result<(), ErrorCode> {
-        // The later record wins, so a rewrite would override the offset of an open transaction.
+        // Skip the partitions for which an open transaction has an offset. The later record in the log wins,
+        // so the rewritten offset would override the transaction's.
         partitions.retain(|(topic, partition)| !self.offsets.has_pending(group, topic, *partition));
 
         let version = self.cluster.rules.offset_version();

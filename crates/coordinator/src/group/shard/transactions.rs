@@ -17,8 +17,8 @@ pub(super) struct PendingMarker {
 }
 
 impl Shard {
-    /// Writes the marker of a transaction. Until it is committed, stable fetches still treat the transaction
-    /// as open.
+    /// Writes the marker that ends a transaction. Until the marker is below the high watermark, a fetch of
+    /// stable offsets still treats the transaction as open.
     pub(in crate::group) fn end_transaction(
         &mut self,
         marker: TransactionMarker,
@@ -43,8 +43,9 @@ impl Shard {
         {
             let PendingMarker { end_offset, producer_id, is_commit } = marker;
 
-            // An offset that a later commit has replaced is still what readers see until that commit is below
-            // the high watermark.
+            // A later commit may have superseded an offset of this transaction. Until that later commit is
+            // below the high watermark, OffsetFetch must return the transaction's offset, so add it to the
+            // undo log.
             for replaced in self.offsets.end_transaction(producer_id, is_commit, end_offset) {
                 self.uncommitted.insert_earlier_write(replaced);
             }

@@ -4,9 +4,9 @@
 //! because share groups have no revocation.
 //!
 //! Invariants, for members that subscribe to at least one assignable partition:
-//! - Partitions are balanced in pools: a single pool if all members have the same subscription, or else one
-//!   per topic. Within a pool, every partition has the same number of members, and the members' partition
-//!   counts differ by at most one.
+//! - Partitions are balanced in pools. If all members have the same subscription, all partitions form one
+//!   pool. Otherwise each topic is its own pool. Within a pool, every partition is assigned to the same
+//!   number of members, and the members' partition counts differ by at most one.
 //! - A member keeps its partitions as far as this balance allows.
 //! - Every member has a partition. No member has a partition of a topic that it does not subscribe to.
 
@@ -52,19 +52,20 @@ pub(super) fn assign(members: &[Candidate<'_>], assignable: &Partitions) -> Vec<
     assigned
 }
 
-/// Distributes the partitions `0..count`. `before` has each member's previous partitions, and must have at
-/// least one member.
+/// Distributes the partitions `0..count` among the members, and returns the partitions of each. `before`
+/// lists each member's previous partitions. There must be at least one member.
 fn balance(count: usize, mut before: Vec<Vec<usize>>) -> Vec<Vec<usize>> {
     let members = before.len();
 
-    // Each partition gets enough members that every member has at least one partition.
+    // `sharing` is the number of members per partition. It is just high enough that every member gets at
+    // least one partition.
     let sharing = members.div_ceil(count.max(1));
     // Each member gets `quota` partitions, and `extras` members get one more.
     let quota = sharing * count / members;
     let extras = sharing * count % members;
 
-    // Members first keep their previous partitions up to the quota, and then up to one more while extras
-    // remain.
+    // Let members keep their previous partitions, in two passes. In the first, each member keeps up to
+    // `quota` partitions. In the second, at most `extras` members keep one more.
     let mut vacancies = vec![sharing; count];
     let mut assigned = vec![Vec::new(); members];
     for (limit, mut budget) in [(quota, usize::MAX), (quota + 1, extras)] {
@@ -84,12 +85,14 @@ fn balance(count: usize, mut before: Vec<Vec<usize>>) -> Vec<Vec<usize>> {
 
     // Fill up the members that are below the quota.
     let mut vacant = (0..count).flat_map(|partition| std::iter::repeat_n(partition, vacancies[partition]));
-    // If partitions are shared, the quota is 1, so no member gets the same partition twice here.
+    // This cannot give a member the same partition twice. A partition has several vacancies only if members
+    // outnumber partitions, and then the quota is 1.
     for own in &mut assigned {
         own.extend(vacant.by_ref().take(quota.saturating_sub(own.len())));
     }
 
-    // Hand out what is left as extras.
+    // Give each remaining vacancy to a member that has exactly `quota` partitions, and does not have this
+    // one.
     for partition in vacant {
         if let Some(own) = assigned.iter_mut().find(|own| own.len() == quota && !own.contains(&partition)) {
             own.push(partition);

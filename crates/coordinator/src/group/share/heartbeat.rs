@@ -17,7 +17,7 @@ use crate::group::ClientContext;
 use crate::group::consumer::hash_of_topics;
 use crate::group::modern::{Alarm, LEAVE_EPOCH, MemberTimer, Refused, When};
 
-/// How long to wait for the share coordinator before asking it again.
+/// How long to wait for the share coordinator to initialize partitions before asking it again.
 const INITIALIZE_RETRY_MS: i64 = 10_000;
 
 /// The response to a heartbeat, and what the share coordinator must do because of it.
@@ -27,8 +27,8 @@ pub struct Heartbeat {
     pub response: ShareGroupHeartbeatResponse,
     /// The partitions whose state the share coordinator must initialize.
     pub initialize: Partitions,
-    /// Those of them that were added to a known topic. They start at offset 0, because
-    /// `share.auto.offset.reset` could skip their first records.
+    /// The partitions in `initialize` that were added to a topic that the group already reads. They start at
+    /// offset 0, because `share.auto.offset.reset` could skip their first records.
     pub added: Partitions,
     /// The group epoch, which becomes the state epoch of the initialized partitions.
     pub epoch: i32,
@@ -38,9 +38,9 @@ pub struct Heartbeat {
 struct TopicCheck {
     epoch: i32,
     soft: SoftState,
-    /// The record of a new epoch.
+    /// The record to write if the check has bumped the group epoch.
     record: Option<OffsetsRecord>,
-    /// The partitions that have no state yet.
+    /// The partitions whose state the share coordinator has not initialized yet.
     missing: Partitions,
 }
 
@@ -99,14 +99,16 @@ impl ShareGroup {
 
         // The member takes its target at once, since there is nothing to revoke.
         let reached = if assigns { epoch } else { self.assignment_epoch };
-        // Filter the target by the subscription, which may be newer because of the assignment interval.
+        // Drop the topics that the member does not subscribe to. The target can be older than the
+        // subscription, because the assignment interval delays new assignments.
         let is_current = reached == member.epoch && metadata.topics == member.metadata.topics;
         let assigned = if is_current { &member.assigned } else { &metadata.subscribed(&target, view) };
         if reached != member.epoch || *assigned != member.assigned {
             records.push(self.current_record(id, (reached, member.epoch), assigned));
         }
 
-        // Record the intent to initialize new partitions before the share coordinator is asked.
+        // Log which partitions are about to be initialized before the share coordinator is asked, so that a
+        // new group coordinator can finish the work.
         if !missing.is_empty() {
             records.push(self.states_record(&self.states.begin(&missing, view), view));
         }
@@ -154,7 +156,8 @@ impl ShareGroup {
         }
 
         let hash = hash_of_topics(topics.iter().copied(), view.metadata);
-        // An assignment that is already due will include the new partitions.
+        // Newly initialized partitions need a new assignment. If one is already due, it will include them,
+        // and the epoch need not be bumped again.
         let needs_assignment =
             || self.assignment_epoch >= self.epoch && self.is_assignment_stale(&topics, view);
         if has_changed || hash != self.metadata_hash || needs_assignment() {
@@ -254,7 +257,7 @@ impl ShareGroup {
         Change { records, alarms, soft, answer }
     }
 
-    /// Removes a member whose session has expired. `None` if it has already left.
+    /// Removes a member whose session has expired. Returns `None` if the member has already left.
     pub(crate) fn expired(&self, member_id: &str, view: &View<'_>) -> Option<Change<()>> {
         self.members.get(member_id).map(|member| self.without((member_id, member), view, ()))
     }
@@ -279,8 +282,8 @@ impl Member {
     }
 }
 
-/// The member's metadata after the request. A null field keeps its value. The result is borrowed if nothing
-/// has changed.
+/// Merges the request into the member's metadata. A field that is null in the request keeps its previous
+/// value. The result is borrowed if nothing has changed.
 fn updated_metadata<'a>(
     known: &'a MemberMetadata,
     request: &ShareGroupHeartbeatRequest,

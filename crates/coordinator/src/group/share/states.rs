@@ -1,4 +1,4 @@
-//! A group's record of the partitions that have a state in the share coordinator.
+//! Tracks for which partitions of a share group the share coordinator has a state.
 //!
 //! The group coordinator logs its intent before it asks the share coordinator to initialize or delete a state, so that a new
 //! group coordinator can finish the operation.
@@ -15,9 +15,9 @@ use super::{Change, Partitions, ShareGroup, SoftState, View};
 /// A group's partitions, by the status of their share state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StatePartitions {
-    /// The share coordinator was asked to initialize these.
+    /// The partitions that the share coordinator was asked to initialize.
     initializing: Partitions,
-    /// These have a state, so they can be assigned.
+    /// The partitions whose state is initialized. Only these can be assigned.
     initialized: Partitions,
     /// The share coordinator was asked to delete the states of these topics.
     deleting: BTreeSet<Uuid>,
@@ -28,8 +28,8 @@ impl StatePartitions {
         &self.initialized
     }
 
-    /// The partitions of these topics that are not initialized. With `is_waiting`, those that are being
-    /// initialized are left out.
+    /// The partitions of these topics that the share coordinator must be asked to initialize. `is_waiting`
+    /// means that an earlier request has not timed out yet, so the partitions in that request are left out.
     pub(super) fn missing(&self, topics: &BTreeSet<&str>, is_waiting: bool, view: &View<'_>) -> Partitions {
         let topics = topics.iter().filter_map(|name| view.metadata.topics.by_name(name));
         let all = topics.flat_map(|topic| topic.partitions.keys().map(|partition| (topic.id, *partition)));
@@ -40,8 +40,8 @@ impl StatePartitions {
         all.filter(is_missing).collect()
     }
 
-    /// Those of the `missing` partitions that were added to a topic that the group already knows. A retry for a topic's
-    /// first partitions does not make them count as added.
+    /// Selects the partitions in `missing` that were added to a topic after the group started using it. A
+    /// topic's original partitions do not count as added, even when their initialization is retried.
     pub(super) fn added(&self, missing: &Partitions) -> Partitions {
         let has = |partitions: &Partitions, topic| partitions.of_topic(topic).next().is_some();
         let is_added = |topic, partition| {
@@ -104,7 +104,8 @@ impl StatePartitions {
 
 /// The records that the group writes before and after a request to the share coordinator.
 impl ShareGroup {
-    /// Records whether the share coordinator succeeded in initializing these partitions.
+    /// Records the result of asking the share coordinator to initialize these partitions. `is_done` is true
+    /// if it succeeded.
     pub(crate) fn initialized(&self, partitions: &Partitions, is_done: bool, view: &View<'_>) -> Change<()> {
         let mut next = self.states.of_existing_topics(view);
         next.initializing =
@@ -118,14 +119,14 @@ impl ShareGroup {
         self.with_states(&next, view, ())
     }
 
-    /// Records the intent to alter the start offsets of partitions, and returns the group epoch. The group
-    /// must be empty.
+    /// Records that the start offsets of these partitions are about to be altered, and returns the group
+    /// epoch. The group must be empty.
     pub(crate) fn alter_offsets(&self, partitions: &Partitions, view: &View<'_>) -> Change<i32> {
         self.with_states(&self.states.begin(partitions, view), view, self.epoch)
     }
 
-    /// Records the intent to delete the state of these topics, or of all topics. Returns the partitions that
-    /// have state.
+    /// Records that the share state of `topics` is about to be deleted, or that of all topics if it is
+    /// `None`. Returns the partitions whose state the share coordinator must delete.
     pub(crate) fn delete_states(
         &self,
         topics: Option<&BTreeSet<Uuid>>,

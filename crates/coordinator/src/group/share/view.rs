@@ -30,7 +30,8 @@ impl ShareGroup {
         &self.states
     }
 
-    /// The timers to start after a load. Each member has one session timeout to send a heartbeat.
+    /// The timers to start after the group is loaded from the log. Each member has one session timeout to
+    /// send a heartbeat.
     pub(crate) fn loaded(&self, settings: &Settings) -> Vec<Alarm> {
         let when = When::In(settings.session_timeout_ms);
         let session = |member: &Arc<str>| Alarm { member: member.clone(), timer: MemberTimer::Session, when };

@@ -2,8 +2,8 @@
 //!
 //! A member keeps its tasks as long as the load stays balanced. A stateful task goes to a member with a copy
 //! of its state, if there is one. For the same input, the result equals that of Apache Kafka 4.4, so no task
-//! moves when an Apache Kafka broker takes over the group. This requires reproducing the order of Kafka's
-//! hash maps and heaps.
+//! moves when an Apache Kafka broker takes over the group. This requires reproducing the iteration order of
+//! Kafka's hash maps and heaps.
 //!
 //! Invariants: every task gets one active member. A process has each task at most once.
 
@@ -30,7 +30,7 @@ pub(super) struct Candidate<'a> {
     /// The member's current tasks. Target tasks that it is still waiting for do not count, because it has no
     /// state for them.
     pub(super) before: &'a Tasks,
-    /// The state that it reports on its disk.
+    /// The tasks for which the member reports state on its disk, and how far each is restored.
     pub(super) restored: &'a OffsetSums,
 }
 
@@ -52,14 +52,16 @@ struct Assignment<'a> {
     process_of: Vec<usize>,
     /// The member that runs each task now.
     active_before: HashMap<TaskId, usize>,
-    /// The members with a copy of its state: standbys first, and then the most recent state first.
+    /// For each task, the members that have a copy of its state. Members that run it as a standby come first.
+    /// Otherwise the member with the more recent state comes first.
     standby_before: HashMap<TaskId, Vec<usize>>,
     /// The per-member quotas for active tasks and for all tasks.
     active: Quota,
     total: Quota,
 }
 
-/// Computes an assignment. Sorts the members, and returns the tasks of each in the new order. `work` is sorted by subtopology.
+/// Computes a target assignment. This reorders `members`, and the result lists each member's tasks in that
+/// new order. `work` must be sorted by subtopology.
 pub(super) fn assign(members: &mut [Candidate<'_>], work: &[Work<'_>], standby_replicas: i32) -> Vec<Tasks> {
     if members.is_empty() {
         return Vec::new();
@@ -137,7 +139,7 @@ impl<'a> Assignment<'a> {
     fn assign_active(&mut self, mut tasks: Vec<TaskId>) {
         tasks.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
 
-        // First, keep each task on its previous owner, if that is below its quota.
+        // First, leave each task with its previous owner, if that member is below its quota.
         tasks.retain(|task| {
             let owner = self.active_before.get(task).copied();
             !self.try_give_active(owner, task)
@@ -231,8 +233,8 @@ impl<'a> Assignment<'a> {
         is_given
     }
 
-    /// The least loaded member with a copy of the task's state. With `is_new`, its process must not have the
-    /// task yet.
+    /// The least loaded member that has a copy of the task's state. With `is_new`, members are skipped if
+    /// their process has already been given the task.
     fn least_loaded_standby(&self, task: &TaskId, is_new: bool) -> Option<usize> {
         let mut best: Option<(usize, f64, i64)> = None;
         for member in self.standby_before.get(task).into_iter().flatten() {
@@ -249,8 +251,8 @@ impl<'a> Assignment<'a> {
         best.map(|(member, ..)| member)
     }
 
-    /// A heap of the processes by load, filled in the order of Kafka's hash map so that ties break the same
-    /// way.
+    /// A heap of the processes, ordered by load. They are inserted in the iteration order of Kafka's hash
+    /// map, so that ties are broken as in Kafka.
     fn by_load(&self) -> Heap<f64, usize> {
         let mut order: Vec<usize> = (0..self.processes.len()).collect();
         let buckets = java::made_for(self.members.len(), order.len());

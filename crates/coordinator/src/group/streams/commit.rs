@@ -5,7 +5,7 @@ use protocol::ErrorCode;
 use super::topology::sources;
 use super::{Member, StreamsGroup, TaskId};
 
-/// The sender of offsets, as it describes itself.
+/// The member id and epoch that an offset commit carries.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Committer<'a> {
     /// Empty for a client outside of the group.
@@ -19,7 +19,8 @@ pub(crate) struct Committer<'a> {
 impl StreamsGroup {
     /// Checks whether the sender may commit offsets for these partitions.
     ///
-    /// An older member epoch is accepted if the member has owned the tasks since then.
+    /// An outdated member epoch is accepted if the task for every partition was assigned to the member in
+    /// that epoch or earlier.
     pub(crate) fn check_commit<'a>(
         &self,
         by: Committer<'_>,
@@ -63,8 +64,8 @@ impl StreamsGroup {
         if member.current.epoch == epoch { Ok(()) } else { Err(ErrorCode::STALE_MEMBER_EPOCH) }
     }
 
-    /// Whether the members read this topic. This holds even while the group waits for another topic, so that
-    /// the offsets are kept.
+    /// Whether the members read this topic. That is true even while the group cannot run because another
+    /// topic is missing, so that the committed offsets do not expire in the meantime.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         let mut parts = self.topology.iter().flat_map(|topology| &topology.subtopologies);
         !self.is_empty() && parts.any(|part| sources(part).any(|source| source == topic))

@@ -20,10 +20,10 @@ use crate::group::ClientContext;
 use crate::group::consumer::hash_of_topics;
 use crate::group::modern::{Alarm, MemberTimer, ModernGroup, Reconciliation, Refused, When};
 
-/// The first group epoch. As in Apache Kafka, epoch 1 is reserved for members that wait for the first
-/// assignment.
+/// The first group epoch. As in Apache Kafka, epoch 1 is skipped, because members get it while they wait for
+/// the first assignment.
 const FIRST_EPOCH: i32 = 2;
-/// The status codes that do not describe a problem with the topics.
+/// Status codes of a heartbeat response. The codes for problems with topics are in the `topology` module.
 const STALE_TOPOLOGY: i8 = 0;
 const SHUTDOWN_APPLICATION: i8 = 4;
 const ASSIGNMENT_DELAYED: i8 = 5;
@@ -35,7 +35,7 @@ pub struct Heartbeat {
     pub response: StreamsGroupHeartbeatResponse,
     /// The internal topics that must be created.
     pub missing: Vec<StreamsTopicInfo>,
-    /// The sender's metadata. `None` if it has left.
+    /// The metadata of the member that sent the heartbeat. `None` if the member has left.
     pub member: Option<Arc<StreamsGroupMemberMetadataValue>>,
 }
 
@@ -135,8 +135,9 @@ impl StreamsGroup {
         }
 
         let has_new_tasks = request.member_epoch == 0 || current.assigned != member.current.assigned;
-        // Also resend the tasks if the member reports different ones, because a response may have been lost.
-        // Apache Kafka does not, which leaves those tasks without a running owner.
+        // Send the tasks if they have changed, or if the member reports different ones, because an earlier
+        // response may have been lost. Apache Kafka does not resend them in that case, so no member runs
+        // those tasks.
         let sends_assignment = has_new_tasks || owned.is_some_and(|owned| owned != current.assigned);
 
         let changed_endpoint = updated.has_endpoint_changed(member, has_new_tasks);
@@ -185,8 +186,8 @@ impl StreamsGroup {
         }
     }
 
-    /// Returns the group's topology, which the first member supplies. Later members must send the same one or
-    /// an older epoch.
+    /// Returns the group's topology, which is the one that its first member sent. A later member must send
+    /// either the same topology, or one with an older topology epoch.
     fn agree_on_topology(
         &self,
         request: &StreamsGroupHeartbeatRequest,
@@ -219,7 +220,7 @@ impl StreamsGroup {
         view: &View<'_>,
     ) -> Result<TopicCheck, Refused> {
         let standby_replicas = Some(view.settings.standby_replicas);
-        // While its topics have a problem, the group rechecks them after every metadata change.
+        // While a topic is missing or has the wrong partition count, check again after every metadata change.
         let has_problem =
             self.soft.configured.as_ref().is_some_and(|configured| configured.problem.is_some());
         let newest = if has_problem { view.metadata.provenance.last_offset } else { view.topics_changed };
@@ -285,8 +286,8 @@ impl StreamsGroup {
         all.remove(sender.0).unwrap_or_default()
     }
 
-    /// The end of the initial rebalance delay. It starts when an empty group gets its first member, so that
-    /// tasks do not move with each member that follows.
+    /// When the initial rebalance delay ends. The delay starts when an empty group gets its first member. It
+    /// lets more members join before the first assignment, so that tasks do not move with each of them.
     fn initial_delay_end(&self, view: &View<'_>) -> i64 {
         if self.members.is_empty() {
             view.now.ticks_ms + i64::from(view.settings.initial_delay_ms)
@@ -295,7 +296,8 @@ impl StreamsGroup {
         }
     }
 
-    /// The member that has sent a heartbeat. `None` if it is new, and the group has room for it.
+    /// Looks up the member that sent a heartbeat. Returns `None` for a new member, or an error if the group
+    /// is too full to admit it.
     fn sender(
         &self,
         request: &StreamsGroupHeartbeatRequest,
@@ -320,13 +322,16 @@ impl StreamsGroup {
 }
 
 impl Member {
-    /// Whether the member's endpoint for interactive queries, or the tasks behind it, differ from `before`.
+    /// Whether the endpoint information for interactive queries has changed: the member's endpoint differs
+    /// from that in `before`, or the member has an endpoint and new tasks.
     fn has_endpoint_changed(&self, before: &Member, has_new_tasks: bool) -> bool {
         let endpoint = &self.metadata.user_endpoint;
         (has_new_tasks && endpoint.is_some()) || *endpoint != before.metadata.user_endpoint
     }
 
-    /// The member's session timer, and its rebalance timer if its assignment differs from `before`.
+    /// The timer updates after a heartbeat. The session timer is always restarted. If the assignment differs
+    /// from `before`, the rebalance timer is started or stopped, depending on whether the member must revoke
+    /// tasks.
     fn alarms(&self, id: &str, before: &Current, view: &View<'_>) -> Vec<Alarm> {
         let session = alarm(id, MemberTimer::Session, When::In(view.settings.session_timeout_ms));
         if self.current == *before {
@@ -340,8 +345,11 @@ impl Member {
         vec![session, alarm(id, MemberTimer::Rebalance, limit)]
     }
 
-    /// Fences a member whose epoch is wrong. The previous epoch is accepted if the member may have missed the
-    /// last response. Epoch 0 is accepted too, because a fenced member rejoins with it.
+    /// Checks the member epoch of a heartbeat, and returns FENCED_MEMBER_EPOCH if it is wrong. Two epochs are
+    /// accepted besides the current one:
+    /// - The previous epoch, if the member owns only tasks that are still assigned to it. It may have missed
+    ///   the last response.
+    /// - Epoch 0, with which a fenced member rejoins.
     fn check_epoch(&self, epoch: i32, owned: Option<&Tasks>) -> Result<(), Refused> {
         let current = &self.current;
         let has_missed_response = epoch == current.previous_epoch

@@ -25,7 +25,7 @@ impl StreamsGroup {
 
         let mut change = match request.member_epoch {
             STATIC_LEAVE_EPOCH => {
-                // The member will rejoin with epoch 0, so reset the assignment epochs to match.
+                // The member will rejoin with epoch 0, so record its tasks as assigned since epoch 0.
                 let assigned_since =
                     member.current.assigned_since.keys().map(|task| (task.clone(), 0)).collect();
                 let revoking = Tasks::default();
@@ -58,7 +58,8 @@ impl StreamsGroup {
         Change { records, alarms, soft, answer }
     }
 
-    /// Removes a member whose session or rebalance timeout has expired. `None` if it has already left.
+    /// Removes a member whose session or rebalance timeout has expired. Returns `None` if the member has
+    /// already left.
     pub(crate) fn expired(&self, member_id: &str) -> Option<Change<()>> {
         self.members.contains_key(member_id).then(|| self.without(member_id, ()))
     }
@@ -90,7 +91,8 @@ impl StreamsGroup {
         self.members.iter().find(|(_, member)| member.metadata.instance_id.as_deref() == Some(instance_id))
     }
 
-    /// The previous member id of a static member that is rejoining. Its previous incarnation must have left.
+    /// If the request comes from a restarted static member, returns its old member id. Fails with
+    /// UNRELEASED_INSTANCE_ID if the old member has not left yet.
     pub(super) fn replaced_member(
         &self,
         request: &StreamsGroupHeartbeatRequest,
@@ -104,7 +106,7 @@ impl StreamsGroup {
             return Ok(Some(old_id));
         }
 
-        // The same incarnation may rejoin without having left, for example after it was fenced.
+        // A member may rejoin under the same member id without having left, for example after it was fenced.
         if **old_id == *request.member_id {
             return Ok(None);
         }

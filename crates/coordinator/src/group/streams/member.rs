@@ -45,8 +45,8 @@ impl Default for Member {
 }
 
 impl Member {
-    /// Whether this new metadata requires a rebalance. A static member can restart on another host without
-    /// one.
+    /// Whether this new metadata requires a rebalance. For a dynamic member, any change does. A static member
+    /// can restart on another host without causing a rebalance.
     pub(super) fn needs_rebalance_for(&self, new: &StreamsGroupMemberMetadataValue) -> bool {
         let old = &*self.metadata;
         if new.instance_id.is_none() {
@@ -58,7 +58,8 @@ impl Member {
             || new.process_id != old.process_id
     }
 
-    /// The member's metadata after the request. A null field keeps its value.
+    /// Merges the request into the member's metadata. A field that is null in the request keeps its previous
+    /// value.
     pub(super) fn updated_metadata(
         &self,
         request: &StreamsGroupHeartbeatRequest,
@@ -84,7 +85,8 @@ impl Member {
         new.client_host = client_host;
         new.instance_id = request.instance_id.clone().or(new.instance_id);
         new.rack_id = request.rack_id.clone().or(new.rack_id);
-        // A member that joins without an endpoint has none, whatever its predecessor had.
+        // A null endpoint keeps the previous one, except in a join. A member that joins without an endpoint
+        // must not inherit one from before its restart.
         new.user_endpoint =
             request.user_endpoint.clone().or(new.user_endpoint.filter(|_| request.member_epoch != 0));
         if let Some(process_id) = &request.process_id {

@@ -3,8 +3,9 @@
 //! The member first revokes the tasks that it loses, and confirms that in a heartbeat. It then gets those of
 //! its new tasks that no other member owns. The rules are those of Apache Kafka's `CurrentAssignmentBuilder`.
 //!
-//! A task that changes its role on the same member is never absent from the assignment in between. Otherwise
-//! the member would close it, and have to restore any in-memory store from the changelog.
+//! When a task switches between active and standby on the same member, it stays in the member's assignment
+//! throughout. Otherwise the member would close the task, and have to restore any in-memory store from the
+//! changelog.
 
 use protocol::ErrorCode;
 
@@ -18,8 +19,8 @@ pub(super) struct Target<'a> {
 }
 
 impl StreamsGroup {
-    /// Computes the next state of the sender, which is given by its member id and process id. `owned` has the
-    /// tasks that it reports.
+    /// Computes a member's next state. `sender` is its member id and process id. `owned` holds the tasks that
+    /// it reported as owned, or `None` if its request omitted them.
     pub(super) fn step(
         &self,
         sender: (&str, &str),
@@ -61,7 +62,8 @@ impl StreamsGroup {
             let has = from.assigned.of(role);
             let wanted = target.tasks.of(role);
             for task in has {
-                // A task that is to become active keeps its current role until then.
+                // If a standby or warm-up task is to become active on this member, do not revoke it. It keeps
+                // its current role until it is promoted.
                 let is_promoted = target.tasks.of(Role::Active).contains(task);
                 let into = if wanted.contains(task) || is_promoted { &mut kept } else { &mut revoking };
                 into.of_mut(role).insert(task.clone());
@@ -70,7 +72,8 @@ impl StreamsGroup {
                 if self.is_taken(role, task, sender) {
                     has_unreleased = true;
                 } else if role == Role::Standby && from.assigned.of(Role::Active).contains(task) {
-                    // A demoted task becomes a standby in the same response that revokes its active role.
+                    // When an active task is demoted, assign it as a standby in the same response that
+                    // revokes it as an active task.
                     kept.of_mut(role).insert(task.clone());
                 } else {
                     new.of_mut(role).insert(task.clone());
@@ -99,7 +102,8 @@ impl StreamsGroup {
         };
         next.previous_epoch = previous_epoch;
 
-        // Active tasks keep the epoch in which they were assigned, for the validation of offset commits.
+        // Record the epoch in which each active task was assigned. Offset commits with an older member epoch
+        // are checked against it.
         let held = next.assigned.of(Role::Active).union(next.revoking.of(Role::Active));
         next.assigned_since = held
             .map(|task| (task.clone(), from.assigned_since.get(task).copied().unwrap_or(target.epoch)))
@@ -107,8 +111,9 @@ impl StreamsGroup {
         next
     }
 
-    /// Whether a member must wait for a task: it is to be active and another member still runs it, or another
-    /// member of the same process has it in any role.
+    /// Whether a member must wait before it gets a task in this role. There are two reasons to wait:
+    /// - The role is active, and another member still runs the task as active.
+    /// - Another member of the same process still has the task, in any role.
     fn is_taken(&self, role: Role, task: &TaskId, (id, process): (&str, &str)) -> bool {
         self.members.iter().filter(|(other, _)| ***other != *id).any(|(_, member)| {
             let is_active_there = role == Role::Active && member.current.holds(Role::Active, task);

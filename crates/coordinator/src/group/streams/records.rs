@@ -1,5 +1,7 @@
-//! The records that a streams group writes. Kafka can load tombstones only in this order: a member's
-//! assignments, then the member, and the group last.
+//! The records that a streams group writes.
+//!
+//! Tombstones must be written in this order, or Apache Kafka cannot load the log: first a member's
+//! assignments, then the member, and finally the group.
 
 use protocol::internal_topics::offsets::{
     KeyValue, OffsetsRecord, StreamsGroupCurrentMemberAssignmentKey, StreamsGroupMemberMetadataKey,

@@ -23,7 +23,8 @@ pub(super) struct TaskOffsets {
 }
 
 impl TaskOffsets {
-    /// The offsets after a heartbeat. A null list keeps its value.
+    /// Merges a heartbeat into the reported offsets. A list that is null in the request keeps its previous
+    /// value.
     pub(super) fn updated(&self, request: &StreamsGroupHeartbeatRequest) -> Result<Self, Refused> {
         Ok(Self {
             restored: request.task_offsets.as_deref().map_or_else(|| Ok(self.restored.clone()), from_list)?,

@@ -12,11 +12,12 @@ pub(super) type TaskId = (Arc<str>, i32);
 /// What a member does with a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
-    /// It processes the records.
+    /// The member processes the task's records.
     Active,
-    /// It keeps a copy of the state, to take over the task quickly.
+    /// The member keeps a copy of the task's state, so that it can take over quickly.
     Standby,
-    /// It builds the state, because it will get the task. No assignor of Apache Kafka 4.4 uses this.
+    /// The member restores the task's state in preparation for running it. No assignor of Apache Kafka 4.4
+    /// uses this role.
     Warmup,
 }
 

@@ -16,7 +16,7 @@ use crate::group::modern::Refused;
 /// The result of checking a topology against the existing topics.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Configured {
-    /// Empty if there is a problem other than missing internal topics.
+    /// The subtopologies, by id. Empty if there is a problem other than missing internal topics.
     pub(super) subtopologies: BTreeMap<Arc<str>, ConfiguredSubtopology>,
     /// Why the application cannot run. `None` if it can.
     pub(super) problem: Option<Problem>,
@@ -27,7 +27,7 @@ pub(super) struct Configured {
 /// A subtopology with its task count and internal topics.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct ConfiguredSubtopology {
-    /// The highest partition count among the topics that it reads.
+    /// The number of tasks, which is the highest partition count among the topics that the subtopology reads.
     pub(super) tasks: i32,
     pub(super) repartition_sources: Vec<StreamsTopicInfo>,
     pub(super) changelogs: Vec<StreamsTopicInfo>,
@@ -48,18 +48,21 @@ enum TopologyError {
     Invalid(String),
 }
 
-/// Limits on the size of a topology. Other groups wait while tasks are assigned, and a short request could
-/// ask for millions. Many more would not fit in one batch of `__consumer_offsets` anyway.
+/// Limits on the size of a topology. Without them, a small request could ask for millions of tasks, and the
+/// shard's other groups would be blocked while those are assigned. The assignment of a much larger topology
+/// would not fit in one batch of `__consumer_offsets` anyway.
 const MAX_PARTITIONS: i64 = 100_000;
 const MAX_SUBTOPOLOGIES: usize = 10_000;
-/// Every task carries its subtopology id. Kafka Streams uses a short number.
+/// The length of a subtopology id is limited because every task repeats it. Kafka Streams uses a short number
+/// as the id.
 const MAX_SUBTOPOLOGY_ID_LEN: usize = 255;
 
 const MISSING_SOURCE_TOPICS: i8 = 1;
 const INCORRECTLY_PARTITIONED_TOPICS: i8 = 2;
 pub(super) const MISSING_INTERNAL_TOPICS: i8 = 3;
 
-/// Sorts the subtopologies, so that topologies can be compared. Clients and Apache Kafka's records have them in any order.
+/// Sorts the subtopologies by id, so that two topologies can be compared. Clients, and the records of Apache
+/// Kafka, list them in any order.
 pub(super) fn sorted(mut topology: StreamsGroupTopologyValue) -> StreamsGroupTopologyValue {
     topology.subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
     topology
@@ -98,7 +101,7 @@ pub(super) fn configure(
 struct Planner<'a> {
     topology: &'a StreamsGroupTopologyValue,
     topics: &'a TopicsImage,
-    /// The number of partitions of internal topics.
+    /// The partition counts planned so far for repartition topics.
     decided: HashMap<&'a str, i32>,
 }
 
@@ -166,7 +169,7 @@ impl<'a> Planner<'a> {
         let topology = self.topology;
         let parts = &topology.subtopologies;
 
-        // Start from the counts that the topology fixes.
+        // Start with the topics for which the topology specifies a partition count.
         let mut counts: HashMap<&'a str, i32> = HashMap::new();
         let all = parts.iter().flat_map(|part| &part.repartition_source_topics);
         counts.extend(
@@ -193,8 +196,9 @@ impl<'a> Planner<'a> {
 
     /// Adds the partition count of each repartition sink topic to `counts`.
     ///
-    /// Apache Kafka loops over all subtopologies repeatedly, and its result depends on that order. This
-    /// visits them in the same order, but revisits a subtopology only when one of its inputs has got a count.
+    /// Apache Kafka loops over all subtopologies in repeated rounds, and its result depends on the order of
+    /// those visits. This function keeps that order. To be faster, it revisits a subtopology only when the
+    /// partition count of one of its input topics has become known.
     fn propagate_partition_counts(&self, counts: &mut HashMap<&'a str, i32>) {
         let topology = self.topology;
         let parts = &topology.subtopologies;
@@ -222,7 +226,8 @@ impl<'a> Planner<'a> {
             for sink in parts[at].repartition_sink_topics.iter().map(String::as_str) {
                 counts.entry(sink).or_insert(partitions);
 
-                // A reader later in the list is visited in this round, and an earlier one in the next.
+                // Queue the subtopologies that read this topic. Those later in the list are visited in this
+                // round, and the others in the next round.
                 let waiting = readers.remove(sink).into_iter().flatten();
                 turns.extend(waiting.map(|reader| (round + usize::from(reader <= at), reader)));
             }
@@ -257,8 +262,9 @@ impl<'a> Planner<'a> {
         external: &[&String],
         internal: &[&'a StreamsTopicInfo],
     ) -> Result<(), TopologyError> {
-        // The source topics set the count. Without any, the repartition topics with a fixed count do, or else
-        // the largest one.
+        // Choose the group's partition count. It comes from the source topics, if there are any. Otherwise it
+        // comes from the repartition topics whose count the topology specifies. If there are none of those
+        // either, it is the highest count among the repartition topics.
         let count = |topic: &str| (topic.to_owned(), self.partitions(topic).unwrap_or(0));
         let fixed = internal.iter().filter(|topic| topic.partitions != 0);
         let given: BTreeMap<String, i32> = if external.is_empty() {
@@ -314,7 +320,8 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// The internal topics that do not exist. Those that exist must have the right number of partitions.
+    /// Returns the internal topics that do not exist yet. Fails if an existing one has the wrong number of
+    /// partitions.
     fn missing(
         &self,
         subtopologies: &BTreeMap<Arc<str>, ConfiguredSubtopology>,
@@ -341,8 +348,8 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// Lists only the first few names, because every heartbeat repeats the status and a response string is
-/// limited to 32 KiB.
+/// Formats topic names for a status message. Only the first few are listed, because every heartbeat response
+/// repeats the status, and a string in a response is limited to 32 KiB.
 fn summary(names: &[&str]) -> String {
     match names.split_at_checked(3) {
         Some((first, rest)) if !rest.is_empty() => {

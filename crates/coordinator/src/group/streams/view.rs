@@ -19,8 +19,9 @@ impl StreamsGroup {
         self.members.is_empty()
     }
 
-    /// Whether the topology's topics exist. Until the first heartbeat after a load, this relies on the stored
-    /// validation epoch.
+    /// Whether all topics of the topology exist with the right partition counts. After a load, the topics are
+    /// not checked until the first heartbeat. Until then, this uses the result of the last check, which the
+    /// group's record stores.
     fn is_ready(&self) -> bool {
         match &self.soft.configured {
             Some(configured) => configured.problem.is_none(),
@@ -49,7 +50,8 @@ impl StreamsGroup {
         }
     }
 
-    /// The timers to start after a load. Each member has one session timeout to send a heartbeat.
+    /// The timers to start after the group is loaded from the log. Each member has one session timeout to
+    /// send a heartbeat.
     pub(crate) fn loaded(&self, settings: &Settings) -> Vec<Alarm> {
         let mut alarms = Vec::with_capacity(self.members.len());
         for (id, member) in &self.members {
@@ -90,8 +92,9 @@ impl StreamsGroup {
         }
     }
 
-    /// The partitions of each member that has an endpoint for interactive queries. `sender` overrides the
-    /// stored state of that member.
+    /// Lists each member's endpoint for interactive queries, with the partitions that its tasks read. For the
+    /// member that sent the current heartbeat, `sender` is used instead of the stored state, which is not
+    /// updated yet.
     pub(super) fn endpoints(
         &self,
         sender: (&str, &Member),
@@ -187,7 +190,8 @@ fn assignment(tasks: &Tasks) -> Assignment {
     }
 }
 
-/// Describes a subtopology. If it is `configured`, its internal topics have their planned partition counts.
+/// Describes a subtopology. If `configured` is given, the internal topics are reported with their planned
+/// partition counts.
 fn describe_part(part: &Subtopology, configured: Option<&ConfiguredSubtopology>) -> DescribedSubtopology {
     let topics = |topics: &[StreamsTopicInfo]| sorted(topics.to_vec(), |topic| topic.name.clone());
     let (changelogs, repartition_sources) = match configured {

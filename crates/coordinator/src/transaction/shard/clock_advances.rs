@@ -17,15 +17,20 @@ impl Coordinator<TransactionShard> {
         self.shared.survivors.get_or_init(|| survivors);
     }
 
-    /// Waits until the transactions that are ending now have all their markers.
+    /// Waits until all markers are written for the transactions that are currently in PrepareCommit or
+    /// PrepareAbort.
     pub async fn markers_written(&self) {
         self.in_each_shard(|shard, _| Some(shard.ending()), |shard, ids| shard.has_ended(ids)).await;
     }
 
-    /// Applies a clock advance, and waits for the resulting markers. For each shard, returns the ids of the
-    /// aborted transactions, the deleted ids, and the time until the next transaction times out.
+    /// Aborts the transactions and deletes the transactional ids that a clock advance has expired, and waits
+    /// until the abort markers are written.
+    ///
+    /// The result has one entry per shard. It holds the ids whose transactions were aborted, the ids that
+    /// were deleted, and the time until the shard's next transaction times out.
     pub async fn end_aged(&self) -> Vec<([Vec<Arc<str>>; 2], Option<i64>)> {
-        // Ids that have not been used since the last reset are in no shard, so they are expired separately.
+        // The transactional ids that have not been used since the last cluster reset are kept in `survivors`
+        // rather than in a shard, so expire them there.
         if let (Some(dev_clock), Some(survivors)) = (self.shared.dev_clock.get(), self.shared.survivors.get())
             && dev_clock.expires_producers()
             && dev_clock.advanced_ms() >= self.shared.config.id_expiration_ms
@@ -46,9 +51,11 @@ impl TransactionShard {
         self.common.dev_clock.get().map(|dev_clock| dev_clock.advances()).unwrap_or_default()
     }
 
-    /// Aborts the transactions and deletes the ids that a clock advance has expired, and returns both.
-    /// Returns `None` if the caller must retry: the shard is still loading, or a timed-out transaction has an
-    /// uncommitted write.
+    /// Aborts the transactions and deletes the transactional ids that a clock advance has expired. Returns
+    /// the ids of the aborted transactions, and the deleted ids.
+    ///
+    /// Returns `None` if the caller must try again later. That happens while the shard is loading, or while a
+    /// timed-out transaction has an uncommitted write.
     pub(super) fn end_aged(&mut self, cx: &mut Cx<'_>) -> Option<[Vec<Arc<str>>; 2]> {
         self.check_loaded().ok()?;
         let advances = self.advances();
@@ -100,7 +107,8 @@ impl TransactionShard {
         dev_clock.id_expired(id, is_early.then_some(ExpiredId { producer_id, epoch, timeout_ms }));
     }
 
-    /// Gives an id the state that it had before the last reset, when a producer uses it again.
+    /// Restores the state that a transactional id had before the last cluster reset, because a producer is
+    /// using the id again. Nothing happens if the shard has a newer state, or if the saved state has expired.
     pub(super) fn revive(&mut self, id: &str, now_ms: i64) {
         let Some(survivors) = self.common.survivors.get() else { return };
         let last = survivors.newer_than(id, self.transactions.get(id));
@@ -111,8 +119,9 @@ impl TransactionShard {
         }
     }
 
-    /// Restores an id that a clock advance has expired, when its producer turns out to be still running. That
-    /// producer was not really idle, and could not continue without its id.
+    /// Restores a transactional id that a clock advance has expired, if this request shows that its producer
+    /// is still running. The producer only looked idle because of the advance, and could not continue without
+    /// its id.
     pub(super) fn restore_expired_id(&mut self, id: &str, producer: Producer, now_ms: i64) {
         let Some(dev_clock) = self.common.dev_clock.get() else { return };
         if self.transactions.contains_key(id) {

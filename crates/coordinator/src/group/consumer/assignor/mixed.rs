@@ -1,10 +1,11 @@
 //! The uniform assignor for members that subscribe to different topics.
 //!
 //! A member keeps its partitions of the topics that it still subscribes to. Unassigned partitions go to the
-//! least loaded members. Then, topic by topic, partitions move from the most to the least loaded members
-//! until the balance stops improving.
+//! least loaded members, where a member's load is its number of partitions. Then, topic by topic, partitions
+//! move from the most to the least loaded members until the balance stops improving.
 //!
-//! Invariant: a partition moves only if the member that gives it has at least two more than the one that gets it.
+//! Invariant: a partition moves from one member to another only if the first has at least two more partitions
+//! than the second.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -17,9 +18,9 @@ const MAX_BALANCE_ROUNDS: usize = 16;
 
 struct Topic {
     id: Uuid,
-    /// The members that subscribe, by their index.
+    /// The indexes of the members that subscribe to the topic.
     subscribers: Vec<usize>,
-    /// The member that has each partition.
+    /// For each partition, the index of the member that it is assigned to.
     owners: Vec<Option<usize>>,
 }
 
@@ -56,7 +57,8 @@ pub(super) fn assign(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec
     assigned
 }
 
-/// The subscribed topics with their previous owners, sorted by partitions per subscriber in descending order.
+/// Collects the subscribed topics, with the previous owner of each partition. The topics with the most
+/// partitions per subscriber come first.
 fn topics(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec<Topic> {
     let mut subscribers: HashMap<Uuid, Vec<usize>> = HashMap::new();
     for (index, member) in members.iter().enumerate() {
@@ -78,13 +80,14 @@ fn topics(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec<Topic> {
     };
 
     let mut topics: Vec<Topic> = subscribers.into_iter().map(topic).collect();
-    // Java compares the halves of an id as signed numbers.
+    // Break ties by topic id as Java does, which compares the two halves of a UUID as signed numbers.
     let id = |topic: &Topic| {
         let (high, low) = topic.id.as_u64_pair();
         (high.cast_signed(), low.cast_signed())
     };
     topics.sort_by(|a, b| {
-        // Compares the two quotients without a division.
+        // Compare the number of partitions per subscriber, in descending order. Cross-multiplying avoids a
+        // division.
         let quotients = (b.owners.len() * a.subscribers.len()).cmp(&(a.owners.len() * b.subscribers.len()));
         quotients.then(a.subscribers.len().cmp(&b.subscribers.len())).then(id(a).cmp(&id(b)))
     });
@@ -107,7 +110,8 @@ fn balance(topics: &mut [Topic], loads: &mut [i64]) {
     }
 }
 
-/// Moves partitions of one topic. Returns whether any has moved.
+/// Moves partitions of one topic from its most loaded to its least loaded subscribers. Returns whether any
+/// partition moved.
 fn balance_topic(topic: &mut Topic, loads: &mut [i64]) -> bool {
     let sorted = by_load(&topic.subscribers, loads);
     let load_at = |place: Option<&usize>| place.map_or(0, |member| loads[*member]);
@@ -144,14 +148,14 @@ fn by_load(members: &[usize], loads: &[i64]) -> Vec<usize> {
     sorted
 }
 
-/// Yields the least loaded members in round-robin order. Another member joins the rotation once the others
-/// have reached its load.
+/// Chooses the members that receive partitions. It cycles through the least loaded members. When their load
+/// has risen to that of another member, that member joins the rotation.
 struct Receivers {
     sorted: Vec<usize>,
     /// The number of members in the rotation.
     active: usize,
     next: usize,
-    /// The load of those members at the start of this round.
+    /// The load of each member in the rotation at the start of the current round.
     level: i64,
 }
 
@@ -173,7 +177,8 @@ impl Receivers {
     }
 }
 
-/// Yields the most loaded members in the same way, skipping those that have no partition of the topic.
+/// Chooses the members that give up partitions. It cycles through the most loaded members, and skips those
+/// that have no partition of the topic.
 struct Givers {
     /// The members that are not in the rotation yet.
     others: Vec<usize>,
@@ -188,7 +193,8 @@ impl Givers {
         Self { others: sorted, giving: VecDeque::new(), next: 0, level }
     }
 
-    /// The next member, and the partition that it gives up, which is its highest one of the topic.
+    /// Returns the next member, and the partition that it gives up: its highest-numbered partition of the
+    /// topic.
     fn next(&mut self, loads: &[i64], owned: &mut HashMap<usize, Vec<usize>>) -> Option<(usize, usize)> {
         loop {
             if self.next == self.giving.len() {
@@ -207,7 +213,8 @@ impl Givers {
                 self.next += 1;
                 return Some((member, partition));
             }
-            // The member has nothing left to give. The first member takes its slot in the rotation.
+            // The member has no partition of this topic left, so remove it from the rotation. The member at
+            // the front takes its position.
             self.giving.swap_remove_front(self.next);
         }
     }

@@ -1,7 +1,7 @@
 //! The range assignor.
 //!
-//! Each topic is divided into as many ranges as it has subscribers. Static members come first, by their instance ids,
-//! so that they get the same ranges after a restart.
+//! Each topic is divided into as many ranges as it has subscribers. Static members come first and are sorted
+//! by instance id, so that they get the same ranges after a restart.
 
 use std::collections::HashMap;
 

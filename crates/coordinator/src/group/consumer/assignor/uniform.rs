@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::{Candidate, PartitionCounts, Partitions};
 
-/// How many partitions the members may have.
+/// The number of partitions that each member may have.
 struct Quotas {
     minimum: usize,
     /// The number of members that may still get one partition above the minimum.
@@ -23,7 +23,7 @@ pub(super) fn assign(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec
         return vec![Partitions::default(); members.len()];
     };
 
-    // Visit the topics in the order of Kafka's hash set.
+    // Visit the topics in the iteration order of Kafka's hash set, so that the result matches Kafka's.
     let mut topics = first.topics.to_vec();
     let buckets = java::copied(topics.len());
     java::sort(&mut topics, buckets, |topic| java::uuid_hash(*topic));
@@ -57,8 +57,8 @@ pub(super) fn assign(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec
     kept.into_iter().map(fill).collect()
 }
 
-/// Returns the partitions that a member keeps, and how many more it needs. Those above its quota are added to
-/// `free`.
+/// Decides which of its previous partitions a member keeps. Returns those partitions, and how many more the
+/// member needs to reach its quota. Partitions beyond its quota are added to `free`.
 fn keep(
     before: &Partitions,
     topics: &HashSet<Uuid>,
@@ -70,8 +70,8 @@ fn keep(
     let mut missing = quotas.minimum + usize::from(quotas.extras > 0);
 
     let mut old: Vec<_> = before.topics().filter(|(topic, _)| topics.contains(topic)).collect();
-    // Visit the topics in the order of Kafka's hash map, whose size depends on all topics that the member
-    // had.
+    // Visit the topics in the iteration order of Kafka's hash map. That order depends on the size of the map,
+    // which also holds the topics that the member has unsubscribed from.
     let buckets = java::grown_to(before.topics().count());
     java::sort(&mut old, buckets, |(topic, _)| java::uuid_hash(*topic));
     for (topic, partitions) in old {
@@ -84,8 +84,8 @@ fn keep(
         free.extend(surplus.into_iter().map(|partition| (topic, partition)));
     }
 
-    // A member takes an extra partition if it already owns enough for that, or if all remaining members must
-    // take one.
+    // If the partitions do not divide evenly, some members get one more than the minimum. This member is one
+    // of them if it has already kept that many, or if the extra partitions would otherwise be left over.
     let takes_extra = quotas.extras > 0 && (missing == 0 || members_left <= quotas.extras);
     if quotas.extras > 0 && !takes_extra {
         missing -= 1;

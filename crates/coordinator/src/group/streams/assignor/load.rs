@@ -10,18 +10,18 @@ use super::{Candidate, TaskId};
 #[derive(Debug)]
 pub(super) struct Process {
     id: String,
-    /// The members with their number of tasks, in the order of Kafka's map.
+    /// The index and task count of each member, in the iteration order of Kafka's hash map.
     members: Vec<(usize, i64)>,
-    /// The members by task count. As in Kafka, the heap is rebuilt after a task is given to a specific
-    /// member.
+    /// A heap of the members, ordered by task count. As in Kafka, it is discarded whenever a task is given to
+    /// a specific member, and rebuilt when it is next needed.
     by_count: Option<Heap<i64, usize>>,
     tasks: HashSet<TaskId>,
-    /// The number of tasks. A process that has a task twice counts it twice.
+    /// The number of tasks given to the process. Unlike in `tasks`, a task that was given twice counts twice.
     count: i64,
 }
 
-/// The number of tasks per member in an even distribution. It is recomputed for the others whenever a member
-/// reaches it.
+/// The number of tasks that each member should get for an even distribution. Whenever a member reaches the
+/// quota, it is recomputed from the remaining tasks and members.
 #[derive(Debug)]
 pub(super) struct Quota {
     tasks: i64,
@@ -76,13 +76,13 @@ impl Process {
         self.members.iter().find(|(at, _)| *at == member).map_or(0, |(_, count)| *count)
     }
 
-    /// Gives a task to a member. Returns its number of tasks.
+    /// Gives a task to a member, and returns the member's new task count.
     pub(super) fn give(&mut self, member: usize, task: &TaskId) -> i64 {
         self.by_count = None;
         self.add(member, task)
     }
 
-    /// Gives a task to the member with the fewest tasks. Returns the member and its number of tasks.
+    /// Gives a task to the member with the fewest tasks. Returns that member and its new task count.
     pub(super) fn give_to_least(&mut self, task: &TaskId) -> (usize, i64) {
         let mut heap = self.by_count.take().unwrap_or_else(|| {
             let mut heap = Heap::default();
