@@ -84,7 +84,7 @@ mod tests {
 
     /// Apache Kafka 4.1.2 accepts all of these, and matches the same.
     #[test]
-    fn the_syntax_is_that_of_re2() {
+    fn patterns_are_parsed_with_re2_syntax() {
         let classes = [r"[\w-.]+", r"[\w-_]+", "[t~~]", "[]t]", "[a-c-t]", "[[:alpha:]]", r"\p{^Greek}"];
         let others = [r"\w{1,64}", r"\S{1,249}", r"\164", r"\x{74}", r"\At", "(?P<n>t)", "(?)t", "(?U)t+"];
         for pattern in classes.into_iter().chain(others) {

@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn later_record_wins_over_later_marker() {
+    fn plain_commit_written_after_a_transactional_offset_wins_even_if_the_marker_comes_last() {
         let (mut offsets, group) = (Offsets::default(), Arc::from("g"));
         offsets.commit_pending(7, &group, "t", 0, offset(5, 10));
         offsets.commit(&group, "t", 0, offset(9, 11));

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn group_sees_each_change_once_and_rechecks_all_if_new_or_far_behind() {
+    fn group_rechecks_its_topics_only_if_they_changed_or_it_may_have_missed_a_change() {
         let (mut changes, mut followed) = (TopicChanges::new(), Followed::default());
         let mut seen = 0;
         let mut follow = |changes: &TopicChanges| {

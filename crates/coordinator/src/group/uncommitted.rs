@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_hidden_until_they_are_committed() {
+    fn offset_changes_are_hidden_until_they_are_below_the_high_watermark() {
         let (mut uncommitted, group, topic) = (Uncommitted::default(), Arc::from("g"), Arc::<str>::from("t"));
         let change = |before: Option<i64>, end_offset| Change {
             topic: topic.clone(),

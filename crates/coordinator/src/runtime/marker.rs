@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_batch_is_a_control_batch_of_the_producer() {
+    fn marker_is_encoded_as_a_control_batch_with_the_producer_id_and_epoch() {
         let marker = TransactionMarker {
             producer_id: 7,
             producer_epoch: 3,

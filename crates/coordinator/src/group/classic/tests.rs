@@ -213,7 +213,7 @@ fn member_is_removed_when_its_session_expires() {
 }
 
 #[test]
-fn unchanged_rejoin_starts_a_rebalance_only_for_the_leader() {
+fn rejoin_with_unchanged_metadata_starts_a_rebalance_only_for_the_leader() {
     let mut sim = Sim::new();
     sim.stable(&["a", "b"]);
     let b = sim.join("b");
@@ -235,7 +235,7 @@ fn retried_join_in_completing_rebalance_gets_the_same_response() {
 }
 
 #[test]
-fn second_join_fails_the_parked_one_with_rebalance_in_progress() {
+fn second_join_of_a_member_fails_its_waiting_join_with_rebalance_in_progress() {
     let mut sim = Sim::new();
     sim.stable(&["a", "b"]);
     let first = sim.join("a");
@@ -262,7 +262,7 @@ fn group_becomes_empty_when_the_last_member_leaves() {
 }
 
 #[test]
-fn parked_requests_of_a_leaving_member_get_unknown_member_id() {
+fn waiting_requests_of_a_leaving_member_fail_with_unknown_member_id() {
     let mut sim = Sim::new();
     let (a, b) = (sim.send_join(new_member("a")), sim.send_join(new_member("b")));
     assert_eq!(sim.leave("b", None), ErrorCode::NONE);
@@ -331,7 +331,7 @@ fn full_group_rejects_new_members() {
 }
 
 #[test]
-fn oversized_group_rebalances_after_a_load_and_rejects_the_last_to_rejoin() {
+fn loaded_group_above_max_size_rebalances_and_rejects_the_last_member_to_rejoin() {
     let mut sim = Sim::new();
     sim.stable(&["a", "b", "c"]);
     let mut loaded = Sim::new();
@@ -351,7 +351,7 @@ fn oversized_group_rebalances_after_a_load_and_rejects_the_last_to_rejoin() {
 }
 
 #[test]
-fn a_member_that_never_completes_its_first_join_is_dropped() {
+fn new_member_is_removed_if_its_first_join_waits_for_five_minutes() {
     let mut sim = Sim::new();
     sim.stable(&["a"]);
     let slow = JoinRequest { rebalance_timeout_ms: 3_600_000, ..new_member("b") };
@@ -423,7 +423,7 @@ fn group_round_trips_through_its_record() {
 }
 
 #[test]
-fn unloading_fails_parked_requests_with_not_coordinator() {
+fn unloading_a_group_fails_waiting_requests_with_not_coordinator() {
     let mut sim = Sim::new();
     let a = sim.send_join(new_member("a"));
     let mut out = Vec::new();

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_target_can_require_another_revocation() {
+    fn member_must_revoke_again_if_its_target_changes_during_a_revocation() {
         let unrevoked = step(&stable(1, &[0, 1]), 2, &[1], None, &[0, 1]);
         let more = step(&unrevoked, 3, &[2], Some(&[1]), &[0, 1]);
         assert_eq!((more.state, more.epoch), (Reconciliation::Unrevoked, 1));

@@ -79,7 +79,7 @@ fn partition_is_reassigned_only_after_its_revocation_is_confirmed() {
 }
 
 #[test]
-fn older_epoch_may_commit_only_partitions_owned_since_then() {
+fn commit_with_an_old_member_epoch_is_accepted_only_for_partitions_owned_since_that_epoch() {
     let mut world = World::new(&[("a", 1)]);
     world.heartbeat(&join("m1", &["a"])).unwrap();
     world.set_topic("a", 2);
@@ -93,7 +93,7 @@ fn older_epoch_may_commit_only_partitions_owned_since_then() {
 }
 
 #[test]
-fn the_next_assignment_waits_for_the_interval() {
+fn new_assignment_is_delayed_until_the_assignment_interval_has_passed() {
     let mut world = World::new(&[("a", 2)]);
     world.settings.assignment_interval_ms = 1_000;
     assert_eq!(assigned_partitions(&world.heartbeat(&join("m1", &["a"])).unwrap()), Some(vec![0, 1]));
@@ -255,7 +255,7 @@ fn patterns_are_resolved_again_after_the_refresh_interval() {
 }
 
 #[test]
-fn switching_to_a_pattern_without_matches_frees_the_partitions() {
+fn partitions_are_reassigned_when_a_member_switches_to_a_pattern_that_matches_nothing() {
     let mut world = World::new(&[("a", 2)]);
     world.heartbeat(&join("m1", &[]).with_subscribed_topic_regex(Some("a".into()))).unwrap();
     assert!(world.look_up());
@@ -286,7 +286,7 @@ fn metadata_hash_matches_apache_kafka() {
 
 /// Compaction may remove the record in which a member released a partition while the log is being loaded.
 #[test]
-fn latest_owner_keeps_a_partition_if_a_revocation_record_is_missing() {
+fn replay_gives_a_partition_to_its_latest_owner_if_a_revocation_record_was_compacted() {
     let mut group = ConsumerGroup::new("g".into());
     let partition = (topic_id("a"), 0);
     let holds = Current { assigned: [partition].into_iter().collect(), ..Current::default() };
@@ -297,7 +297,7 @@ fn latest_owner_keeps_a_partition_if_a_revocation_record_is_missing() {
 }
 
 #[test]
-fn last_tombstone_deletes_the_group() {
+fn group_is_deleted_only_by_the_last_of_its_tombstones() {
     let mut world = World::new(&[("a", 1)]);
     world.heartbeat(&join("m1", &["a"])).unwrap();
     let tombstones = world.group().tombstones();

@@ -114,14 +114,14 @@ async fn offset(coordinator: &GroupCoordinator, group: &str) -> Result<i64, Erro
 }
 
 #[tokio::test(start_paused = true)]
-async fn commit_below_the_high_watermark_responds_at_once() {
+async fn offset_commit_responds_at_once_if_its_record_is_already_replicated() {
     let (coordinator, _) = coordinator();
     assert!(matches!(coordinator.commit("g", commit(5)), Reply::Ready(Some(Ok(())))));
     assert_eq!(offset(&coordinator, "g").await, Ok(5));
 }
 
 #[tokio::test(start_paused = true)]
-async fn commits_and_fetches_wait_for_the_high_watermark() {
+async fn offset_commits_and_stable_fetches_wait_for_the_high_watermark() {
     let (coordinator, log) = coordinator();
     *log.held.lock() = true;
     let written = coordinator.commit("g", commit(5));
@@ -168,7 +168,7 @@ async fn fetch_does_not_wait_for_writes_of_other_groups() {
 /// A new leader does not know which part of its log is committed. Without this
 /// wait it could show an older offset than the one that a client has already seen.
 #[tokio::test(start_paused = true)]
-async fn fetch_after_a_load_waits_for_the_high_watermark() {
+async fn offset_fetch_on_a_new_coordinator_waits_for_the_high_watermark() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     let partition = coordinator.partition_for("g");
@@ -197,7 +197,7 @@ fn delete_all_topics(coordinator: &Arc<GroupCoordinator>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn locked_shard_drops_deleted_topics_once_it_is_unlocked() {
+async fn topic_deletion_reported_while_the_shard_is_locked_is_applied_after_the_unlock() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     delete_all_topics(&coordinator);
@@ -206,7 +206,7 @@ async fn locked_shard_drops_deleted_topics_once_it_is_unlocked() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn dropping_deleted_topics_is_retried_after_a_failed_write() {
+async fn removing_offsets_of_deleted_topics_is_retried_after_a_failed_write() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     *log.fails.lock() = true;
@@ -272,7 +272,7 @@ async fn commit_times_out_if_the_high_watermark_does_not_advance() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shard_is_loaded_and_unloaded_by_leader_epoch() {
+async fn leadership_changes_load_and_unload_a_partition_unless_their_epoch_is_stale() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     let partition = coordinator.partition_for("g");
@@ -318,7 +318,7 @@ async fn load_is_discarded_if_leadership_was_lost_meanwhile() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn timers_fire_without_any_request() {
+async fn join_and_session_timers_fire_while_no_requests_arrive() {
     let (coordinator, _) = coordinator();
     let started = Instant::now();
     let joined = join(&coordinator, "").await;

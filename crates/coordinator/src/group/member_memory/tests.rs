@@ -97,14 +97,14 @@ fn history(seed: u64, kind: usize, least: usize, modest: usize) {
 }
 
 #[test]
-fn no_single_account_can_use_all_member_memory() {
+fn no_single_group_connection_client_host_or_principal_can_use_all_member_memory() {
     for (kind, modest) in [256 << 10, 256 << 10, 128 << 10, 64 << 10, 64 << 10].into_iter().enumerate() {
         (0..8).for_each(|seed| history(seed, kind, 0, modest));
     }
 }
 
 #[test]
-fn small_members_have_a_reserve_even_if_large_ones_use_many_accounts() {
+fn small_members_can_join_even_if_large_members_of_many_principals_fill_the_memory() {
     for seed in 0..8 {
         history(seed, 5, 128 << 10, 128 << 10);
         history(seed, 5, 8 << 10, 8 << 10);

@@ -232,7 +232,7 @@ fn with_member() -> World {
 }
 
 #[test]
-fn commit_creates_a_simple_group() {
+fn offset_commit_without_a_member_id_creates_an_empty_classic_group() {
     let mut world = World::new();
     assert_eq!(world.commit("g", "t", 5), Ok(Wait::No));
     assert_eq!(world.offset("g", "t"), 5);
@@ -271,7 +271,7 @@ fn a_failed_append_changes_nothing() {
 }
 
 #[test]
-fn failed_assignment_write_fails_the_sync_and_rebalances() {
+fn failed_assignment_write_fails_sync_group_and_starts_a_rebalance() {
     let mut world = World::new();
     world.run(|shard, cx| shard.join("g", join_of("", "m"), Token(50), cx));
     world.pass(3_000);
@@ -532,7 +532,7 @@ proptest! {
 
     /// The log fails and lags. Every request gets one response, and the offsets still match the log.
     #[test]
-    fn every_request_gets_exactly_one_response(steps in steps(), faults in prop::collection::vec((0usize..120, 0u8..4), 0..20)) {
+    fn every_request_gets_exactly_one_response_when_the_log_fails_or_lags(steps in steps(), faults in prop::collection::vec((0usize..120, 0u8..4), 0..20)) {
         let mut clients = Clients::new();
         for (at, step) in steps.into_iter().enumerate() {
             for (_, fault) in faults.iter().filter(|(when, _)| *when == at) {

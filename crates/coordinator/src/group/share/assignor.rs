@@ -113,7 +113,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn balancing_is_even_and_idempotent(
+        fn assignment_is_balanced_and_does_not_change_when_recomputed(
             count in 1_usize..12,
             before in prop::collection::vec(prop::collection::btree_set(0_usize..12, 0..5), 1..30),
         ) {

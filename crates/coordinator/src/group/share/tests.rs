@@ -116,7 +116,7 @@ fn partitions_are_assigned_only_after_their_state_is_initialized() {
 }
 
 #[test]
-fn initialization_is_retried_after_a_failure_or_timeout() {
+fn share_state_initialization_is_retried_after_a_failure_or_timeout() {
     let mut world = World::new(1);
     let asked = world.beat("a", 0).unwrap().0.initialize;
     world.begun(&asked, false);

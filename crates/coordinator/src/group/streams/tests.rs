@@ -246,7 +246,7 @@ fn standby_tasks_are_placed_in_other_processes() {
 }
 
 #[test]
-fn older_epoch_may_commit_only_tasks_owned_since_then() {
+fn commit_with_an_old_member_epoch_is_accepted_only_for_tasks_owned_since_that_epoch() {
     let mut world = World::ready(2);
     world.beat("a", 0).unwrap();
     world.beat("b", 0).unwrap();
@@ -323,7 +323,7 @@ fn partition_count_propagates_through_a_long_repartition_chain() {
 }
 
 #[test]
-fn huge_topologies_are_refused() {
+fn topologies_above_the_size_limits_are_rejected() {
     for (parts, id_length, partitions) in [(2_000, 4, 100), (10_001, 5, 1), (1, 256, 1)] {
         let part = |at: usize| Subtopology {
             subtopology_id: format!("{at:0id_length$}"),
@@ -338,7 +338,7 @@ fn huge_topologies_are_refused() {
 }
 
 #[test]
-fn endpoint_partitions_are_sent_only_when_their_epoch_differs() {
+fn endpoint_information_is_sent_only_to_members_with_an_outdated_endpoint_epoch() {
     let mut world = World::ready(2);
     let endpoint = UserEndpoint { host: "here".into(), port: 80 };
     let request = StreamsGroupHeartbeatRequest {
@@ -410,7 +410,7 @@ fn replaying_the_log_restores_the_group() {
 }
 
 #[test]
-fn a_new_group_waits_for_more_members() {
+fn new_group_assigns_no_tasks_during_the_initial_rebalance_delay() {
     let mut world = World::ready(4);
     world.settings.initial_delay_ms = 3_000;
     let codes = |beat: &Heartbeat| -> Vec<i8> {

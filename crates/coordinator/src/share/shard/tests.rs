@@ -149,7 +149,7 @@ fn state_is_restored_from_snapshots_and_updates() {
 }
 
 #[test]
-fn finished_record_count_survives_reordering_and_failover() {
+fn delivery_complete_count_stays_correct_after_reordered_writes_and_a_failover() {
     let (mut world, key) = (World::new(), key(0));
     let begun = StateRequest::Initialize { state_epoch: 1, start_offset: -1 };
     world.ask(&key, &begun).unwrap().unwrap();
@@ -242,7 +242,7 @@ fn log_is_pruned_without_losing_state() {
 }
 
 #[test]
-fn a_snapshot_stays_until_the_next_one_is_committed() {
+fn snapshot_is_not_pruned_until_its_replacement_is_committed() {
     let mut world = World::new();
     world.ask(&key(1), &BEGIN).unwrap().unwrap();
     world.ask(&key(0), &BEGIN).unwrap().unwrap();
@@ -298,7 +298,7 @@ fn a_new_coordinator_drops_the_states_of_deleted_topics() {
 }
 
 #[test]
-fn a_deletion_visits_only_the_states_of_its_topic() {
+fn topic_deletion_does_not_scan_the_share_states_of_other_topics() {
     let mut world = World::new();
     world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());
     let other = ShareKey { topic: Uuid::from_u128(4711), ..key(0) };

@@ -5,7 +5,7 @@ use crate::transaction::markers::{Markers, Route};
 
 /// In one request, the error for the old marker would be taken as the result of the new one too.
 #[test]
-fn two_markers_of_a_producer_go_in_two_requests() {
+fn two_markers_of_one_producer_are_sent_in_separate_requests() {
     let mut markers = Markers::default();
     for (number, id, epoch) in [(0, 7, 1), (1, 7, 2), (2, 8, 1)] {
         let order = Order {

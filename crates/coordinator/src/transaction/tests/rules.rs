@@ -23,7 +23,7 @@ fn records(log: &[u8]) -> Vec<(Vec<u8>, Option<Vec<u8>>)> {
 
 /// The same requests at the same times lead to the same bytes.
 #[test]
-fn writes_the_records_of_apache_kafka() {
+fn transaction_records_match_those_of_apache_kafka_byte_for_byte() {
     const START: i64 = 1_795_258_000_000;
     let mut world = World::new(2);
     let at = |world: &mut World, ms: i64| world.now_ms = START + ms;
@@ -66,7 +66,7 @@ fn writes_the_records_of_apache_kafka() {
 }
 
 #[test]
-fn reads_the_records_of_apache_kafka() {
+fn open_transaction_written_by_apache_kafka_is_loaded_and_times_out() {
     let mut world = World::new(2);
     for (key, value) in records(include_bytes!("../../../testdata/transaction_state/1.log")) {
         world.log.records.borrow_mut().push(Entry { key: key.into(), value: value.map(Into::into) });
@@ -83,7 +83,7 @@ fn reads_the_records_of_apache_kafka() {
 }
 
 #[test]
-fn transactions_v1_do_not_bump_the_epoch() {
+fn commit_with_transactions_v1_does_not_bump_the_producer_epoch() {
     let mut world = World::new(0);
     let producer = world.init("a", None).unwrap();
     assert_eq!(producer, Producer { id: 1_001, epoch: 0 });
@@ -143,7 +143,7 @@ fn transactions_v2_distinguish_retries_from_new_requests() {
 }
 
 #[test]
-fn abort_of_an_empty_transaction_is_retriable_until_the_previous_one_completes() {
+fn abort_of_an_empty_transaction_must_be_retried_while_the_previous_transaction_is_ending() {
     const WAIT: Result<Producer, ErrorCode> = Err(ErrorCode::CONCURRENT_TRANSACTIONS);
     let mut world = World::new(2);
     let first = world.init("a", None).unwrap();
@@ -184,7 +184,7 @@ fn producer_can_bump_its_own_epoch_after_an_error() {
 }
 
 #[test]
-fn exhausted_epochs_lead_to_a_new_producer_id() {
+fn producer_is_given_a_new_id_when_its_epochs_are_exhausted() {
     let mut world = World::new(2);
     let mut producer = world.init("a", None).unwrap();
     while producer.epoch < i16::MAX - 1 {
@@ -218,7 +218,7 @@ fn exhausted_epochs_lead_to_a_new_producer_id() {
 
 /// With the highest epoch, the next timeout could not fence the producer, and it would commit half a transaction.
 #[test]
-fn timeout_in_the_last_epoch_leads_to_a_new_producer_id() {
+fn producer_is_given_a_new_id_after_a_transaction_timeout_in_its_last_epoch() {
     for aborts in [true, false] {
         let mut world = World::new(2);
         let mut last = world.init("a", None).unwrap();
@@ -256,7 +256,7 @@ fn timed_out_transaction_is_aborted() {
 }
 
 #[test]
-fn unused_ids_are_deleted() {
+fn unused_transactional_ids_expire() {
     let mut world = World::new(2);
     let producer = world.init("used", None).unwrap();
     world.init("unused", None).unwrap();
@@ -272,7 +272,7 @@ fn unused_ids_are_deleted() {
 }
 
 #[test]
-fn unused_ids_are_deleted_in_batches_that_fit() {
+fn tombstones_of_expired_transactional_ids_are_split_into_batches_that_the_log_accepts() {
     let mut world = World::new(2);
     world.log.most.set(Some(3));
     for id in 0..20 {

@@ -33,7 +33,7 @@ impl TopicLog for SlowLog {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn marker_order_is_kept_while_the_shard_is_locked() {
+async fn pending_markers_are_not_dropped_while_a_slow_append_blocks_the_coordinator() {
     let log = Arc::new(SlowLog {
         end: AtomicI64::new(0),
         is_slow: AtomicBool::new(false),
@@ -69,7 +69,7 @@ async fn marker_order_is_kept_while_the_shard_is_locked() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn markers_that_are_sent_again_have_the_current_epoch() {
+async fn resent_markers_carry_the_current_coordinator_epoch() {
     let log = SlowLog { end: AtomicI64::new(0), is_slow: AtomicBool::new(false), barrier: Barrier::new(2) };
     let (coordinator, mut orders) = TransactionCoordinator::new(CONFIG, Arc::new(log));
     let load = coordinator.begin_load(0, 0).unwrap();

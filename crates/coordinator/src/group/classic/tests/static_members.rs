@@ -92,7 +92,7 @@ fn static_member_restart_in_completing_rebalance_starts_a_new_rebalance() {
 }
 
 #[test]
-fn static_members_stay_when_they_do_not_rejoin() {
+fn static_member_that_misses_a_rebalance_stays_in_the_group() {
     let mut sim = Sim::new();
     let lasting =
         |id: &str, instance: &str| JoinRequest { session_timeout_ms: 300_000, ..static_member(id, instance) };
@@ -111,7 +111,7 @@ fn static_members_stay_when_they_do_not_rejoin() {
 
 /// Without a minimum wait, these timeouts from clients would make the join timer expire again and again.
 #[test]
-fn join_timer_has_a_minimum_while_waiting_for_static_members() {
+fn zero_rebalance_timeout_of_static_members_does_not_make_the_join_timer_spin() {
     let mut sim = Sim::new();
     let hasty = |id: &str, instance: &str| JoinRequest {
         rebalance_timeout_ms: if id == "a1" { 0 } else { -1 },

@@ -204,7 +204,7 @@ impl Run {
 }
 
 #[test]
-fn random_rebalances_never_give_a_partition_two_readers() {
+fn partition_is_never_consumed_by_two_members_during_random_rebalances() {
     let (mut rebalances, mut seeds) = (0, 0..);
     while rebalances < 10_000 {
         let mut run = Run::new(seeds.next().unwrap());

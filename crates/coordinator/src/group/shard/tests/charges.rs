@@ -90,7 +90,7 @@ impl World {
 }
 
 #[test]
-fn every_group_type_leaves_memory_for_others_and_releases_its_own() {
+fn large_group_of_any_type_leaves_memory_for_other_groups_and_frees_it_on_expiry() {
     for kind in [Kind::Classic, Kind::Pending, Kind::Consumer, Kind::Share, Kind::Streams] {
         let mut world = world();
         let members = (0..50).filter(|port| world.admits(kind, ("big", *port), 30_000)).count();
@@ -123,7 +123,7 @@ fn group_at_its_memory_limit_can_still_rebalance() {
 }
 
 #[test]
-fn member_is_charged_for_all_its_metadata_until_it_leaves() {
+fn metadata_from_earlier_heartbeats_counts_against_the_memory_limit_until_the_member_leaves() {
     let mut world = world();
     let beat = |world: &mut World, request: &ConsumerGroupHeartbeatRequest| {
         let token = world.token();
@@ -165,7 +165,7 @@ fn replaced_static_member_releases_its_memory_at_once() {
 }
 
 #[test]
-fn abandoned_joins_release_their_memory_after_one_session() {
+fn abandoned_joins_release_their_memory_after_the_session_timeout() {
     let mut world = world();
     let parked = (0..50).filter(|port| world.admits(Kind::Classic, ("g", *port), 30_000)).count();
     assert_eq!(world.responses.len(), 50 - parked, "only the refused joins have a response");

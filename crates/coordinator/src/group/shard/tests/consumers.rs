@@ -302,7 +302,7 @@ fn empty_consumer_group_without_offsets_expires() {
 }
 
 #[test]
-fn classic_join_does_not_block_pattern_resolution() {
+fn pattern_resolution_that_is_due_at_a_classic_join_starts_with_the_next_heartbeat() {
     let mut world = world();
     assert!(world.looks_up(&heartbeat("c", 0).with_subscribed_topic_regex(Some("a".into()))));
     // The next look-up must wait, and is due when the classic member joins.
@@ -319,7 +319,7 @@ fn static_join() -> ConsumerGroupHeartbeatRequest {
 }
 
 #[test]
-fn a_replaced_classic_member_stays_fenced() {
+fn classic_static_member_replaced_by_a_consumer_protocol_member_cannot_rejoin() {
     let mut world = world();
     world.join_as("", Some("i"), &[]);
     world.sync(1, &assignment(0, &[0, 1]));
@@ -341,7 +341,7 @@ fn a_static_member_that_returns_to_the_classic_protocol_keeps_its_partitions() {
 }
 
 #[test]
-fn upgrade_by_a_static_member_assigns_all_partitions() {
+fn upgrade_by_a_restarted_static_member_assigns_partitions_that_the_leader_missed() {
     // The leader has not assigned yet, has not heard of a new partition, or knows an older topic of this name.
     for assigned in [None, Some(vec![0]), Some(vec![2, 3])] {
         let mut world = world();
@@ -354,7 +354,7 @@ fn upgrade_by_a_static_member_assigns_all_partitions() {
 }
 
 #[test]
-fn group_config_values_are_trimmed() {
+fn whitespace_around_a_group_config_value_is_ignored() {
     let setting = ConfigRecord {
         resource_type: resource_type::GROUP,
         resource_name: "g".into(),
@@ -369,7 +369,7 @@ fn group_config_values_are_trimmed() {
 }
 
 #[test]
-fn only_one_expired_member_is_removed_per_call() {
+fn members_that_expire_together_are_removed_one_at_a_time() {
     let mut world = world();
     for member in ["a", "b", "c"] {
         world.beat(&heartbeat(member, 0)).unwrap();

@@ -28,7 +28,7 @@ fn note(world: &World, offset: i64, records: &[Record]) {
 }
 
 #[test]
-fn counting_visits_only_the_groups_that_have_changed() {
+fn counting_groups_by_state_recomputes_only_the_groups_that_changed() {
     let mut world = world_with(1);
     for group in 0..50 {
         world.beat(&heartbeat("m", 0).with_group_id(GroupId(format!("g{group}").into()))).unwrap();
@@ -49,7 +49,7 @@ fn counting_visits_only_the_groups_that_have_changed() {
 }
 
 #[test]
-fn group_ignores_changes_to_other_topics() {
+fn group_ignores_metadata_changes_to_topics_it_does_not_subscribe_to() {
     let mut world = world_with(1);
     world.beat(&heartbeat("m", 0)).unwrap();
     let topics_changed_at =
@@ -68,7 +68,7 @@ fn group_ignores_changes_to_other_topics() {
 }
 
 #[test]
-fn hash_is_recomputed_only_when_the_last_subscriber_of_a_topic_leaves() {
+fn leaving_member_causes_a_new_metadata_hash_only_if_it_was_a_topics_last_subscriber() {
     let mut world = world_with(1);
     for (member, topic) in [("a", "t"), ("b", "t"), ("c", "none"), ("d", "nothing")] {
         let topics = Some(vec![TopicName(topic.into())]);
@@ -84,7 +84,7 @@ fn hash_is_recomputed_only_when_the_last_subscriber_of_a_topic_leaves() {
 }
 
 #[test]
-fn the_maps_of_expired_groups_shrink() {
+fn shard_frees_the_capacity_of_its_maps_after_groups_expire() {
     let mut world = World::new();
     for group in 0..200 {
         world.commit(&format!("g{group}"), "t", 1).unwrap();

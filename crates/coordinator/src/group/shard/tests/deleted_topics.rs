@@ -166,7 +166,7 @@ fn both_modes() -> [Broker; 2] {
 }
 
 #[test]
-fn records_have_the_topic_id_if_the_source_allows_it() {
+fn offset_records_store_the_topic_id_in_kraft_mode_but_not_in_zookeeper_mode() {
     for (broker, version) in both_modes().into_iter().zip([4, 3]) {
         let Entry { key, value } = broker.world.log.records.borrow()[0].clone();
         assert_eq!(value.as_ref().unwrap()[..2], [0, version]);
@@ -194,7 +194,7 @@ fn offsets_of_a_deleted_topic_are_hidden_before_their_tombstones_are_written() {
 }
 
 #[test]
-fn new_coordinator_detects_a_recreated_topic_only_by_its_id() {
+fn new_coordinator_drops_offsets_of_a_recreated_topic_only_if_they_store_a_topic_id() {
     for is_zookeeper_mode in [false, true] {
         // With a retention time of its own, an offset has the oldest format in both modes.
         for retention_ms in [None, Some(60_000)] {
@@ -216,7 +216,7 @@ fn new_coordinator_detects_a_recreated_topic_only_by_its_id() {
 }
 
 #[test]
-fn only_the_source_can_confirm_that_a_missing_topic_is_deleted() {
+fn zookeeper_mode_keeps_offsets_of_a_missing_topic_until_its_deletion_is_confirmed() {
     let [mut kraft, mut zookeeper] = both_modes();
     kraft.delete("t");
     kraft.load();
@@ -290,7 +290,7 @@ fn with_old_records() -> Broker {
 }
 
 #[test]
-fn offset_without_a_topic_id_is_kept_if_the_topic_was_recreated_unobserved() {
+fn offset_without_a_topic_id_is_kept_if_no_coordinator_saw_the_topic_being_recreated() {
     let mut broker = with_old_records();
     broker.world.now += 86_400_000;
     broker.delete("t");
@@ -301,7 +301,7 @@ fn offset_without_a_topic_id_is_kept_if_the_topic_was_recreated_unobserved() {
 }
 
 #[test]
-fn offsets_without_a_topic_id_are_rewritten_once_with_it() {
+fn missing_topic_id_is_added_to_offset_records_by_a_single_rewrite() {
     let mut broker = with_old_records();
     broker.restart();
     broker.world.shard = broker.world.replayed();
@@ -320,7 +320,7 @@ fn offsets_without_a_topic_id_are_rewritten_once_with_it() {
 }
 
 #[test]
-fn offset_without_a_topic_id_for_a_recreated_topic_is_kept() {
+fn offset_without_a_topic_id_is_kept_if_committed_after_the_topic_was_recreated() {
     let mut broker = with_old_records();
     broker.delete("t");
     broker.create("t");
@@ -356,7 +356,7 @@ fn offset_with_a_retention_time_keeps_its_expiry_and_topic_id() {
 }
 
 #[test]
-fn rewrite_does_not_override_the_offset_of_an_open_transaction() {
+fn adding_topic_ids_to_old_records_does_not_override_the_offset_of_an_open_transaction() {
     let mut broker = with_old_records();
     let writer = TransactionWriter { producer_id: 1, producer_epoch: 0, guard: None };
     let request = CommitRequest { transaction: Some(writer), ..commit_of("t", 8) };
@@ -369,7 +369,7 @@ fn rewrite_does_not_override_the_offset_of_an_open_transaction() {
 }
 
 #[test]
-fn a_deletion_visits_only_the_offsets_of_its_topic() {
+fn topic_deletion_does_not_scan_the_offsets_of_other_topics() {
     for mut broker in both_modes() {
         // This deletion is not reported, so the offset of `u` is removed only if the shard visits it.
         broker.delete("u");
@@ -381,7 +381,7 @@ fn a_deletion_visits_only_the_offsets_of_its_topic() {
 }
 
 #[test]
-fn a_topic_is_visited_again_until_its_offsets_have_its_id() {
+fn offsets_of_a_temporarily_missing_topic_are_given_its_id_when_it_reappears() {
     let mut broker = Broker::new(true, 0).with_offsets();
     let image = broker.topics.metadata();
     broker.delete("t");

@@ -407,13 +407,13 @@ const KINDS: [&[Kind]; 4] =
     [&[Kind::Eager], &[Kind::Cooperative], &[Kind::Eager, Kind::Newer], &[Kind::Cooperative, Kind::Newer]];
 
 #[test]
-fn random_rebalances_never_give_a_partition_two_readers() {
+fn partition_is_never_consumed_by_two_members_during_random_rebalances() {
     KINDS.iter().for_each(|kinds| rebalance(kinds, 300));
 }
 
 #[test]
 #[ignore = "takes minutes"]
-fn ten_thousand_rebalances_of_each_kind() {
+fn partition_is_never_consumed_by_two_members_in_ten_thousand_rebalances_per_protocol_mix() {
     KINDS.iter().for_each(|kinds| rebalance(kinds, 10_000));
 }
 

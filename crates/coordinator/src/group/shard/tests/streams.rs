@@ -39,7 +39,7 @@ impl World {
 }
 
 #[test]
-fn a_classic_group_becomes_a_streams_group_and_back() {
+fn empty_group_can_switch_between_the_classic_and_streams_types() {
     let mut world = World::new();
     world.commit("g", "t", 7).unwrap();
     assert_eq!(world.kinds(), [("classic", "Empty")]);

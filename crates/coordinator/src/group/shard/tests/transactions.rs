@@ -52,7 +52,7 @@ fn offsets_become_visible_when_the_transaction_commits() {
 }
 
 #[test]
-fn a_group_with_only_pending_offsets_does_not_expire() {
+fn group_does_not_expire_while_an_open_transaction_has_offsets_for_it() {
     let mut world = World::new();
     world.write(7, 5);
     world.run(|shard, cx| shard.expire(cx));
@@ -63,7 +63,7 @@ fn a_group_with_only_pending_offsets_does_not_expire() {
 }
 
 #[test]
-fn marker_takes_effect_only_below_the_high_watermark() {
+fn transaction_marker_takes_effect_only_once_it_is_below_the_high_watermark() {
     let mut world = World::new();
     world.write(7, 5);
     world.log.held_at.replace(Some(1));
@@ -113,7 +113,7 @@ fn later_commit_overrides_a_transactional_offset_once_it_is_replicated() {
 }
 
 #[test]
-fn a_transactional_commit_needs_the_generation_of_its_member() {
+fn transactional_commit_is_rejected_if_it_names_a_wrong_member_or_generation() {
     let mut world = with_member();
     let mut commit = |generation, member_id| {
         let request = CommitRequest { generation, member_id, ..in_transaction(7, 5) };
