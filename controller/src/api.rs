@@ -1,7 +1,8 @@
-//! The APIs of the controller listener: the table from key to handler, and the code that all handlers share.
+//! The APIs of the controller listener. This module has the table that maps each API key to its handler, and the code
+//! that all handlers share.
 //!
-//! [`protocol::guard`] validates the bytes before they are decoded. For APIs that change metadata, this module has only
-//! the wire format, and [`crate::decide`] has the rules.
+//! [`protocol::guard`] validates the bytes of a request before they are decoded. For APIs that change metadata, this
+//! module only decodes, authorizes and encodes. [`crate::decide`] decides what changes.
 
 mod acls;
 mod api_versions;
@@ -54,9 +55,9 @@ pub(crate) use delegation_tokens::{Change as TokenChange, asked};
 
 /// A request whose bytes [`protocol::guard`] has checked.
 struct Incoming<'a> {
-    /// The name of the listener that it came in on.
+    /// The name of the listener that the request arrived on.
     listener: &'a str,
-    /// The permissions of its sender.
+    /// The permissions of the request's sender.
     access: &'a Access,
     header: &'a RequestHeader,
     body: Bytes,
@@ -71,20 +72,21 @@ pub(crate) enum Needs<Q: protocol::Request> {
     Each(fn(&Check<'_>, &mut Q) -> Checked<Q::Response>),
 }
 
-/// A request that [`crate::decide`] handles. The API table implements this trait.
+/// A request that [`crate::decide`] handles. The `apis!` macro implements this trait for each such request type.
 pub(crate) trait Guarded: protocol::Request + Into<Request> {
     /// The required permissions.
     const NEEDS: Needs<Self>;
 }
 
-/// The columns of the table:
+/// Generates the request dispatch from a table with one row for each API. The columns of the table are:
 ///
-/// - the key;
+/// - the API key;
 /// - `direct` if the request comes to this listener only, `enveloped` if brokers also forward it for their clients;
 /// - the required permission: `cluster` with an operation on the cluster, `each` with a function of [`authorize`],
 ///   `itself` if the handler authorizes the request, or `nothing`;
-/// - how it is handled: `decided` with the request type if [`crate::decide`] handles it, `tokens` for the same with a
-///   delegation token request, or `handler` with the response type and a call to another handler.
+/// - how the request is handled: `decided` passes it to [`crate::decide`], `tokens` does the same for a delegation
+///   token request, and `handler` calls the given handler. The first two name the request type, and `handler` names the
+///   response type if the macro has to build an authorization error.
 macro_rules! apis {
     (@needs cluster($right:ident) decided($request:ident)) => {
         impl Guarded for $request {
@@ -242,7 +244,8 @@ impl ControllerHandle {
     /// header.
     ///
     /// # Errors
-    /// The request has no response: the API is unknown, the version is not served, or the bytes are malformed.
+    /// The API is unknown, the version is not served, or the bytes are malformed. No response can be sent in these
+    /// cases.
     pub async fn handle(
         &self,
         (listener, requester): (&str, Requester),
@@ -253,7 +256,8 @@ impl ControllerHandle {
         let version = header.api_version;
         let access = &self.access(requester, key);
 
-        // ApiVersions gets a response in any version, so that a client can learn the supported ones.
+        // ApiVersions skips the version check. A client that sends an unsupported version still needs a response, which
+        // tells it the supported versions.
         if key == ApiKey::API_VERSIONS {
             return answer(self, Incoming { listener, access, header, body }).await;
         }
@@ -264,8 +268,10 @@ impl ControllerHandle {
         checked(self, Incoming { listener, access, header, body }).await
     }
 
-    /// Handles a request from the broker in the same process. The broker's own requests need no permissions. For a
-    /// request that it forwards for `client`, it has already checked the version.
+    /// Handles a request from the broker in the same process.
+    ///
+    /// `client` is `None` for the broker's own requests, which need no permissions. Otherwise the broker is forwarding
+    /// a request of that client, and has already checked the request's version.
     ///
     /// # Errors
     /// See [`ControllerHandle::handle`].
@@ -282,8 +288,10 @@ impl ControllerHandle {
         checked(self, Incoming { listener: &self.shared().listener_name, access, header, body }).await
     }
 
-    /// The permissions of a request's sender. While the log is being replayed at startup, only super users have any,
-    /// because old ACLs may allow what is forbidden now.
+    /// The permissions of a request's sender.
+    ///
+    /// While the metadata log is being replayed at startup, only super users have permissions. The ACLs replayed so far
+    /// may be outdated, and could allow something that is now forbidden.
     pub(crate) fn access(&self, requester: Requester, api_key: i16) -> Access {
         let shared = self.shared();
         let authorizer = shared.authorizer.as_ref().map(|authorizer| match shared.publisher.is_caught_up() {
@@ -307,7 +315,7 @@ async fn checked(
     let checked = protocol::guard::check(header.api_key, header.api_version, &incoming.body);
     checked.map_err(|error| invalid(header, error))?;
 
-    // Log levels belong to this process, so changing them needs no decision.
+    // Log levels are local to this process and are not metadata, so a change to them bypasses the controller's loop.
     if header.api_key == ApiKey::INCREMENTAL_ALTER_CONFIGS
         && let Some(response) =
             loggers::alter(controller.node_id(), incoming.access, &decode(header, incoming.body.clone())?)

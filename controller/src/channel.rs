@@ -54,8 +54,8 @@ pub enum Unavailable {
 }
 
 impl Unavailable {
-    /// The error code for the client whose request was forwarded. `None` if its connection must be closed, which makes
-    /// the client negotiate the API versions again.
+    /// The error code for the client whose request was forwarded. `None` means that the client's connection must be
+    /// closed instead, which makes the client negotiate the API versions again.
     fn code(self) -> Option<ErrorCode> {
         match self {
             Self::TimedOut => Some(ErrorCode::REQUEST_TIMED_OUT),
@@ -70,7 +70,8 @@ impl Unavailable {
 pub struct ActiveController {
     handle: ControllerHandle,
     runtime: Handle,
-    /// For this node's own requests, so that heartbeats do not wait behind client requests.
+    /// The connection for this node's own requests. It is separate from `forwarded`, so that heartbeats do not wait
+    /// behind client requests.
     own: Arc<Link>,
     forwarded: Arc<Link>,
     forwarding: Forwarding,
@@ -83,7 +84,7 @@ pub struct ActiveController {
 enum Forwarding {
     /// In an Envelope, to a listener for controllers.
     Enveloped,
-    /// Unchanged. In ZooKeeper mode, the controller's listener also serves clients.
+    /// Without an Envelope. This is for ZooKeeper mode, where the controller's listener also serves clients.
     Plain,
 }
 
@@ -141,13 +142,14 @@ impl ActiveController {
         }
     }
 
-    /// For ZooKeeper mode, where the controller does not accept Envelope requests.
+    /// Makes the channel forward requests without an Envelope. In ZooKeeper mode, the controller does not accept
+    /// Envelope requests.
     pub(crate) fn without_envelopes(self) -> Self {
         Self { forwarding: Forwarding::Plain, ..self }
     }
 
-    /// Completes when the active controller may not know that this node is alive, because the leader has changed or the
-    /// connection has closed since the last heartbeat.
+    /// Completes when the leader has changed, or the connection to it has closed, since the last heartbeat. The active
+    /// controller may then suspect that this node is dead, so the caller should send a heartbeat immediately.
     pub async fn lost_touch(&self) {
         let mut leader = self.handle.leader();
         let last_heartbeat_to = *self.last_heartbeat_to.lock();
@@ -205,8 +207,9 @@ impl ActiveController {
         guard::decode_response::<Q>(version, response.slice(start..)).map_err(|_| Unavailable::Refused)
     }
 
-    /// Forwards a client's request. The response's `committed_offset` covers everything that the request changed. If
-    /// the controller does not respond, the result is an error response.
+    /// Forwards a client's request to the active controller. Everything that the request changed is at or below the
+    /// response's `committed_offset`. If the controller does not respond, this returns an error response for the
+    /// client.
     ///
     /// # Errors
     /// The controller does not support the version, or this API's response cannot carry an error.
@@ -228,7 +231,7 @@ impl ActiveController {
     fn spawn(&self, message: Message, timeout: Duration) -> JoinHandle<Result<EncodedResponse, Unavailable>> {
         let this = self.clone();
         let deadline = Instant::now() + timeout;
-        // Use the control runtime, which client traffic cannot block.
+        // Send the request on the channel's own runtime, which client traffic cannot block.
         self.runtime.spawn(async move {
             tokio::time::timeout_at(deadline, this.attempts(message))
                 .await
@@ -299,7 +302,8 @@ impl ActiveController {
         let header = RequestHeader::parse(request).map_err(|_| Failed::Final(Unavailable::Refused))?;
         match self.handle.handle_local(client, &header, request.slice(header.body_start..)).await {
             Ok(response) if response.is_refused => Err(Failed::Retry),
-            // In ZooKeeper mode, the controller's offsets mean nothing in the broker's metadata.
+            // In ZooKeeper mode, the controller and the broker number their metadata independently. Drop the
+            // controller's offset, so that the broker does not wait for it.
             Ok(response) if self.forwarding == Forwarding::Plain => {
                 Ok(EncodedResponse { committed_offset: -1, ..response })
             }
@@ -317,7 +321,8 @@ impl ActiveController {
         message: &Message,
     ) -> Result<Result<EncodedResponse, Failed>, ClientError> {
         let link = match message {
-            // The response to CreateTopics waits for a heartbeat, so the heartbeat must not wait behind it.
+            // This node's own CreateTopics requests use the connection for forwarded requests. The controller delays
+            // their responses until it gets a heartbeat, so they must not block the heartbeat connection.
             Message::Own(_) if !message.is_own(ApiKey::CREATE_TOPICS) => &self.own,
             Message::Own(_) | Message::Forwarded(..) => &self.forwarded,
         };
@@ -362,8 +367,10 @@ impl Link {
     }
 }
 
-/// Completes when the leader or its address changes. A new epoch alone is no reason to retry, because the node may
-/// already have been the leader when it got the request.
+/// Completes when the leader or its address differs from `known`.
+///
+/// A new epoch with the same leader does not count. That node may already have been leading in the new epoch when it
+/// received the request, so there is no reason to retry.
 async fn is_replaced(leader: &mut watch::Receiver<LeaderAndEpoch>, known: &LeaderAndEpoch) {
     let is_other = |leader: &LeaderAndEpoch| {
         leader.leader_id.is_some()
@@ -375,8 +382,10 @@ async fn is_replaced(leader: &mut watch::Receiver<LeaderAndEpoch>, known: &Leade
     }
 }
 
-/// Sends a request without an envelope. All responses to such requests have the error code right after the throttle
-/// time, except CreateTopics, which has one per topic.
+/// Sends a request without an envelope, and checks the response for NOT_CONTROLLER.
+///
+/// The check reads the top-level error code, which directly follows the throttle time. CreateTopics has no top-level
+/// error code, so the error of its first topic is checked instead.
 async fn send_own(
     connection: &Connection,
     request: &Bytes,
@@ -412,8 +421,9 @@ async fn send_own(
     Ok(Ok(EncodedResponse { bytes: bytes.freeze(), committed_offset, is_refused: false }))
 }
 
-/// Asks for the last committed offset, after the preceding request on this connection. Returns -1 if that request
-/// writes nothing.
+/// Sends DescribeQuorum to learn the last committed offset. The controller handles it after the preceding request on
+/// this connection, so the offset covers that request's changes. Returns -1 if `may_write` is false, or if the offset
+/// is not available.
 async fn committed_offset(connection: &Connection, may_write: bool) -> i64 {
     let version = connection.versions().best(DescribeQuorumRequest::KEY, 0..=2);
     let Some(version) = version.filter(|_| may_write) else { return -1 };
@@ -426,8 +436,8 @@ async fn committed_offset(connection: &Connection, may_write: bool) -> i64 {
     partition.map_or(-1, |partition| partition.high_watermark - 1).max(-1)
 }
 
-/// Sends a client's request in an envelope. A DescribeQuorum request follows on the same connection, and its response
-/// gives an offset that covers the changes.
+/// Sends a client's request in an envelope. The Envelope response has no offset, so a DescribeQuorum request follows on
+/// the same connection, to learn an offset that covers the client's changes.
 async fn send_envelope(
     connection: &Connection,
     request: &Bytes,
@@ -452,7 +462,8 @@ async fn send_envelope(
         ErrorCode::NONE => {}
         ErrorCode::NOT_CONTROLLER => return Ok(Err(Failed::Retry)),
         ErrorCode::UNSUPPORTED_VERSION => return Ok(Err(Failed::Final(Unavailable::UnsupportedVersion))),
-        // The other codes are about this broker, not about the client. An example is a missing permission.
+        // Any other error is about this broker and not about the client, for example because the broker lacks a
+        // permission. It is logged, and is not passed on to the client.
         code => {
             tracing::warn!("the controller refused a forwarded request: {}", code.name());
             return Ok(Err(Failed::Final(Unavailable::Refused)));

@@ -1,5 +1,7 @@
-//! The controller's event loop: one task that owns the tip image, makes the decisions, and publishes committed
-//! metadata.
+//! The controller's event loop: one task that makes the decisions and publishes committed metadata.
+//!
+//! The active controller keeps two metadata images. The committed image has only committed records. The "tip" is the
+//! latest image, which also has the records that are appended but not committed yet.
 //!
 //! ```text
 //!   requests ─┐                                     ┌─▶ tip image (decide here)
@@ -77,9 +79,9 @@ pub(crate) struct Periods {
     pub(crate) rebalance_ms: Option<i64>,
     /// A NoOp record is written after this long without any other record.
     pub(crate) idle_ms: Option<i64>,
-    /// A broker is probed after this long without a heartbeat or a metadata fetch.
+    /// How long a broker may go without a heartbeat or a metadata fetch before the controller probes it.
     pub(crate) quiet_ms: Option<i64>,
-    /// The longest time between two snapshots, if there are new records.
+    /// The longest time that new records may wait to be included in a snapshot.
     pub(crate) snapshot_ms: Option<i64>,
     /// Bytes of new records after which a snapshot is written.
     pub(crate) snapshot_bytes: u64,
@@ -102,7 +104,7 @@ pub(crate) struct Setup {
     pub(crate) periods: Periods,
     pub(crate) leniency: net::Leniency,
     pub(crate) entropy: Entropy,
-    /// The records for an empty log, which `storage format` wrote.
+    /// The bootstrap records from `storage format`, which are appended if the log is empty.
     pub(crate) bootstrap: Vec<Record>,
     /// This controller's own registration.
     pub(crate) registration: ControllerRegistrationRequest,
@@ -129,7 +131,8 @@ pub(crate) struct Senders {
 }
 
 impl Setup {
-    /// A setup with the system clock, and without the bootstrap records and registration that KRaft mode adds.
+    /// Creates a setup that uses the system clock. The bootstrap records and the controller registration are left
+    /// empty, and KRaft mode fills them in afterwards.
     pub(crate) fn new(rules: Rules, periods: Periods, entropy: Entropy) -> (Self, Senders) {
         let (command_sender, commands) = mpsc::channel(COMMANDS_MAX);
         let (ping_sender, pings) = mpsc::channel(PINGS_MAX);
@@ -155,12 +158,13 @@ impl Setup {
     }
 }
 
-/// Appended records that are not committed yet, or a response that waits for earlier records to commit.
+/// A decision that is waiting for the high watermark to pass `last_offset`. Its deltas are then published, and its
+/// response is sent. A decision without records of its own waits for the records before it.
 struct Pending {
     last_offset: i64,
     deltas: Vec<MetadataDelta>,
     response: Option<(oneshot::Sender<DecidedResponse>, Response)>,
-    /// When the records were appended; `None` if there are none.
+    /// When the records were appended, for the commit latency metric. `None` if this controller has appended none.
     appended_at: Option<Instant>,
 }
 
@@ -170,8 +174,11 @@ struct Active {
     tip: Loader,
     liveness: Liveness,
     pending: VecDeque<Pending>,
-    /// The remaining steps of large changes, each with the caller that waits for it. A change finishes before the next
-    /// one resumes, because one may elect the same leaders that the other removes.
+    /// The large changes that are in progress. A change to many partitions is split into several decisions, called
+    /// steps. Each entry has the event for the next step, and the channel for the response.
+    ///
+    /// One change finishes before another resumes. Otherwise one of them could elect the same leaders that the other is
+    /// removing.
     unfinished: VecDeque<(Event, Option<oneshot::Sender<DecidedResponse>>)>,
     /// See [`crate::decide::View::resume_at`].
     resume_at: Option<(uuid::Uuid, i32)>,
@@ -238,7 +245,7 @@ impl<S: MetadataStore> Controller<S> {
         }
     }
 
-    /// The image for decisions, while this node is the active controller.
+    /// The latest image, including uncommitted records. `None` unless this node is the active controller.
     #[cfg(feature = "simulation")]
     pub(crate) fn tip(&self) -> Option<&MetadataImage> {
         self.active.as_ref().map(|active| active.tip.image())
@@ -267,7 +274,8 @@ impl<S: MetadataStore> Controller<S> {
 
             self.detect_process_pause(deadline.map(|at| at.max(now_ms)));
 
-            // Under constant load the timer branch never wins, so the deadline is checked after every input.
+            // Check the deadline after every input, and not only when the timer fires. The timer is the last branch of
+            // the `select!`, so under constant load it would never be chosen.
             let is_due = matches!(wake, Wake::Timer) || deadline.is_some_and(|at| at <= now_ms);
             let woken = Instant::now();
 
@@ -279,7 +287,7 @@ impl<S: MetadataStore> Controller<S> {
                 Wake::Store(StoreEvent::Stopped) => return Ok(()),
                 Wake::Store(event) => self.on_store_event(event)?,
                 Wake::Command(command) => self.on_commands(command)?,
-                // The health check may have stopped waiting.
+                // Responding fails only if the health check has stopped waiting, which is harmless.
                 Wake::Ping(reply) => drop(reply.send(())),
                 Wake::Departure(broker) => self.start_probe(|id| id == broker),
                 Wake::Probed(probe) => self.on_probe_result(probe)?,
@@ -301,8 +309,8 @@ impl<S: MetadataStore> Controller<S> {
         }
     }
 
-    /// Extends all broker sessions if the timer fired very late. The process was paused, and could not receive
-    /// heartbeats.
+    /// Extends all broker sessions if the loop woke up long after `deadline`. That indicates that this process was
+    /// paused and could not receive heartbeats, which must not count against the brokers.
     fn detect_process_pause(&mut self, deadline: Option<i64>) {
         let late_ms = deadline.map_or(0, |at| self.now_ms() - at);
         if late_ms > PROCESS_PAUSE_MIN_MS
@@ -339,7 +347,8 @@ impl<S: MetadataStore> Controller<S> {
                     self.committed
                         .replay_batch(batch.base_offset, batch.epoch, batch.timestamp_ms, &batch.records)
                         .map_err(|error| format!("metadata log: {error}"))?;
-                    // A control batch has no metadata records, but it uses up offsets.
+                    // A control batch has no metadata records to replay, but the image must still advance past its
+                    // offsets.
                     if batch.records.is_empty() {
                         self.committed.skip(batch.last_offset, batch.epoch, batch.timestamp_ms);
                     }
@@ -377,8 +386,8 @@ impl<S: MetadataStore> Controller<S> {
         Ok(())
     }
 
-    /// Applies records that a tool or a broker wrote to the store while this node is the active controller. They are
-    /// already durable, and are ordered after all earlier decisions.
+    /// Applies records that a tool or a broker wrote directly to the store, while this node is the active controller.
+    /// The records are already durable, but they are published only after the records of all earlier decisions.
     fn on_external_records(&mut self, batches: Vec<CommittedBatch>) -> Result<(), String> {
         let now_ms = self.now_ms();
         let Some(active) = &mut self.active else { return Ok(()) };
@@ -390,12 +399,13 @@ impl<S: MetadataStore> Controller<S> {
                 replayed.map_err(|error| format!("external metadata change: {error}"))?;
 
                 if let Record::RegisterBroker(record) = record {
-                    // The broker's previous process may have been suspected dead. The new one gets a fresh session.
+                    // Give the newly registered broker a fresh session. Otherwise it would inherit the shortened
+                    // session of a previous process that was suspected dead.
                     active.liveness.update(LivenessUpdate::Register(record.broker_id), now_ms, offset);
                 }
 
-                // Enabling unclean elections triggers one immediately, as Apache Kafka does in ZooKeeper mode. In KRaft
-                // mode, Kafka waits for its next periodic check.
+                // A change to `unclean.leader.election.enable` triggers an election immediately, as in Apache Kafka's
+                // ZooKeeper mode. (In KRaft mode, Kafka waits for its next periodic check.)
                 needs_election |= matches!(record, Record::Config(config) if config.name == UNCLEAN_ELECTION);
             }
 
@@ -422,7 +432,8 @@ impl<S: MetadataStore> Controller<S> {
 
     /// Makes this node the active controller for `epoch`.
     fn activate(&mut self, epoch: i32) -> Result<(), String> {
-        // The tip starts as the committed image, which the store has brought up to date.
+        // The tip, which is the image that decisions are based on, starts as a copy of the committed image. The store
+        // has already reported all committed records.
         let now_ms = self.now_ms();
         let mut tip = self.committed.clone();
         let quorum = self.quorum();
@@ -455,17 +466,19 @@ impl<S: MetadataStore> Controller<S> {
         self.decide(&Event::Activated { bootstrap, in_transaction }, None)?;
         self.register_itself()?;
 
-        // Some brokers may have died together with the previous controller.
+        // Probe the brokers, because some of them may have died together with the previous controller.
         self.start_probe(|_| true);
 
-        // Requests that arrived during startup, such as the registration of this node's broker, share the first flush.
+        // Handle the requests that arrived during startup, such as the registration of this node's broker. Their
+        // records then share one flush with the activation records.
         match self.setup.commands.try_recv() {
             Ok(command) => self.on_commands(command),
             Err(_) => Ok(()),
         }
     }
 
-    /// Registers the active controller. The other controllers register by sending it a request.
+    /// Writes this controller's own registration, unless the metadata already has it. Controllers that are not active
+    /// register by sending a request instead.
     fn register_itself(&mut self) -> Result<(), String> {
         let registration = self.setup.registration.clone();
         let Some(active) = &self.active else { return Ok(()) };
@@ -479,14 +492,16 @@ impl<S: MetadataStore> Controller<S> {
         self.decide(&Event::Request { version: 0, request: registration.into() }, None)
     }
 
-    /// Decides `command` and the other queued requests, up to [`GROUP_MAX`]. They all share one flush.
+    /// Decides `command` and the other queued requests, up to [`GROUP_MAX`] in total. The caller then flushes the
+    /// records of all of them at once.
     pub(crate) fn on_commands(&mut self, command: Command) -> Result<(), String> {
         let mut next = Some(command);
         for left in (0..GROUP_MAX).rev() {
             let Some(Command { version, request, reply }) = next.take() else { break };
             if let Some(active) = &mut self.active {
                 if matches!(request, Request::SteerPartition(_)) {
-                    // Postpone the preferred leader election, so that it does not undo a test's leader move.
+                    // A test is setting a leader through the control API. Postpone the next preferred leader election,
+                    // which would move the leadership back.
                     let now_ms = self.setup.clock.now_ms();
                     active.rebalance_at = self.setup.periods.rebalance_ms.map(|period| now_ms + period);
                 }
@@ -497,7 +512,8 @@ impl<S: MetadataStore> Controller<S> {
                 }
                 self.decide(&Event::Request { version, request }, Some(reply))?;
             } else {
-                // The caller may have stopped waiting.
+                // This node is not the active controller, so respond with NOT_CONTROLLER. The caller may have stopped
+                // waiting.
                 let _ = reply.send(refusal(version, &request));
             }
 
@@ -508,7 +524,9 @@ impl<S: MetadataStore> Controller<S> {
         Ok(())
     }
 
-    /// Advances the tip past records that the store wrote itself, such as a voter change. They use up offsets too.
+    /// Advances the latest image (the tip) past control records that the store wrote itself, such as a voter change.
+    /// They contain no metadata, but they take up offsets, and the next decision must know the offset of its first
+    /// record.
     fn skip_control_records(&mut self) {
         let (now_ms, quorum) = (self.now_ms(), self.quorum());
         let Some(active) = &mut self.active else { return };
@@ -555,8 +573,8 @@ impl<S: MetadataStore> Controller<S> {
                 self.setup.metrics.commits.add(appended_at.elapsed());
             }
 
-            // A client that has changed topics may contact any broker next, so such a response also waits for the
-            // brokers.
+            // Delay the response to a topic change until the brokers have the new metadata too, because the client may
+            // contact any broker next. Other responses are sent now.
             match pending.response {
                 Some((reply, response)) if DelayedResponses::concerns(&response) => {
                     let grace_ms = dead_brokers::grace_ms(&self.setup.leniency);
@@ -573,8 +591,8 @@ impl<S: MetadataStore> Controller<S> {
 
     /// Sends the delayed responses whose metadata has reached every live broker.
     ///
-    /// In KRaft mode, this node's own broker always knows what is committed. If it is the only live broker, there is no
-    /// need to wait, because it applies the records before it passes the response to its client.
+    /// In KRaft mode, this node's own broker always knows what is committed. If it is the only live broker, the
+    /// responses do not wait at all, because a broker applies the records before it passes a response on to its client.
     fn release_delayed_responses(&mut self) {
         let now_ms = self.now_ms();
         let Some(active) = self.active.as_mut().filter(|active| !active.delayed.is_empty()) else { return };
@@ -587,8 +605,8 @@ impl<S: MetadataStore> Controller<S> {
             live.clear();
         }
 
-        // Without a metadata log, brokers report their progress promptly, so a late broker that has caught up is waited
-        // for again.
+        // Responses do not wait for a broker that is marked as late. In ZooKeeper mode, all brokers report their
+        // progress promptly, so clear the mark of those that have caught up.
         let liveness = &active.liveness;
         if store.kraft().is_none() {
             active.delayed.forget_lateness(|broker| liveness.metadata_offset(broker));
@@ -607,23 +625,24 @@ impl<S: MetadataStore> Controller<S> {
         });
     }
 
-    /// Steps down as the active controller, and discards the tip and all pending requests.
+    /// Steps down as the active controller, and discards the uncommitted metadata and all pending requests.
     pub(crate) fn drop_active(&mut self) {
         let Some(mut active) = self.active.take() else { return };
 
-        // Delayed responses depend only on committed records, so they are still valid.
+        // Send the responses that were waiting only for brokers. Their records are committed, so they are still valid.
         active.delayed.release_all();
         self.setup.metrics.set_active(false);
         tracing::info!(epoch = active.epoch, "No longer the active controller");
 
-        // The callers see their channels close, and respond with NOT_CONTROLLER.
+        // Dropping the pending requests closes their response channels, and the callers then respond with
+        // NOT_CONTROLLER.
         drop(active.pending);
     }
 
     /// When [`Controller::on_timer`] is due.
     pub(crate) fn next_deadline(&self) -> Option<i64> {
         let active = self.active.as_ref()?;
-        // The next step of a large change is due immediately.
+        // If a change to many partitions is in progress, its next step is due immediately.
         if !active.unfinished.is_empty() {
             return Some(self.now_ms());
         }
@@ -632,7 +651,7 @@ impl<S: MetadataStore> Controller<S> {
         let expiry = active.liveness.next_expiry(active.tip.image(), timeout_ms).map(|(at, _)| at);
 
         let several_brokers = active.tip.image().cluster.brokers.len() > 1;
-        // With a single broker no leader can move, so these timers need not wake the loop.
+        // Ignore the election and probe timers if there is only one broker, because no leadership could move anyway.
         let periodic = [active.rebalance_at, Some(active.unclean_at), active.quiet_at]
             .into_iter()
             .filter(|_| several_brokers);
@@ -657,7 +676,8 @@ impl<S: MetadataStore> Controller<S> {
         self.renew_connected_sessions();
         self.probe_silent_brokers();
 
-        // Continue a large change by one step. Sessions expire only when no such change is in progress.
+        // If a change to many partitions is in progress, decide its next step. Otherwise check for expired broker
+        // sessions.
         let now_ms = self.now_ms();
         let unfinished = self.active.as_mut().and_then(|active| active.unfinished.pop_front());
         match unfinished {
@@ -692,7 +712,8 @@ impl<S: MetadataStore> Controller<S> {
         Ok(())
     }
 
-    /// Whether a broker is joining or leaving, so that clients are waiting for new leaders.
+    /// Whether a change that moves leaderships is due, in progress or not committed yet, typically because a broker is
+    /// joining or leaving. Clients may be waiting for the new leaders.
     fn is_moving_leaders(&self, now_ms: i64) -> bool {
         let Some(active) = &self.active else { return false };
         let expiry = active.liveness.next_expiry(active.tip.image(), self.setup.rules.session_timeout_ms);
@@ -702,7 +723,8 @@ impl<S: MetadataStore> Controller<S> {
             || uncommitted.any(|delta| !delta.changes.brokers.is_empty())
     }
 
-    /// Writes a snapshot of the committed image if the new records are large or old enough.
+    /// Writes a snapshot of the committed image, if enough bytes have been written or enough time has passed since the
+    /// previous snapshot.
     fn maybe_snapshot(&mut self) {
         let image = self.committed.image();
         let has_new_records = image.next_offset() > self.snapshot_offset;
@@ -717,8 +739,8 @@ impl<S: MetadataStore> Controller<S> {
             self.snapshot_due_at = self.setup.periods.snapshot_ms.map(|period| now_ms + period);
         }
 
-        // Writing a snapshot blocks the loop, so one that is due only because of its size waits until leaders have
-        // moved.
+        // Writing a snapshot blocks the loop. If it is due only because of the number of new bytes, postpone it while
+        // leaderships are moving, so that it does not delay a failover.
         let new_bytes = self.store.bytes_written().saturating_sub(self.snapshot_bytes);
         let too_old = self.snapshot_due_at.is_some_and(|at| at <= now_ms);
         if !too_old && (new_bytes < self.setup.periods.snapshot_bytes || self.is_moving_leaders(now_ms)) {
@@ -752,7 +774,7 @@ fn wait_until(deadline: Option<i64>, now_ms: i64) -> impl Future<Output = ()> {
 }
 
 fn send(reply: oneshot::Sender<DecidedResponse>, response: Response, committed_offset: i64) {
-    // The caller may have stopped waiting.
+    // Sending fails only if the caller has stopped waiting, which is harmless.
     let _ = reply.send(DecidedResponse { response, committed_offset, is_refused: false });
 }
 

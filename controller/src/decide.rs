@@ -5,11 +5,12 @@
 //! ```
 //!
 //! `decide` never fails, waits, reads the clock or does IO. It does not change the image either: the caller replays the
-//! records. They are ordered so that the metadata is valid after any prefix. For example, a topic comes before its
-//! configs, and those come before its partitions.
+//! records. The records are ordered so that the metadata is valid after each one. For example, a topic's record comes
+//! first, then its configs, and then its partitions.
 //!
-//! A change to many partitions takes several steps ([`Decision::rest`]). Each step works from the image alone, so the
-//! change can continue after other events, and even under another controller.
+//! A change to many partitions, such as fencing a broker, is split into several decisions, called steps
+//! ([`Decision::rest`]). Each step finds the remaining work in the image, so the change can continue after other
+//! events, and even under another controller.
 
 mod acls;
 mod activation;
@@ -61,7 +62,8 @@ pub struct View<'a> {
     pub rules: &'a Rules,
     /// The current time in ms.
     pub now_ms: i64,
-    /// The topic id and partition where the previous step of a large change stopped. The next step resumes after it.
+    /// The topic id and partition where the previous step of a change to many partitions stopped. The next step resumes
+    /// after that partition.
     pub resume_at: Option<(uuid::Uuid, i32)>,
 }
 

@@ -17,7 +17,7 @@ impl Entropy {
             word_bytes.copy_from_slice(bytes);
             *word = u64::from_le_bytes(word_bytes);
         }
-        // With a state of all zeros, xoshiro gives only zeros.
+        // Make sure that the state is not all zeros, because xoshiro would then produce only zeros.
         state[0] |= 1;
         Self { state }
     }
@@ -43,7 +43,8 @@ impl Entropy {
                 (u128::from(self.next_u64()) << 64 | u128::from(self.next_u64())).to_be_bytes(),
             )
             .into_uuid();
-            // The first base64 character encodes the upper six bits; `-` encodes 62.
+            // Retry if the base64 form would start with `-`. The first character encodes the upper six bits, and `-`
+            // stands for 62.
             if id.as_bytes()[0] >> 2 != 62 {
                 return id;
             }

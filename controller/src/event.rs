@@ -43,7 +43,7 @@ pub enum Event {
     },
     /// A broker's session may have expired.
     SessionsDue,
-    /// Continues fencing a broker whose session has expired, if that takes more than one step.
+    /// Continues to fence a broker whose session has expired, if it has too many partitions for one decision.
     SessionExpired {
         /// Broker id.
         broker: i32,
@@ -129,26 +129,28 @@ pub struct SteerPartitionRequest {
     pub is_unclean: bool,
 }
 
-/// The partition after a [`SteerPartitionRequest`].
+/// The result of a [`SteerPartitionRequest`]: the partition's new state, or an error.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SteerPartitionResponse(pub Result<PartitionRegistration, ApiError>);
 
 /// The result of a decision: records to write and a response to send.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Decision {
-    /// Records to append, in order. The metadata is valid after any prefix of them.
+    /// The records to append, in order. The metadata is valid after each of them, so it stays valid if only the first
+    /// few are committed.
     pub records: Vec<Record>,
     /// True if all records must be in one batch.
     pub atomic: bool,
     /// Updates to the broker sessions, which are not stored in the metadata log.
     pub liveness: Vec<LivenessUpdate>,
-    /// The new level of `kraft.version`, and whether the request only validates it. The store writes the
-    /// level before the records.
+    /// Set if the request upgrades `kraft.version`. Has the new level, and the request's `validate_only` flag. The
+    /// store performs the upgrade before `records` are appended.
     pub kraft_version: Option<(i16, bool)>,
-    /// The response. The loop sends it when the records are committed. `None` if no caller waits for this event, or if
-    /// the response comes with `rest`.
+    /// The response, which the loop sends when the records are committed. `None` if no caller waits for this event, or
+    /// if a later step (see `rest`) produces the response.
     pub reply: Option<Response>,
-    /// The next step of a large change. The loop decides it on the new image, after other events have had their turn.
+    /// Set if the change is too large for one decision, and this is only one step of it. The loop handles other events
+    /// first, and then decides this event on the new image to get the next step.
     pub rest: Option<Event>,
 }
 
@@ -163,7 +165,8 @@ impl Decision {
         Self { records, atomic: true, reply: Some(reply.into()), ..Self::default() }
     }
 
-    /// One step of a large change. The loop decides the event `again` later, and the last step gives the response.
+    /// One step of a change that is too large for one decision. The loop decides the event `again` later to get the
+    /// next step. Only the last step has a response.
     pub fn step(records: Vec<Record>, again: Event) -> Self {
         Self { records, rest: Some(again), ..Self::default() }
     }

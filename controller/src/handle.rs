@@ -33,8 +33,10 @@ use crate::store::kraft::RaftCommand;
 pub struct EncodedResponse {
     /// Response header and body, without the size.
     pub bytes: Bytes,
-    /// The offset of the last metadata record that the response depends on; -1 if there is none. A broker applies the
-    /// metadata up to this offset before it sends the response, so that its later responses agree with it.
+    /// The offset of the last metadata record that the response depends on; -1 if there is none.
+    ///
+    /// A broker applies the metadata up to this offset before it passes the response on to its client. The client then
+    /// sees the change in all later responses from that broker.
     pub committed_offset: i64,
     /// True if the request was rejected because this controller is not the active one.
     pub is_refused: bool,
@@ -83,10 +85,10 @@ pub(crate) struct Shared {
     pub(crate) listener_name: String,
     /// `None` if all requests are allowed.
     pub(crate) authorizer: Option<NodeAuthorizer>,
-    /// Whether Delete on the cluster is enough to delete any topic. In ZooKeeper mode, Apache Kafka checks only the
-    /// topic.
+    /// Whether the Delete permission on the cluster is enough to delete any topic. This is false in ZooKeeper mode,
+    /// where Apache Kafka checks only the permission on the topic.
     pub(crate) cluster_right_deletes_topics: bool,
-    /// How clients log in with delegation tokens. `None`: there are no tokens.
+    /// How clients log in with delegation tokens; `None` if tokens are disabled.
     pub(crate) tokens: Option<TokenLogins>,
     pub(crate) mutations: MutationQuotas,
     /// How this node connects to controllers.
@@ -95,7 +97,7 @@ pub(crate) struct Shared {
     pub(crate) brokers: Arc<BrokerConnections>,
     pub(crate) leaving: Leaving,
     pub(crate) raft: mpsc::Sender<RaftCommand>,
-    /// One for each thread that must not get stuck.
+    /// The health check channels, one for each of the controller's threads.
     pub(crate) pings: Vec<mpsc::Sender<Ping>>,
     pub(crate) publisher: Arc<Publisher>,
     pub(crate) metrics: Arc<Metrics>,
@@ -105,7 +107,7 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// The state for a controller without a Raft node. KRaft mode adds that.
+    /// Creates the state without a channel to a Raft node. In KRaft mode, the caller sets `raft` afterwards.
     pub(crate) fn new(
         node: &NodeConfig,
         config: &BrokerConfig,
@@ -155,16 +157,18 @@ impl ControllerHandle {
         &self.shared
     }
 
-    /// Tracks the connections that carry heartbeats. The connection keeps the returned value until it closes, and
-    /// passes it as `known` with its next request. When a broker's last such connection closes, the controller probes
-    /// the broker.
+    /// Tracks which connections carry a broker's heartbeats. The server calls this for each request.
+    ///
+    /// The server must keep the returned value with the connection, pass it as `known` with the next request, and drop
+    /// it when the connection closes. When a broker's last heartbeat connection closes, the controller probes that
+    /// broker.
     pub fn note_heartbeat(
         &self,
         header: &RequestHeader,
         body: &[u8],
         known: Option<BrokerConnection>,
     ) -> Option<BrokerConnection> {
-        // The first field of all versions is the broker's id.
+        // In every version of BrokerHeartbeat, the first field is the broker id.
         let id = body.first_chunk::<4>().map(|id| i32::from_be_bytes(*id));
         match id.filter(|_| header.api_key == ApiKey::BROKER_HEARTBEAT) {
             Some(id) if known.as_ref().is_none_or(|known| known.broker() != id) => {
@@ -181,7 +185,8 @@ impl ControllerHandle {
 
     /// Sends a typed request to the loop. A controller that is not active responds with NOT_CONTROLLER.
     ///
-    /// The response comes when all records that it depends on are committed, with the offset of the last one.
+    /// Waits until all records that the response depends on are committed. Returns the response, and the offset of the
+    /// last of those records.
     pub async fn submit(&self, version: i16, request: Request) -> (Response, i64) {
         let DecidedResponse { response, committed_offset, .. } = self.decide(version, request).await;
         (response, committed_offset)
@@ -197,7 +202,8 @@ impl ControllerHandle {
         // If the loop stops or steps down before it responds, the response is NOT_CONTROLLER.
         let refused = refusal(version, &request);
         let (reply, receiver) = oneshot::channel();
-        // Waits while the queue is full. The connections then stop reading requests.
+        // Sending waits while the queue is full. That applies backpressure, because the caller's connection stops
+        // reading requests.
         if self.shared.commands.send(Command { version, request, reply }).await.is_err() {
             return refused;
         }
@@ -215,7 +221,7 @@ impl ControllerHandle {
         self.shared.publisher.image()
     }
 
-    /// The delegation token with this id, and the credential of its bearer.
+    /// The delegation token with this id, and the SCRAM credential for logging in with it.
     pub fn token(&self, mechanism: ScramMechanism, id: &str) -> Option<TokenLogin> {
         self.shared.tokens.as_ref()?.find(&self.image(), mechanism, id)
     }
@@ -271,7 +277,7 @@ impl ControllerHandle {
     /// The controller had failed.
     pub async fn stop(&self) -> Result<(), ControllerError> {
         if let Some(stop) = self.shared.stop.lock().take() {
-            // The controller may have ended already.
+            // Sending fails only if the controller has already ended, which is harmless.
             let _ = stop.send(());
         }
 

@@ -6,8 +6,9 @@
 //!          └─responses, committed deltas◀─────────────────┘
 //! ```
 //!
-//! In KRaft mode the controller has two threads: one makes the decisions, the other runs the Raft node. A node without the
-//! controller role runs the same loop; its Raft node observes and never leads.
+//! In KRaft mode, the controller has two threads: one makes the decisions, and the other runs the Raft node. A node
+//! without the controller role runs the same code to follow the metadata, but its Raft node is an observer and never
+//! becomes the leader.
 //!
 //! | modules | purpose |
 //! |---|---|

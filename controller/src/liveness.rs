@@ -1,12 +1,15 @@
 //! Broker sessions, which the active controller keeps in memory next to the image.
 //!
 //! A new active controller gives every registered broker a fresh session. If a broker looks dead, the controller
-//! shortens its session, and the next accepted heartbeat restores the full length. This module never reads the clock.
+//! shortens its session. The broker's next accepted heartbeat restores the full session timeout. This module never
+//! reads the clock: the caller passes the time.
 //!
-//! A broker is probed when its last heartbeat connection closes, when this controller becomes active, or after 1 s of
-//! silence. If the probe fails, the session expires 0.2 s later. A live broker prevents that, because it sends a
-//! heartbeat as soon as it loses its connection or learns of a new controller (`lost_touch`). If the controller itself
-//! was paused, it extends every session by the length of the pause.
+//! The controller probes a broker's listeners when the broker's last heartbeat connection closes, when this controller
+//! becomes active, or after 1 s of silence. If the probe fails, the session expires 0.2 s later. That is enough time
+//! for a live broker, which sends a heartbeat as soon as it loses its connection or learns of a new controller (see
+//! `lost_touch`).
+//!
+//! If the controller's own process was paused, it extends every session by the length of the pause.
 
 pub(crate) mod probe;
 
@@ -23,7 +26,8 @@ struct Contact {
     last_contact_ms: i64,
     /// The last metadata offset that the broker has applied; -1 if it has not reported one.
     metadata_offset: i64,
-    /// Set during a controlled shutdown: the broker may stop when all others have applied this offset.
+    /// Set during a controlled shutdown, to the offset of the records that moved this broker's leaderships. The broker
+    /// may stop when all other active brokers have applied this offset.
     shutdown_offset: Option<i64>,
     /// When the broker was first suspected dead. A heartbeat clears this.
     suspected_at: Option<i64>,
@@ -48,7 +52,7 @@ pub enum LivenessUpdate {
     Touch {
         /// Broker id.
         broker: i32,
-        /// Whether the broker is fenced from now on, which ends a controlled shutdown.
+        /// Whether the broker is fenced after this heartbeat. Fencing ends a controlled shutdown that is in progress.
         fenced: bool,
         /// Last metadata offset that the broker applied.
         metadata_offset: i64,
@@ -139,7 +143,8 @@ impl Liveness {
         self.shutdown_offset(broker).is_some()
     }
 
-    /// The broker may stop when all active brokers have applied this offset; `None` without a controlled shutdown.
+    /// The offset that all other active brokers must apply before this broker may stop. `None` unless the broker is in
+    /// controlled shutdown.
     pub fn shutdown_offset(&self, broker: i32) -> Option<i64> {
         self.contacts.get(&broker)?.shutdown_offset
     }
@@ -154,8 +159,8 @@ impl Liveness {
         self.contacts.get(&broker).map_or(-1, |contact| contact.metadata_offset)
     }
 
-    /// The lowest offset that a broker has applied, among those that are unfenced and not shutting down;
-    /// `i64::MAX` if there is none.
+    /// The lowest metadata offset that any active broker has applied, or `i64::MAX` if there is no active broker. A
+    /// broker is active if it is unfenced and not in controlled shutdown.
     pub fn lowest_active_offset(&self, image: &MetadataImage) -> i64 {
         let active = self.contacts.iter().filter(|(id, contact)| {
             contact.shutdown_offset.is_none()

@@ -1,6 +1,7 @@
 //! The metrics of the controller's threads.
 //!
-//! Only those threads write them. The values of one snapshot can come from slightly different moments.
+//! Only the controller's threads write the metrics. They are read one by one, so the values in a [`ControllerSnapshot`]
+//! can come from slightly different moments.
 
 pub(crate) mod zookeeper_session;
 
@@ -168,7 +169,7 @@ impl Metrics {
         self.unclean_elections.fetch_add(unclean_elections(delta), Ordering::Relaxed);
     }
 
-    /// A snapshot with this end offset was written or loaded.
+    /// Records the end offset of a snapshot that was written or loaded.
     pub(crate) fn set_snapshot_offset(&self, end_offset: i64) {
         self.snapshot_offset.store(end_offset, Ordering::Relaxed);
     }
@@ -190,8 +191,10 @@ impl Metrics {
     }
 }
 
-/// The number of partitions whose new leader was neither in sync nor eligible. A replica that joins the ISR and takes over
-/// at the end of a reassignment does not count: it has nothing to recover.
+/// Counts the unclean elections in a delta: the partitions whose new leader was in neither the ISR nor the ELR.
+///
+/// At the end of a reassignment, a replica can join the ISR and become the leader in the same change. That election is
+/// clean. It is not counted, because the new leader is not in the recovering state.
 fn unclean_elections(delta: &MetadataDelta) -> u64 {
     let changed = delta.changes.partitions.iter().flat_map(|(topic, partitions)| {
         let before = delta.before().topics.by_id(*topic);

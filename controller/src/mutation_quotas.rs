@@ -1,7 +1,7 @@
 //! Limits how many partitions a client creates and deletes (`controller_mutation_rate`, KIP-599).
 //!
-//! While a client is over its quota, its topics get THROTTLING_QUOTA_EXCEEDED. Older request versions lack this error, so
-//! their topics are created, and the client is throttled afterwards.
+//! While a client is over its quota, the topics in its requests fail with THROTTLING_QUOTA_EXCEEDED. Older request
+//! versions do not have this error. Their requests are carried out, and the client is throttled afterwards.
 
 use std::collections::HashMap;
 
@@ -19,7 +19,7 @@ use crate::event::{Request, Response};
 
 const KEY: &str = "controller_mutation_rate";
 const REFUSED: i16 = ErrorCode::THROTTLING_QUOTA_EXCEEDED.code();
-/// Once there are this many token buckets, the full ones are removed.
+/// Once there are this many token buckets, the full ones are removed to save memory.
 const PRUNE_THRESHOLD: usize = 10_000;
 
 /// The token buckets of all clients that have this quota.
@@ -31,13 +31,14 @@ pub(crate) struct MutationQuotas {
     buckets: Mutex<HashMap<Sharers, TokenBucket>>,
 }
 
-/// The result of charging a request, which is settled once its response is known.
+/// What a request was charged. It is passed to [`MutationQuotas::settle`] with the response, which refunds the topics
+/// that failed.
 pub(crate) struct Charged {
     refused: Option<Response>,
     is_throttled: bool,
     quota: Quota,
     now_ms: u64,
-    /// The partitions that were counted for each topic.
+    /// The number of partitions that were charged for each topic.
     taken: HashMap<String, usize>,
 }
 
@@ -78,8 +79,9 @@ impl MutationQuotas {
         Self { window, default_partitions, buckets: Mutex::default() }
     }
 
-    /// Charges for the partitions of a request, and removes the topics that must wait. Returns `None` if the client has
-    /// no quota, or if the request creates and deletes nothing.
+    /// Charges the partitions that a request creates or deletes to the client's quota. Topics that are over the quota
+    /// are removed from the request. Returns `None` if the client has no quota, or if the quota does not apply to this
+    /// API.
     pub(crate) fn charge(
         &self,
         image: &MetadataImage,
@@ -116,8 +118,8 @@ impl MutationQuotas {
         })
     }
 
-    /// Refunds the topics that the controller did not change. Adds the rejected topics and the throttle time to the
-    /// response.
+    /// Finishes the accounting once the response is known. Refunds the partitions of the topics that failed. Then adds
+    /// the throttle time to the response, and an error for each topic that was over the quota.
     pub(crate) fn settle(&self, mut charged: Charged, response: &mut Response) {
         for name in changed(response) {
             charged.taken.remove(name);
@@ -151,7 +153,8 @@ fn changed(response: &Response) -> Vec<&str> {
     }
 }
 
-/// Removes the topics that must wait from the request, and returns their errors.
+/// Charges each topic of the request. Removes the topics that are over the quota from the request, and returns a
+/// response with their errors.
 fn charge(
     image: &MetadataImage,
     default_partitions: usize,

@@ -57,7 +57,8 @@ impl Publisher {
         Arc::clone(&self.state.lock().image)
     }
 
-    /// Whether the image has everything that was committed before this process started. Until then, it may be stale.
+    /// Whether the published image has everything that was committed before this process started. While this is false,
+    /// the image may be stale.
     pub(crate) fn is_caught_up(&self) -> bool {
         self.state.lock().is_caught_up
     }

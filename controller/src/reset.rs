@@ -1,6 +1,8 @@
-//! What a controller needs if its cluster was reset while clients kept running. Any other cluster uses the defaults.
+//! The state that a controller needs after a cluster reset. A reset replaces the cluster's metadata while clients keep
+//! running. A cluster that was never reset uses the default values.
 //!
-//! Clients ignore metadata whose leader epoch has gone back, and some never accept a new id for a topic that they know.
+//! Clients remember metadata from before the reset. They ignore a partition whose leader epoch has decreased, and some
+//! never accept a new id for a topic that they know.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,18 +12,20 @@ use parking_lot::Mutex;
 use tokio::sync::{Barrier, watch};
 use uuid::Uuid;
 
-/// How long a candidate waits for the other brokers.
+/// In ZooKeeper mode, how long a node waits for all brokers to register before it joins the controller election.
 const BROKERS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What clients remember from before a reset.
+/// The leader epoch and the topic ids that clients may remember from before a cluster reset.
 #[derive(Clone, Debug, Default)]
 pub struct ResetEpochs {
-    /// The leader epoch of new partitions.
+    /// The lowest leader epoch for new partitions, so that clients never see an epoch decrease.
     pub leader_epoch: i32,
-    /// The ids of the topics that the reset has removed, by name. The next topic with such a name gets the same id. The
-    /// code that reset the cluster then removes the entry, so that a later recreation gets a new id.
+    /// The ids of the topics that the reset has removed, by topic name. When such a topic is created again, it gets its
+    /// old id back. The code that reset the cluster then removes the entry, so that the topic gets a new id if it is
+    /// deleted and created once more.
     pub topic_ids: Arc<Mutex<BTreeMap<String, Uuid>>>,
-    /// Set if all brokers start at the same time as this node. The barrier waits for all of them.
+    /// Set if all brokers start at the same time as this node. In ZooKeeper mode, each node waits at this barrier once
+    /// its broker has registered.
     pub together: Option<Arc<Barrier>>,
 }
 
@@ -30,8 +34,8 @@ impl ResetEpochs {
         self.topic_ids.lock().get(name).copied()
     }
 
-    /// Waits until all brokers are registered. A controller that is elected earlier would move the leaderships of the
-    /// missing ones.
+    /// Waits until all brokers are registered, if they start together. A controller that was elected before then would
+    /// treat the missing brokers as down, and move their leaderships.
     pub(crate) async fn wait_for_all_brokers(&self, mut own_epoch: watch::Receiver<i64>) {
         let Some(together) = &self.together else { return };
         let registered = async {

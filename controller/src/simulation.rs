@@ -1,6 +1,7 @@
 //! The controller without threads, sockets and files, for the simulation.
 //!
-//! A method that returns an error means that the process has to exit: its disk has failed, or the metadata is inconsistent.
+//! If a method in these modules returns an error, the simulated process has to exit, because its disk has failed or the
+//! metadata is inconsistent.
 
 pub mod kraft;
 mod requests;

@@ -1,5 +1,5 @@
-//! Starts the controller: files, threads, handle. On a node that is only a broker, it starts an
-//! observer of the metadata.
+//! Starts the controller in KRaft mode: opens the metadata log, starts the threads, and returns a handle. On a node
+//! that is only a broker, the same code starts an observer of the metadata log.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -62,7 +62,7 @@ pub struct StartArgs<'a> {
     pub listeners: &'a [Endpoint],
     /// How this node connects to controllers.
     pub security: ClientSecurity,
-    /// What clients remember from before a reset of the cluster.
+    /// The leader epoch and the topic ids that clients may remember from before the cluster was reset.
     pub reset_epochs: ResetEpochs,
     /// Whether slow brokers keep their sessions.
     pub leniency: net::Leniency,
@@ -153,8 +153,8 @@ fn raft_peers(
     RaftPeers::new(limits, &config.listener_name, runtime)
 }
 
-/// Starts the task that keeps this controller registered. If auto-join is enabled, also starts the task that sends
-/// `joins`.
+/// Starts the task that keeps this controller registered. If auto-join is enabled, also starts the task that adds this
+/// controller to the voters with the request `joins`.
 fn keep_registered(
     handle: &ControllerHandle,
     runtime: Handle,
@@ -170,7 +170,8 @@ fn keep_registered(
     }
 }
 
-/// The records for an empty log, which `storage format` wrote.
+/// The bootstrap records for an empty log. These are the ones that `storage format` wrote, or the default feature
+/// levels if it wrote none.
 fn first_records(node: &NodeConfig) -> Result<Vec<Record>, StartError> {
     let written = read_bootstrap(Path::new(&node.metadata_log_dir))?;
     Ok(written.unwrap_or_else(|| bootstrap_records(MetadataVersion::DEFAULT, &BTreeMap::new(), [])))
@@ -185,7 +186,8 @@ fn spawn_threads(
     let raft = process::thread("raft", raft)?;
     process::thread("controller", move || {
         let result = controller();
-        // Wait for the Raft thread first: after the end is announced, nothing may write to the directory.
+        // Join the Raft thread before calling `ended.report`. That call tells the handles that the controller has
+        // stopped, and from then on nothing may write to the metadata directory.
         let result = result.and(raft.join().map_err(|_| "the Raft thread panicked".to_owned()));
         if let Err(reason) = &result {
             tracing::error!(reason, "The controller failed");
@@ -195,7 +197,8 @@ fn spawn_threads(
     Ok(())
 }
 
-/// A runtime with its own thread, so that a slow data disk or a busy broker cannot cost this node its leadership.
+/// An async runtime that is not shared with the broker, so that a slow data disk or a busy broker cannot make this node
+/// lose its controller leadership.
 pub(crate) struct OwnRuntime(Option<Runtime>);
 
 impl OwnRuntime {
@@ -221,7 +224,8 @@ impl From<Runtime> for OwnRuntime {
 
 impl Drop for OwnRuntime {
     fn drop(&mut self) {
-        // A failed start drops this runtime inside another runtime, where blocking is not allowed.
+        // Shut down without waiting. If the startup fails, this is dropped inside another runtime, where blocking is
+        // not allowed.
         self.0.take().into_iter().for_each(Runtime::shutdown_background);
     }
 }
@@ -265,9 +269,11 @@ pub(crate) fn rules(node: &NodeConfig, cluster_id: &str, config: &BrokerConfig) 
     }
 }
 
-/// The intervals of the periodic work. NoOp records let observers see how far behind they are, and Kafka writes two per
-/// second by default. Here they are written only if the property is set, since they would be the only work of an idle
-/// node.
+/// The intervals of the periodic work.
+///
+/// Kafka writes two NoOp records per second by default, which let observers see how far behind they are. minikafka
+/// writes them only if `metadata.max.idle.interval.ms` is set explicitly, because they would be the only work of an
+/// idle node.
 pub(crate) fn periods(node: &NodeConfig, config: &BrokerConfig) -> Periods {
     let positive = |ms: i64| (ms > 0).then_some(ms);
     let idle = node.properties.original("metadata.max.idle.interval.ms");

@@ -1,4 +1,4 @@
-//! Makes the controller's records durable.
+//! The interface to the metadata store, which makes the controller's records durable in the Raft log or in ZooKeeper.
 //!
 //! ```text
 //!   append ─▶ queued ──flush──▶ durable here ──next──▶ Committed
@@ -73,13 +73,14 @@ pub struct CommittedBatch {
 pub enum StoreEvent {
     /// Committed records that another leader wrote, or that were in the log at startup.
     ///
-    /// A store that others can write to also reports their records while this node is the active controller. Those
-    /// records follow all earlier appends, and take effect when [`StoreEvent::Committed`] passes them.
+    /// In ZooKeeper mode, tools and brokers write to the store too, so the active controller also gets this event, with
+    /// their changes. Those records are ordered after all earlier appends. They may be published only once
+    /// [`StoreEvent::Committed`] reports a higher offset.
     Observed(Vec<CommittedBatch>),
     /// This snapshot replaces the committed state.
     Snapshot(Box<MetadataImage>),
-    /// A request that arrived through the store, such as an admin znode. It needs no response, and only the active
-    /// controller gets it.
+    /// An event that arrived through the store, such as a request in a znode under `/admin`. It needs no response, and
+    /// only the active controller gets it.
     Asked(Event),
     /// This node has become the active controller. All committed records have already been reported.
     Leading {
@@ -88,8 +89,8 @@ pub enum StoreEvent {
     },
     /// All appended records below this offset are committed.
     Committed(i64),
-    /// Another node has fetched, and may know a higher high watermark now. Reported only after
-    /// [`KraftQuorum::is_known_to`] returned false.
+    /// Another node has fetched the metadata log, and may know a higher high watermark now. This is reported only after
+    /// [`KraftQuorum::is_known_to`] has returned false, so that the loop can check again.
     Heard,
     /// This node is no longer the active controller. Appended records that are not committed may be lost or kept.
     Fenced,
@@ -104,8 +105,8 @@ pub type UpgradeError = raft::UpgradeError;
 
 /// A log for the controller's records. Only one node at a time writes to it.
 pub trait MetadataStore {
-    /// Queues records after all earlier appends. Each inner list becomes one atomic batch. Nothing is queued unless the
-    /// first record gets `first_offset`.
+    /// Queues records after all earlier appends. Each element of `batches` becomes one atomic batch. The append fails
+    /// if its first record would not get the offset `first_offset`.
     ///
     /// # Errors
     /// Nothing was queued: see [`AppendError`].
@@ -131,8 +132,10 @@ pub trait MetadataStore {
         BTreeSet::new()
     }
 
-    /// The offset of the next record. It can grow without an append, because the store writes its own records too.
-    /// `None` as soon as this node has lost leadership, even before [`StoreEvent::Fenced`] is reported.
+    /// The offset that the next record will get. It can grow without an append, because the store writes its own
+    /// records too.
+    ///
+    /// Returns `None` as soon as this node has lost leadership, even before [`StoreEvent::Fenced`] is reported.
     fn end_offset(&self) -> Option<i64>;
 
     /// Bytes appended or observed so far. The controller uses this to decide when a snapshot is due.
@@ -166,7 +169,8 @@ pub trait KraftQuorum {
     /// When a node last fetched from the log; `i64::MIN` if this is not known.
     fn heard_at(&self, node_id: i32) -> i64;
 
-    /// Raises `kraft.version`, or only checks whether that would succeed. The queue must be empty.
+    /// Raises `kraft.version`, or with `validate_only` checks whether that would succeed. The caller must flush all
+    /// appended records first.
     ///
     /// # Errors
     /// Some voter does not support the level, or the quorum is not ready.

@@ -32,7 +32,7 @@ pub(super) fn read_request(
     })
 }
 
-/// Encodes the request of this node.
+/// Converts a request from the local Raft node to its wire format.
 pub(crate) fn request(version: i16, asked: &message::BeginQuorumEpochRequest) -> BeginQuorumEpochRequest {
     let mut partition = AskedPartition::default()
         .with_leader_id(BrokerId(asked.leader_id))

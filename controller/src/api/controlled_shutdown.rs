@@ -1,7 +1,8 @@
 //! ControlledShutdown: in ZooKeeper mode, a broker asks the controller to move its leaderships before it stops.
 //!
-//! The request is translated into a KRaft heartbeat with `WantShutDown`. The response is sent when the broker may stop,
-//! or after [`PROPAGATION_TIMEOUT`] with the partitions that it still leads.
+//! The request is translated into a KRaft heartbeat with `WantShutDown`, and the response is sent as soon as the broker
+//! may stop. If that takes longer than [`PROPAGATION_TIMEOUT`], the response lists the partitions that the broker still
+//! leads.
 
 use std::time::Duration;
 
@@ -18,9 +19,10 @@ use super::{decode, encode};
 use crate::event::Response;
 use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
-/// How long the controller waits until the other brokers know the new leaders.
+/// The longest time that the response waits for the other brokers to learn the new leaders.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often the heartbeat is repeated. Its result depends on the progress and liveness of all other brokers.
+/// How often the translated heartbeat is repeated. Polling is needed because the result depends on the progress and
+/// liveness of all other brokers.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5);
 
 pub(super) async fn answer(
@@ -31,7 +33,7 @@ pub(super) async fn answer(
     let request: ControlledShutdownRequest = decode(header, body)?;
     let broker = request.broker_id;
     let registered = controller.image().cluster.broker(broker).map(|broker| broker.epoch);
-    // Versions 0 and 1 have no epoch.
+    // Request versions 0 and 1 have no broker epoch, so use the registered one for them.
     let epoch = if request.broker_epoch >= 0 { request.broker_epoch } else { registered.unwrap_or(-1) };
     controller.shared().leaving.lock().insert((broker, epoch));
 
@@ -41,7 +43,8 @@ pub(super) async fn answer(
         let heartbeat = BrokerHeartbeatRequest::default()
             .with_broker_id(BrokerId(broker))
             .with_broker_epoch(epoch)
-            // Report the highest offset, so that nothing waits for a broker that is stopping.
+            // Claim the highest possible metadata offset, so that the controller never waits for this stopping broker
+            // to catch up.
             .with_current_metadata_offset(i64::MAX)
             .with_want_shut_down(true);
         let answered = controller.decide(0, heartbeat.into()).await;

@@ -1,7 +1,8 @@
 //! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken (keys 38 to 41).
 //!
-//! [`crate::decide`] has the rules for the first three, and [`metadata::tokens`] handles the last. This module
-//! authorizes the requests, and adds the principal and the wall-clock time that the responses depend on.
+//! [`crate::decide`] has the rules for creating, renewing and expiring tokens, and [`metadata::tokens`] describes them.
+//! This module authorizes the requests. It also attaches the sender's principal and the wall-clock time, which the
+//! decisions need.
 
 use bytes::Bytes;
 use metadata::authorizer::Access;

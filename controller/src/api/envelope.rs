@@ -1,9 +1,10 @@
 //! Envelope (key 58), version 0: a request that a broker forwards for a client (KIP-590).
 //!
 //! - The sender needs ClusterAction. The inner request is authorized with the client's principal and address.
-//! - The inner request is handled like a direct one. Its encoded response, with the header, is the data of the outer
-//!   response.
-//! - An inner NOT_CONTROLLER becomes the error of the envelope, without data, so that the broker looks for the leader.
+//! - The inner request is handled as if the client had sent it directly. The inner response, including its header, is
+//!   returned in the data field of the Envelope response.
+//! - If the inner request fails with NOT_CONTROLLER, the Envelope response has that error and no data. This makes the
+//!   broker look for the active controller and retry.
 //! - An inner request that cannot be read gets UNSUPPORTED_VERSION. The broker then closes the client's connection.
 
 use std::net::IpAddr;
@@ -29,7 +30,8 @@ pub(super) async fn answer(
     let refuse = |code: ErrorCode| encode(header, &EnvelopeResponse::default().with_error_code(code.code()));
 
     let shared = controller.shared();
-    // Until the ACLs are loaded, the client would be denied. NOT_CONTROLLER makes the broker retry instead.
+    // Respond with NOT_CONTROLLER unless this node is the leader and has loaded its ACLs. Without the ACLs, the client
+    // would be denied, whereas NOT_CONTROLLER makes the broker retry.
     let lacks_acls = shared.authorizer.is_some() && !shared.publisher.is_caught_up();
     if lacks_acls || shared.leader.borrow().leader_id != Some(shared.node_id) {
         return refuse(ErrorCode::NOT_CONTROLLER);
@@ -41,10 +43,10 @@ pub(super) async fn answer(
     };
     let Some(host) = address(&request.client_host_address) else { return refuse(ErrorCode::INVALID_REQUEST) };
 
-    // Translate a request in an old version, and validate the inner request.
+    // If the inner request has an old version, translate it to a current one. Then validate it.
     let (translation, frame) = match Translation::of_request(&request.request_data, &|_| None) {
         Ok((translation, frame)) => (Some(translation), frame.freeze()),
-        // Any other request is validated below.
+        // The request was not translated, so use it as it is. The checks below reject it if it is invalid.
         Err(_) => (None, request.request_data),
     };
     let Ok(inner) = RequestHeader::parse(&frame) else { return refuse(ErrorCode::UNSUPPORTED_VERSION) };

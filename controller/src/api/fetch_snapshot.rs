@@ -80,7 +80,7 @@ pub(super) fn response(version: i16, chunk: &message::FetchSnapshotResponse) -> 
     ))
 }
 
-/// Encodes the request of this node.
+/// Converts a request from the local Raft node to its wire format.
 pub(crate) fn request(version: i16, asked: &message::FetchSnapshotRequest) -> FetchSnapshotRequest {
     let id = AskedId::default().with_end_offset(asked.snapshot_id.offset).with_epoch(asked.snapshot_id.epoch);
     let mut partition = AskedPartition::default()

@@ -8,7 +8,8 @@ use protocol::messages::incremental_alter_configs_response::AlterConfigsResource
 use protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use protocol::{ErrorCode, StrBytes};
 
-/// Returns `None` unless the request has only logger resources. Clients send those separately, to the node concerned.
+/// Changes the log levels if the request has only logger resources, and returns `None` for any other request. Clients
+/// send logger changes in a separate request, directly to the node whose loggers they change.
 pub(super) fn alter(
     node_id: i32,
     access: &Access,

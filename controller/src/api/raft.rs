@@ -1,4 +1,5 @@
-//! Common code for the wire formats of the Raft APIs: the single partition, and the leader in every response.
+//! Helpers for the wire formats of the Raft APIs. Most of these APIs name a single partition, the metadata log, and
+//! report the current leader in their responses.
 
 use protocol::messages::{BrokerId, TopicName};
 use protocol::{ErrorCode, StrBytes};
@@ -25,7 +26,8 @@ pub(super) fn leader_id(leader: &CurrentLeader) -> BrokerId {
     BrokerId(leader.id.unwrap_or(-1))
 }
 
-/// The partition of a request. The request must name partition 0 of the metadata topic and nothing else.
+/// Extracts the only partition of a request or response. Evaluates to `None` unless the message names partition 0 of
+/// the metadata topic and nothing else.
 macro_rules! only_partition {
     ($request:expr, $name:ident, $index:ident) => {
         match $request.topics.as_slice() {
@@ -40,7 +42,8 @@ macro_rules! only_partition {
     };
 }
 
-/// The leader's endpoint as the `NodeEndpoint` of one response type. Empty if the leader or its endpoint is unknown.
+/// Builds the `NodeEndpoints` list of a response, with the leader's endpoint as a `$type`. The list is empty if the
+/// leader or its endpoint is unknown, or if `$version` is below `$least`.
 macro_rules! node_endpoints {
     ($type:ty, $leader:expr, $least:expr, $version:expr) => {{
         let leader: &raft::message::CurrentLeader = $leader;
@@ -55,7 +58,8 @@ macro_rules! node_endpoints {
     }};
 }
 
-/// The leader that a response names. Its endpoint is the one for `listener`, which the request was sent to.
+/// Extracts the current leader from a response. The leader's endpoint is taken to be for `$listener`, the listener that
+/// the request was sent to.
 macro_rules! current_leader {
     ($listener:expr, $id:expr, $epoch:expr, $endpoints:expr) => {{
         let id = Some($id.0).filter(|id| *id >= 0);
@@ -78,7 +82,7 @@ macro_rules! endpoints {
     }};
 }
 
-/// Converts endpoints to the type of one request.
+/// Converts Raft endpoints to `$type`, the listener type of a request.
 macro_rules! listeners {
     ($type:ty, $endpoints:expr) => {{
         let listeners = $endpoints.iter().map(|endpoint: &raft::Endpoint| {

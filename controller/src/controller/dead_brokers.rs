@@ -7,13 +7,14 @@ use crate::event::{Event, Request};
 use crate::liveness::probe::{Probe, ProbeResult};
 use crate::store::MetadataStore;
 
-/// The extra time that a delayed response may wait for slow brokers.
+/// The extra time that the response to a topic change may wait for slow brokers to receive the new metadata.
 pub(super) fn grace_ms(leniency: &Leniency) -> i64 {
     if leniency.waits_for_slow_nodes() { 8_000 } else { 0 }
 }
 
 impl<S: MetadataStore> Controller<S> {
-    /// Treats an open connection as a heartbeat, while the cluster is configured to wait for slow nodes.
+    /// Renews the session of every broker with an open connection, as if it had sent a heartbeat. This applies only
+    /// while the cluster is configured to wait for slow nodes.
     pub(super) fn renew_connected_sessions(&mut self) {
         let Some(until_ms) = self.setup.leniency.silence_excused_until(self.now_ms()) else { return };
         let own_id = self.setup.rules.node_id;
@@ -23,8 +24,8 @@ impl<S: MetadataStore> Controller<S> {
         }
     }
 
-    /// Probes the unfenced brokers that `is_selected` accepts and that have no connection to this controller. This
-    /// node's own broker is skipped, because it lives as long as the controller.
+    /// Probes each broker that `is_selected` accepts, if it is unfenced and has no connection to this controller. This
+    /// node's own broker is never probed, because it runs in the same process as the controller.
     pub(super) fn start_probe(&mut self, is_selected: impl Fn(i32) -> bool) {
         let now_ms = self.now_ms();
         let Some(active) = &mut self.active else { return };
@@ -69,7 +70,8 @@ impl<S: MetadataStore> Controller<S> {
     pub(super) fn on_probe_result(&mut self, probe: Probe) -> Result<(), String> {
         let Probe { broker, epoch, since_ms, result, is_stale } = probe;
         match result {
-            // Another probe was requested while this one ran, so the broker may have died since.
+            // Another probe was requested while this one was running, so the broker may have died after it responded.
+            // Probe it again.
             ProbeResult::Alive if is_stale => self.start_probe(|id| id == broker),
             ProbeResult::Alive => {}
             ProbeResult::Silent if self.setup.leniency.waits_for_slow_nodes() => {}
@@ -96,9 +98,11 @@ impl<S: MetadataStore> Controller<S> {
         self.decide(&Event::BrokerUnreachable { broker, epoch }, None)
     }
 
-    /// Handles a registration for a broker id that another unfenced process still holds. If that process has no
-    /// connection, its session is shortened, so that the new process does not have to wait for the full session
-    /// timeout.
+    /// Speeds up the registration of a broker that has restarted.
+    ///
+    /// The registration is rejected while the broker's previous process is unfenced and has a session. If that process
+    /// has no connection to this controller, its session is shortened, so that the new process does not have to wait
+    /// for the full session timeout.
     pub(super) fn check_previous_process(&mut self, request: &Request) -> Result<(), String> {
         let (Request::BrokerRegistration(request), Some(active)) = (request, &self.active) else {
             return Ok(());

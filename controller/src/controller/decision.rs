@@ -1,5 +1,5 @@
-//! The path of one decision through the loop: decide on the tip, append the records, replay them, and queue the
-//! response.
+//! How the controller's loop carries out one decision. It decides on the latest image (the "tip", which includes
+//! uncommitted records), appends the resulting records, replays them on that image, and queues the response.
 
 use std::time::Instant;
 
@@ -16,14 +16,15 @@ use crate::liveness::LivenessUpdate;
 use crate::store::{AppendError, MAX_RECORDS_PER_BATCH, MetadataStore, UpgradeError};
 
 impl<S: MetadataStore> Controller<S> {
-    /// Decides on `event`, appends the records and replays them on the tip. The response waits for the commit.
+    /// Decides on `event`, appends the resulting records, and replays them on the latest image. The response is sent to
+    /// `reply` once the records are committed.
     pub(super) fn decide(
         &mut self,
         event: &Event,
         reply: Option<oneshot::Sender<DecidedResponse>>,
     ) -> Result<(), String> {
         loop {
-            // Decide on the latest tip.
+            // Bring the latest image up to the end of the log, and decide on it.
             self.skip_control_records();
             let now_ms = self.now_ms();
             let Some(active) = &self.active else { return Ok(()) };
@@ -50,8 +51,8 @@ impl<S: MetadataStore> Controller<S> {
             let batches = split(std::mem::take(&mut decision.records), decision.atomic);
             match self.append(&batches) {
                 Ok(()) => return self.apply_decision(event, decision, &batches, reply),
-                // The store has written its own records in the meantime. A record may contain its own offset, so the
-                // decision has to be made again.
+                // The store has written control records since the decision, so the offsets have shifted. Decide again,
+                // because a record may contain its own offset, as a broker registration does.
                 Err(AppendError::Overtaken) if decision.kraft_version.is_none() => {}
                 Err(error) => {
                     refuse_unwritten(event, error, reply);
@@ -97,7 +98,8 @@ impl<S: MetadataStore> Controller<S> {
         Ok(())
     }
 
-    /// Applies an appended decision to the tip and the broker sessions, and queues its response.
+    /// Applies a decision whose records have been appended. Updates the latest image and the broker sessions, and
+    /// queues the response.
     fn apply_decision(
         &mut self,
         event: &Event,
@@ -129,13 +131,15 @@ impl<S: MetadataStore> Controller<S> {
             active.liveness.retain(active.tip.image());
             active.idle_at = self.setup.periods.idle_ms.map(|period| now_ms + period);
             if rest.is_some() {
-                // The next step of this change resumes after the last partition that this step changed.
+                // The change affects more partitions than one decision may. Remember the last partition that was
+                // changed, so that the next step resumes after it.
                 active.resume_at = last_changed(batches);
             }
             log_decision(event, batches.iter().flatten(), first_offset);
         }
 
-        // If a large change has more steps and no response yet, the caller waits for its last step.
+        // If the change needs another step, queue that step. The response channel goes with it, unless this step has
+        // already produced the response.
         let outgoing = match (rest, response) {
             (None, response) => reply.zip(response),
             (Some(rest), Some(response)) => {
@@ -155,7 +159,8 @@ impl<S: MetadataStore> Controller<S> {
             outgoing => outgoing,
         };
 
-        // Even a response without records must wait for the commit, because it was decided on uncommitted metadata.
+        // Queue the records and the response until they are committed. Even a response without records of its own must
+        // wait, because it may be based on earlier records that are not committed yet.
         if wrote || outgoing.is_some() {
             let deltas = active.tip.publish();
             active.pending.push_back(Pending {
@@ -178,7 +183,7 @@ fn refuse_unwritten(event: &Event, error: AppendError, reply: Option<oneshot::Se
     tracing::warn!(%error, "A metadata change could not be written");
     let (Some(reply), Event::Request { version, request }) = (reply, event) else { return };
     match append_error(error) {
-        // The caller may have stopped waiting.
+        // Respond with NOT_CONTROLLER. The caller may have stopped waiting.
         None => drop(reply.send(refusal(*version, request))),
         Some(error) => send(reply, refuse(*version, request, &error), -1),
     }

@@ -9,9 +9,11 @@
 //! - If a broker does not fetch the records, because it is dead or partitioned, the response waits for
 //!   [`FETCH_TIMEOUT_MS`].
 //! - If a broker has fetched the records but not applied them, for example because its disk is slow, the response waits
-//!   for [`APPLY_TIMEOUT_MS`]. The broker is then marked as late, and later responses wait only for its fetch. Apache
-//!   Kafka brokers usually end up late, because they send a heartbeat only every two seconds. In ZooKeeper mode, all
-//!   brokers report promptly, so the mark is cleared when the broker catches up.
+//!   for [`APPLY_TIMEOUT_MS`]. The broker is then marked as late. Later responses wait for a late broker to fetch the
+//!   records, but not to apply them.
+//!
+//! Apache Kafka brokers usually end up marked as late, because they send a heartbeat only every two seconds. In
+//! ZooKeeper mode, all brokers report their progress promptly, so the mark is cleared when a broker catches up.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,8 +21,8 @@ use tokio::sync::oneshot;
 
 use crate::event::{DecidedResponse, Response};
 
-/// How long a response waits for a broker to fetch its records. A broker syncs its log first, which can take more than
-/// 100 ms on a busy disk.
+/// How long a response waits for a broker to fetch the records that the response depends on. A broker syncs its
+/// metadata log before its next fetch, which can take more than 100 ms on a busy disk.
 const FETCH_TIMEOUT_MS: i64 = 500;
 /// How long a response waits for a broker to apply the records that it has fetched.
 const APPLY_TIMEOUT_MS: i64 = 2_000;
@@ -47,7 +49,7 @@ struct DelayedResponse {
 impl DelayedResponse {
     fn send(self) {
         let Self { last_offset, reply, response, .. } = self;
-        // The caller may have stopped waiting.
+        // Sending fails only if the caller has stopped waiting, which is harmless.
         let _ = reply.send(DecidedResponse { response, committed_offset: last_offset, is_refused: false });
     }
 }
@@ -56,11 +58,11 @@ impl DelayedResponse {
 #[derive(Default)]
 pub(crate) struct DelayedResponses {
     responses: VecDeque<DelayedResponse>,
-    /// The offset of the last change that added or removed partitions. Brokers report promptly only after such a
-    /// change.
+    /// The offset of the last change that added or removed partitions. Responses never wait for a later offset, because
+    /// only such a change makes brokers report their progress immediately.
     last_change: i64,
-    /// Brokers that missed [`APPLY_TIMEOUT_MS`], with the offset that they were late for. Responses do not wait for
-    /// these brokers to apply records.
+    /// The brokers that did not apply some records within [`APPLY_TIMEOUT_MS`], each with the offset of those records.
+    /// Responses do not wait for these brokers to apply records.
     late: BTreeMap<i32, i64>,
 }
 
@@ -90,15 +92,15 @@ impl DelayedResponses {
         self.responses.push_back(DelayedResponse { last_offset, since_ms: now_ms, reply, response });
     }
 
-    /// Sends the responses that are done waiting. `progress` returns a live broker's progress with the records up to an
-    /// offset.
+    /// Sends the responses that need not wait any longer. `progress(broker, offset)` returns how far a live broker has
+    /// got with the records up to `offset`.
     pub(crate) fn release(
         &mut self,
         now_ms: i64,
         live: &[i32],
         mut progress: impl FnMut(i32, i64) -> Progress,
     ) {
-        // A broker that was fenced gets a fresh start when it comes back.
+        // Forget that a broker was late once it is fenced, so that responses wait for it again when it comes back.
         self.late.retain(|broker, _| live.contains(broker));
 
         // Responses are sent in order, so the first one that must wait holds back the rest.
@@ -125,7 +127,8 @@ impl DelayedResponses {
         }
     }
 
-    /// Clears the mark of late brokers that have caught up. `applied` returns a broker's applied offset.
+    /// Removes the brokers that have caught up from the late brokers, so that responses wait for them again. `applied`
+    /// returns a broker's applied offset.
     pub(crate) fn forget_lateness(&mut self, applied: impl Fn(i32) -> i64) {
         self.late.retain(|broker, offset| applied(*broker) < *offset);
     }

@@ -64,7 +64,8 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateAcls
     Decision::atomic(records, response)
 }
 
-/// Validates the host, which may be a CIDR range (KIP-1276). In ZooKeeper mode, Apache Kafka accepts any string.
+/// Validates the host of an ACL, which may be a CIDR range (KIP-1276). In ZooKeeper mode, any string is accepted, as in
+/// Apache Kafka.
 fn check_host(view: View<'_>, host: &str) -> Result<(), ApiError> {
     if host.is_empty() && view.rules.has_features {
         Err(ApiError::new(ErrorCode::INVALID_REQUEST, "The host is empty. Use * for all hosts."))
@@ -101,7 +102,7 @@ fn acl(creation: &AclCreation) -> Result<AccessControlEntryRecord, ApiError> {
         return invalid("Invalid empty resource name".to_owned());
     }
 
-    // ANY and MATCH are valid only in filters.
+    // Reject unknown codes. That includes ANY and MATCH, which are valid only in filters.
     let unknown = |code| if code == protocol::acl::ANY { "ANY" } else { "UNKNOWN" };
     if ResourceType::from_code(creation.resource_type).is_none() {
         return invalid(format!("Invalid resourceType {}", unknown(creation.resource_type)));

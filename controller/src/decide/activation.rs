@@ -18,11 +18,13 @@ pub(super) fn activate(view: View<'_>, bootstrap: &[Record], in_transaction: boo
     }
 
     if view.image.features.finalized_metadata_version.is_some() || !view.image.topics.is_empty() {
-        // The log is not empty. The previous controller may have died between two steps of a large change.
+        // The log is not empty, so no bootstrap is needed. Check for leaderless partitions instead, because the
+        // previous controller may have died halfway through a series of elections.
         return Decision::step(Vec::new(), Event::ElectionDue);
     }
 
-    // Complete the bootstrap records with a metadata version, and with the cluster-wide minimum ISR that ELR needs.
+    // If the bootstrap records have no metadata version, add the default one. If they enable eligible leader replicas
+    // (ELR), add the cluster-wide `min.insync.replicas` that ELR requires.
     let mut records = bootstrap.to_vec();
     let level = |name: &str| {
         bootstrap.iter().find_map(|record| match record {

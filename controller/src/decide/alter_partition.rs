@@ -1,9 +1,12 @@
 //! AlterPartition: a leader proposes a new ISR.
 //!
-//! minikafka also uses this request after the metadata was restored from a backup. A broker sends partition epoch -1,
-//! which no leader ever sends, to report a leader epoch that the metadata must exceed. The report also moves the next
-//! producer id to the range of that restore ([`metadata::restore`]), even if the partition does not exist. Repeating a
-//! report has no effect. Apache Kafka rejects such requests.
+//! minikafka has a second use for this request, which Apache Kafka rejects. After the metadata was restored from a
+//! backup, a broker's log may have a higher leader epoch than the metadata. The broker reports that leader epoch in a
+//! request with partition epoch -1, a value that no leader ever sends. The controller then raises the partition's
+//! leader epoch above the reported one.
+//!
+//! Each restore also has its own range of producer ids ([`metadata::restore`]). A report advances the next producer id
+//! to that range, even if the reported partition does not exist. Repeating a report has no effect.
 
 use metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
 use metadata::restore::Restore;
@@ -48,7 +51,12 @@ pub(super) fn alter(view: View<'_>, version: i16, request: &AlterPartitionReques
     Decision::write(records, response)
 }
 
-/// Moves the next producer id to the range of a restore, if the request reports a leader epoch from one.
+/// Returns a record that advances the next producer id after the metadata was restored from a backup, so that no id is
+/// allocated twice.
+///
+/// Each restore has its own range of leader epochs and of producer ids. The highest leader epoch that the request
+/// reports with partition epoch -1 identifies the restore. Returns `None` if there is no such report, or if the next
+/// producer id has already reached that restore's range.
 fn skip_producer_ids(view: View<'_>, request: &AlterPartitionRequest) -> Option<Record> {
     let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
     let reports =
@@ -75,7 +83,8 @@ fn alter_one(
     let id = request.partition_index;
     let partition = rules.topic.partition(id).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
 
-    // The broker reports a leader epoch that the restored metadata does not know.
+    // Partition epoch -1 is not an ISR change. It reports that the broker has seen a higher leader epoch than the
+    // metadata has, because the metadata was restored from a backup.
     if request.partition_epoch == -1 && request.leader_epoch > partition.leader_epoch {
         let after = exceed_reported_epoch(view, broker, partition, request.leader_epoch)
             .ok_or(ErrorCode::INVALID_REQUEST)?;
@@ -113,9 +122,11 @@ fn alter_one(
     Ok(state_of(&after))
 }
 
-/// Returns the partition with a leader epoch above the one that `broker` reports. The restored ISR says nothing about
-/// later records, so this is an unclean election of `broker`. It hands over leadership if another replica has more
-/// records.
+/// Returns the partition's new state, with a leader epoch above the one that `broker` has reported.
+///
+/// The ISR comes from a backup, and does not show which replicas have the records written since then. This is therefore
+/// an unclean election of `broker`. If another replica turns out to have more records, `broker` hands the leadership
+/// over to it.
 fn exceed_reported_epoch(
     view: View<'_>,
     broker: i32,
@@ -145,8 +156,10 @@ fn state_of(partition: &PartitionRegistration) -> PartitionResult {
         .with_partition_epoch(partition.partition_epoch)
 }
 
-/// Whether the request repeats a change that is already written. This happens when the first response was lost, since
-/// the leader has no other way to learn the new partition epoch (Kafka's
+/// Whether the request repeats a change that is already written, possibly with an outdated partition epoch.
+///
+/// A leader sends such a request if the response to its first attempt was lost. The repetition must succeed, because in
+/// ZooKeeper mode only the response tells the leader the new partition epoch (Kafka's
 /// `LeaderAndIsr.equalsAllowStalePartitionEpoch`).
 fn is_repeated(
     broker: i32,
@@ -161,7 +174,8 @@ fn is_repeated(
         && isr.iter().map(|state| &state.broker_id.0).eq(&partition.isr)
 }
 
-/// The proposed ISR. Before version 3, the request has no broker epochs, and -1 stands in for them.
+/// The proposed ISR, with the broker epoch of each member. Requests before version 3 have no broker epochs, so these
+/// are set to -1.
 fn proposed_isr(version: i16, request: &PartitionData) -> Vec<BrokerState> {
     if version >= 3 {
         return request.new_isr_with_epochs.clone();
@@ -217,8 +231,8 @@ fn validate(
         return Err(ErrorCode::INVALID_REQUEST);
     }
 
-    // Every member must be active. An old broker epoch means that the broker has restarted since the leader saw it in
-    // sync, so it may have lost records.
+    // Every member of the new ISR must be active, and the leader must know its current broker epoch. An older epoch
+    // means that the broker has restarted since the leader saw it in sync, so it may have lost records.
     let is_eligible = |state: &BrokerState| {
         let registration = view.image.cluster.broker(state.broker_id.0);
         registration.is_some_and(|known| {

@@ -63,8 +63,9 @@ pub(super) fn restarted(view: View<'_>, broker: i32, replicas: &[(Uuid, i32)]) -
     Decision { records: replicas.iter().filter_map(change).collect(), ..Decision::default() }
 }
 
-/// Bumps the leader epochs of partitions whose LeaderAndIsr request a broker has rejected. The broker may have recorded
-/// the epochs anyway, and would then ignore a retry with the same ones.
+/// Bumps the leader epochs of partitions after a broker has rejected their LeaderAndIsr request, so that the request is
+/// sent again with new epochs. The broker may have recorded the old epochs before it failed, and would then ignore a
+/// plain retry.
 pub(super) fn renew_roles(view: View<'_>, (broker, epoch): (i32, i64), replicas: &[(Uuid, i32)]) -> Decision {
     if view.broker_with_epoch(broker, epoch).is_err() {
         return Decision::default();
@@ -87,9 +88,11 @@ pub(super) fn renew_roles(view: View<'_>, (broker, epoch): (i32, i64), replicas:
 
 /// The outcome of a valid registration request.
 enum Registration {
-    /// One step of removing the broker's previous process from its partitions. The request is decided again afterwards.
+    /// Records that remove the broker's previous process from some of its partitions. There are too many partitions for
+    /// one decision, so the request is decided again after these records are appended.
     CleanupStep(Vec<Record>),
-    /// The last cleanup records, followed by the registration, and the broker epoch.
+    /// The records that complete the registration, and the broker epoch. The records remove the previous process from
+    /// its remaining partitions, and end with the RegisterBrokerRecord.
     Complete(Vec<Record>, i64),
 }
 
@@ -106,8 +109,9 @@ fn registration_records(
         return Err(ApiError::new(ErrorCode::INCONSISTENT_CLUSTER_ID, message));
     }
 
-    // Another process may take over a broker id only after the previous one is fenced or its session has expired. The
-    // broker in this process is exempt, since it holds the lock on the directories.
+    // Reject a new process while the previous process with this broker id is unfenced and has a session. The broker in
+    // the controller's own process is exempt: it holds the lock on the log directories, which proves that its
+    // predecessor is gone.
     let existing = view.image.cluster.broker(broker);
     let same_process = existing.is_some_and(|old| old.incarnation_id == request.incarnation_id);
     let alive = existing.is_some_and(|old| !old.fenced)
@@ -141,8 +145,10 @@ fn registration_records(
         ..RegisterBrokerRecord::default()
     };
 
-    // A retry from the same process keeps its state and epoch. For a new process, the previous one is first removed
-    // from its partitions. That process shut down cleanly if the request has its epoch.
+    // If the same process is retrying its registration, keep its state and its broker epoch.
+    //
+    // If this is a new process, first remove the previous process from its partitions. The previous process shut down
+    // cleanly if its broker epoch matches the request's `previous_broker_epoch`.
     let mut records = Vec::new();
     match existing {
         Some(old) if same_process => {
@@ -169,7 +175,8 @@ fn registration_records(
     Ok(Registration::Complete(records, epoch))
 }
 
-/// The partition changes for the shutdown of a broker's previous process.
+/// The partition changes that remove a broker's previous process from the ISRs and move its leaderships. `clean` is
+/// whether that process shut down cleanly.
 fn shutdown_changes(view: View<'_>, broker: i32, clean: bool) -> Changes {
     if planted::is(planted::Bug::UncleanRestartForgiven) {
         return Changes::default();

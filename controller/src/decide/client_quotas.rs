@@ -1,7 +1,7 @@
 //! AlterClientQuotas: quotas for users, client ids and IP addresses (KIP-546, KIP-612).
 //!
-//! - An entity succeeds or fails as a whole. If the request lists an entity twice, it gets one result, with its last
-//!   error.
+//! - The changes to one entity succeed or fail together. If the request lists an entity twice, the response has one
+//!   result for it, with the last error that occurred.
 //! - No record is written for an unchanged value.
 //! - KRaft mode and ZooKeeper mode accept different quotas ([`AcceptedQuotas`]).
 
@@ -27,7 +27,7 @@ const IP: &str = "ip";
 #[derive(Clone, Copy)]
 enum Range {
     Any,
-    /// Whole numbers, with the maximum and the name of their Java type.
+    /// Only whole numbers. The fields are the maximum value, and the name of the Java type for the error message.
     Whole(f64, &'static str),
 }
 
@@ -41,17 +41,17 @@ const USER_AND_CLIENT_KEYS: &[(&str, Range)] = &[
 ];
 const IP_KEYS: &[(&str, Range)] = &[("connection_creation_rate", INT)];
 
-/// The quotas that a mode accepts.
+/// The rules for valid quotas, which differ between KRaft mode and ZooKeeper mode.
 #[derive(Debug)]
 pub struct AcceptedQuotas {
     /// Validates the name of an `ip` entity.
     is_address: fn(&str) -> bool,
-    /// The end of the error message for an invalid name.
+    /// The error message for an invalid `ip` entity name. It is appended to the name.
     not_an_address: &'static str,
     /// Whether a quota of 0 is accepted.
     zero: bool,
-    /// Whether whole numbers are converted as by a Java cast, which turns NaN into 0. Otherwise every value must be
-    /// finite.
+    /// Whether values are converted as by a Java cast to an integer, for the quotas that must be whole numbers. Such a
+    /// cast turns NaN into 0. If this is false, NaN and infinite values are rejected.
     converted: bool,
 }
 
@@ -63,9 +63,11 @@ pub(super) const OF_ANY_HOST: AcceptedQuotas = AcceptedQuotas {
     converted: false,
 };
 
-/// What ZooKeeper mode accepts. An Apache Kafka 3.9 broker resolves the name of each `ip` znode, and fails to start if
-/// it cannot. IPv6 addresses fail because their colons are escaped in znode names, and a host name might not resolve on
-/// another machine.
+/// What ZooKeeper mode accepts. An `ip` entity must be an IPv4 address.
+///
+/// An Apache Kafka 3.9 broker resolves the name of each `ip` znode, and fails to start if it cannot. It cannot resolve
+/// an IPv6 address, because the colons are escaped in the znode name. A host name might not resolve on the broker's
+/// machine.
 pub(super) const OF_IPV4_ADDRESSES: AcceptedQuotas = AcceptedQuotas {
     is_address: |name| name.parse::<Ipv4Addr>().is_ok(),
     not_an_address: "is not an IPv4 address. Only IPv4 addresses can have quotas here.",
@@ -166,7 +168,10 @@ fn alter_entity(view: View<'_>, entity: &QuotaEntity, entry: &EntryData) -> Resu
     Ok(records)
 }
 
-/// Kafka's error for a repeated entity whose first entry failed, and for a repeated key within an entry.
+/// Kafka's "duplicate entity" error. It is returned in two cases:
+///
+/// - The request lists an entity again after an earlier entry for it has failed.
+/// - One entry changes the same quota key twice.
 fn duplicate(entity: &QuotaEntity) -> ApiError {
     let part =
         |(kind, name): &(String, Option<String>)| format!("{kind}={}", name.as_deref().unwrap_or("null"));

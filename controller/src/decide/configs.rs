@@ -1,7 +1,10 @@
 //! AlterConfigs and IncrementalAlterConfigs, and the configuration values that decisions depend on.
 //!
-//! [`metadata::config`] validates the values. This module checks which resources may have them. A resource succeeds or
-//! fails as a whole. If eligible leader replicas are enabled, changing `min.insync.replicas` clears them (KIP-966).
+//! [`metadata::config`] validates the values. This module adds the checks that depend on the cluster's state, such as
+//! whether the topic exists. The changes to one resource succeed or fail together.
+//!
+//! A change to `min.insync.replicas` also clears the eligible leader replicas (ELR) of the affected partitions
+//! (KIP-966).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +29,7 @@ use super::View;
 use crate::api_error::{ApiError, code_and_message};
 use crate::event::{Decision, Response};
 
-/// The key whose change clears eligible leader replicas.
+/// Changing this configuration key clears the eligible leader replicas of the affected partitions.
 pub(super) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// Converts a validation error into the error for the response.
@@ -34,7 +37,8 @@ pub(super) fn refused(error: ConfigError) -> ApiError {
     ApiError::new(ErrorCode(error.code()), error.to_string())
 }
 
-/// Calls `f` with this node's configuration layers, from which topics inherit their defaults.
+/// Calls `f` with this node's broker configuration, from which topics inherit their defaults. Its layers are the
+/// dynamic values for this node, the dynamic cluster-wide values, and the static values.
 pub(super) fn with_layers<T>(view: View<'_>, f: impl FnOnce(&Layers<'_>) -> T) -> T {
     let resources = &view.image.configs.resources;
     let broker = resources.get(&ConfigResource::broker(view.rules.node_id));
@@ -179,8 +183,8 @@ fn replace(view: View<'_>, request: &LegacyResource) -> Result<Vec<Record>, ApiE
     check_and_write(view, kind, &resource, &current, changes)
 }
 
-/// Validates the resource as it would be after `changes`, and returns their records. Invalid values are reported before
-/// a missing resource.
+/// Validates the resource's configuration as it would be after `changes`, and returns the records for those changes. If
+/// a value is invalid and the resource does not exist either, the error is about the value.
 fn check_and_write(
     view: View<'_>,
     kind: ResourceType,
@@ -195,14 +199,15 @@ fn check_and_write(
     // Validate the new values together with the unchanged ones.
     let mut all = alter::merged(current, &changes);
     if kind == ResourceType::Topic {
-        // Another Kafka version may have stored a key that is unknown here. That must not block changes to other keys.
+        // Skip stored keys that this release does not know, unless the request changes them. Another Kafka version may
+        // have written such a key, and it must not block changes to other keys.
         all.retain(|key, value| view.rules.fixed.topic_key(key).is_some() || current.get(key) != Some(value));
     }
     let name = resource.name.as_str();
     with_layers(view, |layers| {
         alter::validate(kind, name, &all, layers)?;
-        // A broker validates changes to its own configuration before it forwards them. This check covers requests that
-        // bypassed it.
+        // A broker validates a change to its own configuration before it forwards the request. A request can also come
+        // directly to the controller, so repeat that validation if the change applies to this node.
         let own = name.is_empty() || name == view.rules.node_id.to_string();
         match kind {
             ResourceType::Broker if own => alter::broker_change(view.rules.node_id, name, &all, layers),
@@ -234,7 +239,7 @@ fn check_and_write(
     Ok(changes.into_iter().map(|change| config_record(resource, change.name, change.value)).collect())
 }
 
-/// APPEND can build a value that is too long for a string in a ConfigRecord.
+/// Rejects a value that is too long for a ConfigRecord. APPEND operations can build such a value from short parts.
 fn check_length(value: &str) -> Result<(), ApiError> {
     if i16::try_from(value.len()).is_ok() {
         return Ok(());
@@ -243,8 +248,8 @@ fn check_length(value: &str) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::INVALID_CONFIG, message))
 }
 
-/// Whether the change sets a dead-letter topic. Apache Kafka accepts that at any `share.version`, but below 2 it
-/// silently drops the dead-letter records.
+/// Whether the change sets a dead-letter topic. The caller rejects that below `share.version` 2. Apache Kafka accepts
+/// it there, but then silently drops the dead-letter records.
 fn sets_dead_letter_topic(change: &Change) -> bool {
     change.name == "errors.deadletterqueue.topic.name"
         && change.value.as_ref().is_some_and(|name| !name.trim().is_empty())
@@ -277,7 +282,8 @@ fn check_broker(view: View<'_>, name: &str, changes: &[Change]) -> Result<(), Ap
         );
     }
 
-    // With ELR, leaders and the controller must agree on `min.insync.replicas`, so its default has to be cluster-wide.
+    // With eligible leader replicas (ELR), the leaders and the controller must use the same `min.insync.replicas`. So
+    // it may not be set for a single broker, and its cluster-wide value may not be removed.
     let min_isr = changes.iter().find(|change| change.name == MIN_INSYNC_REPLICAS);
     let Some(min_isr) = min_isr.filter(|_| elr_enabled(view)) else { return Ok(()) };
     if !name.is_empty() {

@@ -1,7 +1,7 @@
 //! AssignReplicasToDirs: a broker reports which log directory holds each replica (KIP-858).
 //!
-//! In ZooKeeper mode, a broker reports only which replicas are offline. They are marked as lost until it reports them
-//! online.
+//! In ZooKeeper mode, a broker does not report directories, but only which of its replicas are offline. The controller
+//! assigns those replicas to the special directory `LOST` until the broker reports them online again.
 
 use metadata::directory::{LOST, MIGRATING};
 use metadata::image::BrokerRegistration;
@@ -116,8 +116,10 @@ fn assign_topic(
     response_types::TopicData::default().with_topic_id(request.topic_id).with_partitions(partitions)
 }
 
-/// Whether the replica is recreated in another directory because its own is gone, while other replicas form the ISR. It
-/// must not lead until it has fetched the committed records from them.
+/// Whether the broker is recreating its replica as an empty log in another directory. That is the case if the replica's
+/// previous directory is no longer online, and the ISR consists of other brokers.
+///
+/// Such a replica must not become the leader until it has fetched the committed records from the ISR.
 fn is_recreated_empty(partition: &PartitionRegistration, registration: &BrokerRegistration) -> bool {
     let is_gone = |directory| !registration.has_online_directory(directory);
     let others_lead = !partition.isr.is_empty() && !partition.isr.contains(&registration.id);

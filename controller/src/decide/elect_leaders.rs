@@ -16,7 +16,7 @@ use crate::api_error::{ApiError, code_and_message};
 use crate::error_response::refuse_elections;
 use crate::event::{Decision, Event};
 
-/// The maximum number of preferred elections in one step, so that a large cluster is rebalanced gradually.
+/// The maximum number of preferred leader elections in one decision, so that a large cluster is rebalanced gradually.
 const MAX_ELECTIONS_PER_ROUND: usize = 1_000;
 
 pub(super) fn elect_leaders(view: View<'_>, request: &ElectLeadersRequest) -> Decision {
@@ -25,7 +25,8 @@ pub(super) fn elect_leaders(view: View<'_>, request: &ElectLeadersRequest) -> De
         1 => Election::Unclean,
         other => {
             let error = ApiError::new(ErrorCode::INVALID_REQUEST, format!("Unknown election type {other}"));
-            // Only version 1 and later have an election type, and they also have a top-level error code.
+            // Build the error response as for version 1, which has a top-level error code. Version 0 cannot get here,
+            // because it has no election type.
             return Decision::reply(refuse_elections(1, request, &error));
         }
     };
@@ -38,7 +39,7 @@ pub(super) fn elect_leaders(view: View<'_>, request: &ElectLeadersRequest) -> De
 
     let mut response = ElectLeadersResponse::default();
     match &request.topic_partitions {
-        // A request for all partitions leaves those that need no election out of the response.
+        // The request is for all partitions. The response leaves out those that need no election.
         None => {
             for topic in view.image.topics.iter() {
                 let rules = resolver.rules(topic);
@@ -122,9 +123,11 @@ fn elect(
     })
 }
 
-/// Chooses a replica to restart with an empty log, if every replica's broker is running without the replica's log
-/// directory. Only an explicit request may do this, not `unclean.leader.election.enable`, because a disk may simply not
-/// be mounted.
+/// Chooses a broker to lead the partition with an empty log, if the partition's data is gone everywhere. That is the
+/// case if all of the partition's brokers are active, and none of them has the log directory that held its replica.
+///
+/// Only an explicit ElectLeaders request does this. `unclean.leader.election.enable` is not enough, because the disks
+/// may simply not be mounted.
 fn replica_to_recreate(view: View<'_>, state: &PartitionRegistration) -> Option<i32> {
     let has_lost_directory = |id: &i32| {
         let known = view.image.cluster.broker(*id).zip(state.directory(*id));
@@ -197,7 +200,8 @@ fn with_election<'a>(
     change
 }
 
-/// The decision for one round of elections. If partitions remain, the event `again` starts the next round.
+/// Builds the decision for one batch of elections. If more partitions need an election, the controller's loop decides
+/// the event `again` later, which elects the next batch.
 fn one_round(Changes { records, is_last }: Changes, again: Event) -> Decision {
     Decision { records, rest: (!is_last).then_some(again), ..Decision::default() }
 }

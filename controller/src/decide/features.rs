@@ -73,14 +73,17 @@ pub(super) fn update(view: View<'_>, version: i16, request: &UpdateFeaturesReque
     let kraft_version = updates.get(KRAFT_VERSION).filter(|level| **level > view.rules.kraft_version);
     let kraft_version = kraft_version.filter(|_| code == 0).map(|level| (*level, request.validate_only));
     if kraft_version.is_some_and(|(_, validate_only)| !validate_only) {
-        // The quorum's control records are not part of this decision, so add a record whose commit the response can
-        // wait for.
+        // Add a NoOp record, so that the response waits until the upgrade is committed. The Raft layer writes the
+        // upgrade as control records, which are not part of this decision, and the NoOp record follows them in the log.
         records.push(Record::NoOp(NoOpRecord::default()));
     }
     Decision { kraft_version, ..Decision::atomic(records, response) }
 }
 
-/// Whether the update is skipped because it asks for a level of Kafka 4.1 that the cluster has already passed.
+/// Whether to skip this update, and report it as successful.
+///
+/// With `feature.accept.outdated.upgrades`, an upgrade to the highest level of Kafka 4.1 is skipped if the cluster is
+/// already at a higher level. It would otherwise be rejected as a downgrade.
 fn is_outdated_upgrade(view: View<'_>, version: i16, update: &FeatureUpdateKey) -> bool {
     let (name, level) = (update.feature.as_str(), update.max_version_level);
     view.rules.accepts_4_1_upgrades
@@ -151,7 +154,7 @@ fn update_one(
 
     match name {
         METADATA_VERSION => check_metadata_version(view, level, kind),
-        // The store checks whether the voters support the level.
+        // Accept the upgrade here. The store checks later whether all voters support the level.
         KRAFT_VERSION if level >= current => Ok(()),
         KRAFT_VERSION => Err(invalid(update, "Can't downgrade kraft.version.")),
         _ => {
@@ -262,8 +265,8 @@ fn feature_records(view: View<'_>, update: &FeatureUpdateKey) -> Vec<Record> {
     if name == ELR_VERSION && feature_level > 0 {
         records.extend(elr_min_isr_record(view));
 
-        // Remove per-broker values. A leader with a lower minimum than the controller's would commit records that the
-        // ELR lacks.
+        // Remove all per-broker values of `min.insync.replicas`. A leader with a lower value than the controller's
+        // could commit records that the eligible leader replicas do not have.
         let overrides = view.image.configs.resources.iter().filter(|(resource, values)| {
             resource.kind == resource_type::BROKER
                 && !resource.name.is_empty()
@@ -281,8 +284,8 @@ fn feature_records(view: View<'_>, update: &FeatureUpdateKey) -> Vec<Record> {
     records
 }
 
-/// ELR requires a cluster-wide `min.insync.replicas`. If there is none, this record sets it to the controller's static
-/// value.
+/// Returns a record that sets the cluster-wide `min.insync.replicas` to this controller's static value, or `None` if a
+/// cluster-wide value already exists. Eligible leader replicas (ELR) require one.
 pub(super) fn elr_min_isr_record(view: View<'_>) -> Option<Record> {
     let default = metadata::image::ConfigResource::cluster_default();
     if view.image.configs.value(&default, configs::MIN_INSYNC_REPLICAS).is_some() {

@@ -7,8 +7,9 @@
 //!     └──────────────────── leads nothing, others caught up: shut down now ─────────────┘
 //! ```
 //!
-//! Fencing a broker can take several steps. Once begun, it is completed even if a heartbeat arrives in between.
-//! Partitions that it leaves without a leader elect the broker again when it is unfenced.
+//! Fencing a broker with many partitions takes several decisions, called steps. Once fencing has begun, it is completed
+//! even if the broker sends a heartbeat in between. If that leaves partitions without a leader, they elect the broker
+//! again when it is unfenced.
 
 use metadata::image::BrokerRegistration;
 use metadata::partition::{NO_LEADER, PartitionRegistration};
@@ -49,7 +50,8 @@ pub(super) fn heartbeat(view: View<'_>, version: i16, request: &BrokerHeartbeatR
             State::Fenced | State::ShutdownNow => fence(view, broker),
             State::ControlledShutdown => enter_controlled_shutdown(view, broker),
             State::Unfenced => {
-                // Unfencing takes effect in its first step, so the response does not wait for the remaining elections.
+                // If there are too many elections for one decision, the remaining ones run later as a separate event.
+                // The broker is already unfenced by these records, so the response does not wait for that event.
                 let Changes { records, is_last } = unfence(view, broker);
                 rest = (!is_last).then_some(Event::ElectionDue);
                 Changes { records, is_last: true }
@@ -57,7 +59,7 @@ pub(super) fn heartbeat(view: View<'_>, version: i16, request: &BrokerHeartbeatR
         };
     }
 
-    // Log directory changes are handled after the last step of the transition.
+    // Handle failed and cordoned log directories, but only once all partition changes of the state transition are done.
     let has_directories = view.image.features.metadata_version().is_directory_assignment_supported();
     if has_directories && changes.is_last && !request.offline_log_dirs.is_empty() {
         let offline = take_directories_offline(view, broker, &request.offline_log_dirs);
@@ -68,7 +70,8 @@ pub(super) fn heartbeat(view: View<'_>, version: i16, request: &BrokerHeartbeatR
         changes.records.extend(cordon(view, broker, request.cordoned_log_dirs.clone()));
     }
 
-    // If steps remain, the same request is decided again. The heartbeat still renews the session now.
+    // If more partitions must change than fit into this decision, have the loop decide the same request again later,
+    // and respond then. The broker's session is renewed now.
     let metadata_offset = request.current_metadata_offset;
     let touch = |fenced| LivenessUpdate::Touch { broker: id, fenced, metadata_offset };
     if !changes.is_last {
@@ -145,7 +148,8 @@ fn leads_anything(view: View<'_>, broker: i32) -> bool {
     view.image.topics.counts().of(broker).leads > 0
 }
 
-/// Removes the broker from every ISR, and fences it in the last step.
+/// Removes the broker from every ISR, and then fences it. With many partitions this takes several calls, and only the
+/// last one returns the record that fences the broker.
 fn fence(view: View<'_>, broker: &BrokerRegistration) -> Changes {
     let id = broker.id;
     let epoch = broker.epoch;
@@ -199,7 +203,8 @@ fn enter_controlled_shutdown(view: View<'_>, broker: &BrokerRegistration) -> Cha
     let in_isr = |partition: &PartitionRegistration| partition.isr.contains(&broker.id);
     let mut changes = leader_and_isr_updates(view, transition, in_isr);
 
-    // The flag comes first, so that the broker cannot be elected again between two steps.
+    // Put the record that sets `in_controlled_shutdown` before the partition changes. Those changes may take several
+    // decisions, and the broker must not be elected again in between.
     let has_flag = view.image.features.metadata_version().is_in_controlled_shutdown_supported();
     if has_flag && !broker.in_controlled_shutdown {
         let entered = Record::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
@@ -278,8 +283,10 @@ pub(super) fn fence_one_silent_broker(view: View<'_>) -> Decision {
     broker.map_or_else(Decision::default, |broker| expire(view, broker.id, broker.epoch))
 }
 
-/// One step of fencing a broker whose session has expired. A heartbeat between steps does not cancel the fencing.
-/// Earlier steps may have left partitions leaderless, and they elect the broker again only when it is unfenced.
+/// Fences a broker whose session has expired. With many partitions, this takes several decisions.
+///
+/// A heartbeat between those decisions does not cancel the fencing. Some partitions may already have lost the broker as
+/// their leader, and they elect it again only when it goes from fenced to unfenced.
 pub(super) fn expire(view: View<'_>, broker: i32, epoch: i64) -> Decision {
     let Some(registered) = view.broker_with_epoch(broker, epoch).ok().filter(|known| !known.fenced) else {
         return Decision::default();

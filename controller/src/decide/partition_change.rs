@@ -1,10 +1,10 @@
 //! Builds the change record for one partition, including its leader election and eligible leader replicas.
 //!
-//! Every partition change goes through [`PartitionChange::build`], whatever its cause. The steps follow the same order
-//! as in Kafka's `PartitionChangeBuilder`.
+//! Every partition change goes through [`PartitionChange::build`], whatever its cause. It computes the parts of the
+//! change in the same order as Kafka's `PartitionChangeBuilder`.
 //!
-//! If a replica leaves the ISR and the remaining ISR is smaller than `min.insync.replicas`, the high watermark stops,
-//! so that replica still has every committed record. It becomes an eligible leader replica (ELR, KIP-966), which can be
+//! While the ISR is smaller than `min.insync.replicas`, the high watermark does not advance. A replica that leaves such
+//! an ISR therefore still has every committed record. It becomes an eligible leader replica (ELR, KIP-966), and can be
 //! elected when the ISR is empty.
 
 use metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
@@ -14,7 +14,8 @@ use uuid::Uuid;
 use super::View;
 use super::topic_rules::{Election, TopicRules};
 
-/// Brokers whose state changes in the same decision, which the image does not show yet.
+/// The changes to broker states that are part of the same decision as a partition change. The image does not show them
+/// yet, so they are passed separately.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Transition {
     /// A broker that is removed from the ISR and may not lead.
@@ -44,7 +45,7 @@ pub(super) struct PartitionChange<'a> {
     pub(super) adding: Vec<i32>,
     pub(super) recovery: LeaderRecoveryState,
     elr: Vec<i32>,
-    /// A broker, and the new directory of its replica.
+    /// If a replica moves to another log directory: its broker id, and the id of the new directory.
     moved: Option<(i32, Uuid)>,
 }
 
@@ -110,8 +111,8 @@ impl<'a> PartitionChange<'a> {
             record.leader = self.partition.leader;
         }
 
-        // The record has only the fields that change. Without ELR, the ISR never becomes empty: its last member stays,
-        // so that it can be elected again.
+        // Add the fields that have changed to the record. Without eligible leader replicas (ELR), an empty ISR is never
+        // written. The last member stays in the ISR instead, so that it can be elected again.
         self.write_elr(&mut record);
         let isr_may_be_written = self.elr_enabled || !self.isr.is_empty();
         if record.isr.is_none() && isr_may_be_written && self.isr != self.partition.isr {
@@ -127,7 +128,8 @@ impl<'a> PartitionChange<'a> {
             return None;
         }
 
-        // If the leader would not learn of the change otherwise, bump the leader epoch.
+        // In ZooKeeper mode, a broker ignores a partition update without a new leader epoch. Bump the epoch by setting
+        // the leader, unless the leader learns of the change in another way.
         if record.leader == NO_LEADER_CHANGE && !self.is_seen_by_leader(&record) {
             record.leader = self.partition.leader;
         }
@@ -175,9 +177,12 @@ impl<'a> PartitionChange<'a> {
         let isr = staying(&self.isr);
         let replicas = staying(&self.replicas);
 
-        // If an in-sync replica replaces each removed one, the ISR does not shrink, so there is no need to wait for the
-        // other replicas. That excludes a recovering leader, which may still have to hand over to a removed replica
-        // with more records.
+        // Normally, all target replicas must be in sync. But the reassignment can complete earlier if all added
+        // replicas are in sync, and there are at least as many of them as removed ones, because the ISR then does not
+        // shrink.
+        //
+        // This shortcut is not taken while the leader is recovering from an unclean election. That leader may still
+        // have to hand over to one of the removed replicas, if that replica has more records.
         let is_replaced = !self.view.rules.reassignments_await_all_replicas
             && self.adding.len() >= self.removing.len()
             && contains_all(&isr, &self.adding)
@@ -193,9 +198,10 @@ impl<'a> PartitionChange<'a> {
         self.adding.clear();
     }
 
-    /// Removes unregistered brokers from the ISR of a leaderless partition that is about to get a leader. These brokers
-    /// have not started since a migration. They have no session that could expire, so the new leader would wait for
-    /// them.
+    /// Removes unregistered brokers from the ISR of a leaderless partition that is about to get a leader.
+    ///
+    /// Such brokers have not started since the cluster was migrated from ZooKeeper. They have no session that could
+    /// expire, so the controller would never fence them, and the new leader would wait for them.
     fn remove_unregistered_from_isr(&mut self) {
         if self.partition.leader == NO_LEADER && self.isr.iter().any(|id| self.is_acceptable(*id)) {
             let cluster = &self.view.image.cluster;
@@ -203,14 +209,16 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Replicas that leave the ISR stay eligible while the ISR is smaller than `min.insync.replicas` (KIP-966).
+    /// Computes the new eligible leader replicas (ELR, KIP-966). While the ISR is smaller than `min.insync.replicas`,
+    /// replicas that leave it join the ELR. Otherwise the ELR is empty.
     fn update_elr(&mut self) {
         if !self.elr_enabled || self.isr.len() >= self.min_isr {
             self.elr.clear();
             return;
         }
 
-        // The candidates are the old ELR and the old ISR, except a broker that may have lost records.
+        // The new ELR has the members of the old ELR and the old ISR that are not in the new ISR. A broker that may
+        // have lost records in an unclean shutdown is left out.
         let old = std::mem::take(&mut self.elr);
         for id in old.into_iter().chain(self.partition.isr.iter().copied()) {
             if !self.isr.contains(&id) && self.transition.unclean != Some(id) && !self.elr.contains(&id) {
@@ -218,7 +226,7 @@ impl<'a> PartitionChange<'a> {
             }
         }
 
-        // A replica that a reassignment removes deletes its log.
+        // Drop the replicas that a reassignment has removed, because they delete their logs.
         self.elr.retain(|id| self.replicas.contains(id));
         self.elr.sort_unstable();
     }
@@ -241,8 +249,8 @@ impl<'a> PartitionChange<'a> {
             return (leader, false);
         }
 
-        // If the ISR and the ELR are both empty, the last known leader is the best guess, even without unclean
-        // elections.
+        // If the ISR and the ELR are both empty, elect the last known leader, which is the most likely to have all
+        // records. This happens even if unclean elections are disabled.
         if let Some(leader) = self.last_known_leader() {
             return (leader, true);
         }
@@ -286,7 +294,8 @@ impl<'a> PartitionChange<'a> {
     }
 
     fn write_elr(&mut self, record: &mut PartitionChangeRecord) {
-        // At this point, only an unclean election has set the record's ISR. It invalidates the ELR.
+        // Clear the ELR after an unclean election, because its members may diverge from the new leader. The record has
+        // an ISR at this point only if `elect` has made such an election.
         if record.isr.is_some() {
             self.elr.clear();
         }
@@ -304,10 +313,12 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Records the last leader when the ISR becomes empty, and clears it once there is a leader again.
+    /// Stores the last leader in `last_known_elr` when the ISR becomes empty, and clears that field once the partition
+    /// has a leader again.
     ///
-    /// A leaderless partition can have a single ISR member that may not lead because it is shutting down. That member
-    /// is recorded instead, since it has all committed records. Kafka records -1 here, and then never elects a leader.
+    /// The partition may already be leaderless when its ISR becomes empty. That happens if the only ISR member could
+    /// not lead because it was shutting down. In that case this member is stored, since it has all committed records.
+    /// (Kafka stores -1, and then never elects a leader.)
     fn write_last_known_leader(&self, record: &mut PartitionChangeRecord) {
         if !self.elr_enabled {
             return;

@@ -11,8 +11,8 @@ use super::View;
 use crate::api_error::ApiError;
 use crate::entropy::Entropy;
 
-/// The fenced or the unfenced brokers of one rack. Each partition takes them in turn, starting one further than the
-/// last.
+/// A circular list of either the fenced or the unfenced brokers of one rack. Each partition takes brokers from it in
+/// order, and starts one position later than the previous partition did.
 #[derive(Default)]
 struct Ring {
     brokers: Vec<i32>,
@@ -34,14 +34,15 @@ impl Ring {
         self.epoch = 0;
     }
 
-    /// The next broker for the partition numbered `epoch`; `None` if that partition already has them all.
+    /// The next broker for a partition, or `None` if the partition already has all brokers of this list. `epoch`
+    /// identifies the partition: it increases by one for each partition that is placed.
     fn next(&mut self, epoch: usize) -> Option<i32> {
         let len = self.brokers.len();
         if len == 0 {
             return None;
         }
 
-        // A new partition starts at the next broker.
+        // For a new partition, move the starting position forward by one broker.
         if self.epoch != epoch {
             self.epoch = epoch;
             self.taken = 0;
@@ -113,7 +114,8 @@ impl Racks {
     /// The replicas of the next partition. The caller has checked that there is an unfenced broker, and at
     /// least `replicas` brokers.
     fn place(&mut self, replicas: usize, entropy: &mut Entropy) -> Vec<i32> {
-        // Reshuffle after each full round, so that the same replica sets do not repeat.
+        // Reshuffle after placing as many partitions as there are unfenced brokers, so that the same replica sets do
+        // not repeat.
         if self.epoch == self.unfenced && self.unfenced > 1 {
             self.shuffle(entropy);
         }
@@ -174,7 +176,7 @@ pub(super) fn place(
         ));
     };
 
-    // Only KRaft mode has cordoned log directories.
+    // The error messages mention cordoned log directories only in KRaft mode, because ZooKeeper mode has none.
     let if_kraft = |reason| if view.rules.has_features { reason } else { "" };
     if racks.unfenced == 0 {
         let or = if_kraft(", or have all their log directories cordoned");

@@ -1,7 +1,8 @@
 //! AlterPartitionReassignments and ListPartitionReassignments (KIP-455).
 //!
-//! The controller adds the new replicas, which copy the log as followers. The AlterPartition request that adds the last
-//! of them to the ISR completes the reassignment. If the replication factor decreases, all remaining replicas must be in sync.
+//! The controller adds the new replicas to the partition, and they copy the log as followers. The reassignment
+//! completes with the AlterPartition request that adds the last new replica to the ISR. If the reassignment lowers the
+//! replication factor, it also waits until all other remaining replicas are in sync.
 
 use metadata::image::TopicImage;
 use metadata::partition::PartitionRegistration;
@@ -27,7 +28,7 @@ use crate::event::Decision;
 
 pub(super) fn alter(view: View<'_>, request: &AlterPartitionReassignmentsRequest) -> Decision {
     let mut records = Vec::new();
-    // Kafka sends a null message, except for an empty request, which gets an empty string.
+    // As in Kafka, the top-level error message is null, except that it is an empty string if the request has no topics.
     let message = request.topics.is_empty().then(StrBytes::default);
     let mut response = AlterPartitionReassignmentsResponse::default().with_error_message(message);
 
@@ -92,13 +93,15 @@ fn change(
         None,
         view.rules.replicas_on_absent_brokers,
     )?;
-    // A replica may stay on an unregistered broker, but none may move to one.
+    // Check that all brokers that get a new replica are registered. An existing replica may stay on an unregistered
+    // broker.
     let new = without(target, &without(&partition.replicas, &partition.adding_replicas));
     if !new.is_empty() {
         topics::validate_assignment(view, (&new, &[]), None, false)?;
     }
 
-    // During a reassignment, the replication factor is that of its target (KIP-860).
+    // If a reassignment is already in progress, the current replication factor is the size of its target replica set
+    // (KIP-860).
     let factor = without(&partition.replicas, &partition.removing_replicas).len();
     if !allow_factor_change && factor != target.len() {
         let message = format!("The replication factor is changed from {factor} to {}", target.len());

@@ -11,23 +11,29 @@ use super::client_quotas::{self, AcceptedQuotas};
 use crate::reset::ResetEpochs;
 use crate::store::MAX_RECORDS_PER_BATCH;
 
-/// The maximum number of partitions in one step. Their changes and the final record must fit into one atomic batch.
+/// The maximum number of partitions that one decision changes when a change affects many of them. It is below the
+/// record limit of a batch, to leave room for a final record such as a broker's registration.
 const PARTITIONS_PER_STEP: usize = 9_000;
 
-/// In ZooKeeper mode, ZooKeeper expires broker sessions. The controller expires one only after a failed liveness probe.
+/// A session timeout that never expires, for ZooKeeper mode. There, ZooKeeper expires the broker sessions, and the
+/// controller fences a broker on its own only after a failed liveness probe.
 const NO_SESSION_TIMEOUT_MS: i64 = i64::MAX / 4;
 
-/// ZooKeeper mode has no batch size limit, so this bounds the memory and the duration of a decision instead.
+/// The maximum number of records in an atomic write in ZooKeeper mode. That mode has no log whose batch size would
+/// limit a write, so this limit only bounds the memory and the duration of a decision.
 const ATOMIC_RECORDS_WITHOUT_A_LOG: usize = 100_000;
 
-/// Settings that decisions depend on. Differences between the modes are values here, not branches in the code.
+/// The settings that decisions depend on. The differences between KRaft mode and ZooKeeper mode are expressed as fields
+/// here, so that the decisions never check the mode itself.
 #[derive(Clone, Debug)]
 pub struct Rules {
     /// Id of this node.
     pub node_id: i32,
-    /// The incarnation id of the broker in this process, if there is one. It holds the directory locks, so any earlier
-    /// process with its broker id is gone. This lets a killed node register without waiting for its old session to
-    /// expire.
+    /// The incarnation id of the broker in this process, if there is one.
+    ///
+    /// This broker may register even if a previous process with its broker id still has a session. It holds the locks
+    /// on the log directories, so that process must be gone. This lets a killed node restart without waiting for the
+    /// session to expire.
     pub local_incarnation: Option<Uuid>,
     /// Cluster id, compared exactly.
     pub cluster_id: String,
@@ -45,34 +51,38 @@ pub struct Rules {
     pub session_timeout_ms: i64,
     /// Whether there is an authorizer. Without one, ACLs would have no effect, and are refused.
     pub has_authorizer: bool,
-    /// The settings of delegation tokens. `None`: there are no tokens.
+    /// The settings for delegation tokens; `None` if tokens are disabled.
     pub tokens: Option<TokenSettings>,
-    /// The node's static configuration from its properties file. Dynamic values override it, and it overrides the
-    /// defaults.
+    /// The node's static configuration, from its properties file. It takes precedence over the defaults, but not over
+    /// dynamic configuration.
     pub fixed: Arc<StaticConfig>,
-    /// Whether a leader learns of every change to its partition. In ZooKeeper mode, brokers ignore a LeaderAndIsr
-    /// request without a new leader epoch, so every change must bump it. Otherwise an Apache Kafka leader would keep a
-    /// stale partition epoch, and could never change the ISR again. The exception is an ISR that the leader proposed,
-    /// since it gets the result in the response.
+    /// Whether a leader learns of every change to its partition, even if the leader epoch stays the same.
+    ///
+    /// This is false in ZooKeeper mode, where brokers ignore a LeaderAndIsr request without a new leader epoch. Every
+    /// change must then bump the leader epoch. Otherwise an Apache Kafka leader would keep a stale partition epoch, and
+    /// could never change the ISR again. Only an ISR change that the leader proposed needs no bump, because the leader
+    /// gets the result in the AlterPartition response.
     pub leaders_see_every_change: bool,
     /// The names of deleted topics that still have replicas. In KRaft mode there are none.
     pub names_in_deletion: BTreeSet<String>,
     /// Whether this node's broker has a log directory on a case-insensitive file system, where the topics `a` and `A`
     /// would share their directories.
     pub folders_ignore_case: bool,
-    /// Whether a broker's epoch is the offset of its registration, which it must apply before it is unfenced. In
-    /// ZooKeeper mode, any heartbeat unfences it.
+    /// Whether a broker epoch is the offset of the broker's registration record, as in KRaft mode. A broker is then
+    /// unfenced only after it has applied that offset. In ZooKeeper mode this is false, and any heartbeat unfences the
+    /// broker.
     pub broker_epochs_are_offsets: bool,
-    /// Whether a new topic may have replicas on brokers that are not registered, and a reassignment may keep them there. In
-    /// ZooKeeper, a broker that is down is not registered.
+    /// Whether replicas may be on unregistered brokers: a new topic may place them there, and a reassignment may keep
+    /// them there. This is true in ZooKeeper mode, where a broker has no registration while it is down.
     pub replicas_on_absent_brokers: bool,
-    /// Whether a reassignment always waits for the replicas that it neither adds nor removes, as in Apache Kafka 3.9.
+    /// Whether a reassignment completes only when all target replicas are in sync, as in Apache Kafka 3.9. If this is
+    /// false, it can be enough that the added replicas are in sync.
     pub reassignments_await_all_replicas: bool,
-    /// Whether a request may name a topic to delete more than once.
+    /// Whether a DeleteTopics request may list the same topic more than once.
     pub deletes_repeated_topics: bool,
     /// The quotas that clients can set.
     pub accepted_quotas: &'static AcceptedQuotas,
-    /// Whether the name of a resource with ACLs must fit a znode.
+    /// Whether the resource name of an ACL must be a valid znode name.
     pub acl_names_are_znodes: bool,
     /// Whether dynamic configurations may contain passwords. They may not in ZooKeeper mode, where anyone can read a
     /// znode.
@@ -81,11 +91,12 @@ pub struct Rules {
     pub has_features: bool,
     /// `feature.accept.outdated.upgrades`.
     pub accepts_4_1_upgrades: bool,
-    /// The most partitions that one step of a large change touches. Other requests wait for one step only.
+    /// The maximum number of partitions that one decision changes. A larger change is split into several decisions,
+    /// called steps, so that other requests never wait for more than one step.
     pub partitions_per_step: usize,
     /// The maximum number of records in an atomic write. It also limits the partitions that one request can create.
     pub atomic_records: usize,
-    /// What clients remember from before a reset of the cluster.
+    /// The leader epoch and the topic ids that clients may remember from before the cluster was reset.
     pub reset_epochs: ResetEpochs,
 }
 
@@ -100,8 +111,9 @@ impl Rules {
         Self { reset_epochs: reset_epochs.clone(), ..self }
     }
 
-    /// Whether unregistered brokers keep their leaderships and ISR membership. After a reset, the metadata log has no
-    /// registrations, but all brokers are about to register.
+    /// Whether unregistered brokers keep their leaderships and ISR membership. This is true in KRaft mode after a
+    /// cluster reset that restarts all brokers together. The metadata log then has no registrations, but every broker
+    /// is about to register.
     pub(crate) fn awaits_all_brokers(&self) -> bool {
         self.broker_epochs_are_offsets && self.reset_epochs.together.is_some()
     }

@@ -15,7 +15,8 @@ use super::View;
 use crate::api_error::{ApiError, code_and_message};
 use crate::event::Decision;
 
-/// Alters each user at most once, whatever the mechanism. A user that the request names twice is not changed.
+/// Creates, updates and deletes SCRAM credentials. A request may have only one change for each user, even for different
+/// mechanisms. A user that the request lists twice gets an error, and is not changed.
 pub(super) fn alter(view: View<'_>, request: &AlterUserScramCredentialsRequest) -> Decision {
     let mut users: BTreeMap<&str, Result<Record, ApiError>> = BTreeMap::new();
     let deletions = request.deletions.iter().map(|one| (one.name.as_str(), delete(view, one)));
@@ -25,7 +26,7 @@ pub(super) fn alter(view: View<'_>, request: &AlterUserScramCredentialsRequest) 
             Entry::Vacant(first) => {
                 first.insert(result);
             }
-            // Only a user's first error is reported.
+            // The user is listed again, which is an error. If an earlier entry has already failed, that error is kept.
             Entry::Occupied(mut again) if again.get().is_ok() => {
                 *again.get_mut() = Err(ApiError::new(
                     ErrorCode::DUPLICATE_RESOURCE,
@@ -74,7 +75,7 @@ fn upsert(view: View<'_>, upsertion: &ScramCredentialUpsertion) -> Result<Record
         return unacceptable("Too many iterations");
     }
 
-    // Java's HMAC refuses an empty key, and so does Kafka.
+    // Reject an empty salted password with the same error as Kafka, where Java's HMAC refuses an empty key.
     if upsertion.salted_password.is_empty() {
         return Err(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "Empty key"));
     }

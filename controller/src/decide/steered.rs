@@ -1,4 +1,5 @@
-//! Sets a partition's leader and ISR for the control API, as an ordinary partition change.
+//! Sets a partition's leader and ISR on request of minikafka's control API, which tests use. The result is an ordinary
+//! partition change.
 //!
 //! Invariant: unless the request asks for an unclean election, no replica joins the ISR and the leader comes from the
 //! ISR, so no committed record is lost.
@@ -20,7 +21,7 @@ pub(super) fn steer(view: View<'_>, request: &SteerPartitionRequest) -> Decision
     }
 }
 
-/// The record, and the partition after it.
+/// Returns the change record, if one is needed, and the partition's state after the change.
 fn change(
     view: View<'_>,
     request: &SteerPartitionRequest,
@@ -42,7 +43,8 @@ fn change(
         forced.map(Election::Forced).or(request.leader.map(Election::Chosen)).unwrap_or(Election::Online);
     change.isr.retain(|id| request.isr.as_ref().is_none_or(|isr| isr.contains(id)));
 
-    // If replicas must stay out of the ISR, bump the partition epoch even when nothing else changes.
+    // If the requested ISR excludes some replicas, write a record even if the ISR stays the same. The new partition
+    // epoch fences any AlterPartition request in flight that would add one of them.
     let keeps_out = request.isr.as_ref().is_some_and(|isr| isr.len() < state.replicas.len());
     let record = change.build().or_else(|| keeps_out.then(|| bump_partition_epoch(view, request, state)));
     let after = match &record {

@@ -1,7 +1,9 @@
-//! Splits a change that may affect all partitions into bounded steps.
+//! Splits a change that may affect all partitions, such as fencing a broker, into steps. A step is one decision that
+//! changes a limited number of partitions.
 //!
-//! Each step resumes where the last one stopped, and wraps around to the first partition. Together, the steps visit each
-//! partition about twice, and the last one sees all partitions of one image, so changes between steps are not missed.
+//! Each step resumes at the partition where the previous step stopped, and wraps around at the end. The last step is
+//! the one that gets through all partitions without reaching the limit. It has seen all partitions in a single image,
+//! so it also catches any that other events changed between the steps. In total, each partition is visited about twice.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,14 +17,14 @@ use super::View;
 use super::partition_change::{PartitionChange, Transition};
 use super::topic_rules::{Resolver, TopicRules};
 
-/// The maximum number of partition states whose change a step caches.
+/// The maximum size of a step's cache, which maps a partition state to the change record that was built for it.
 const CACHED_CHANGES_MAX: usize = 4_096;
 
-/// The changes of one step.
+/// The records of one step, which is one decision of a change that may need several.
 #[derive(Debug)]
 pub(super) struct Changes {
     pub(super) records: Vec<Record>,
-    /// Whether this is the last step.
+    /// Whether the whole change is complete with these records.
     pub(super) is_last: bool,
 }
 
@@ -32,7 +34,8 @@ impl Default for Changes {
     }
 }
 
-/// One step of the changes that `transition` causes in the partitions that `is_affected` selects.
+/// Computes the leader and ISR changes that a broker's `transition` causes in the partitions that `is_affected`
+/// selects. The result covers at most `partitions_per_step` partitions, and says whether more may remain.
 pub(super) fn leader_and_isr_updates(
     view: View<'_>,
     transition: Transition,
@@ -44,8 +47,11 @@ pub(super) fn leader_and_isr_updates(
     })
 }
 
-/// Changes up to `limit` of the partitions that `is_affected` selects, as `adjust` specifies. `adjust` must not depend
-/// on the topic name or the partition id, because partitions with the same state and rules share one cached change.
+/// Builds change records for up to `limit` of the partitions that `is_affected` selects. `adjust` specifies the change
+/// for one partition, or returns `None` to skip it.
+///
+/// `adjust` must not depend on the topic name or the partition id. Its result is cached, and reused for other
+/// partitions with the same state and the same topic configuration.
 pub(super) fn step<'a>(
     view: View<'a>,
     limit: usize,
@@ -77,7 +83,7 @@ pub(super) fn step<'a>(
                 _ => cache.entry((Arc::as_ptr(state), rules.values)).or_insert_with(build).clone(),
             };
 
-            // A cached record has the ids of another partition.
+            // A record from the cache was built for another partition, so set this partition's ids.
             if let Some(Record::PartitionChange(change)) = &mut record {
                 change.topic_id = topic.id;
                 change.partition_id = *id;
@@ -92,15 +98,16 @@ pub(super) fn step<'a>(
     Changes { records, is_last: true }
 }
 
-/// Visits every partition once, starting behind `after` and wrapping around. Each item is a topic with an inclusive
-/// range of partition ids.
+/// Iterates over all partitions once. It starts with the partition that follows `after`, and wraps around at the end.
+/// Each item is a topic, with the first and the last partition id to visit in it.
 fn round(topics: &TopicsImage, after: Option<(Uuid, i32)>) -> impl Iterator<Item = (&TopicImage, i32, i32)> {
     let split = after.and_then(|(topic, id)| Some((&**topics.by_id(topic)?, id)));
     let name = split.map_or("", |(topic, _)| topic.name.as_str());
     let later = topics.iter_from(name).skip(usize::from(split.is_some()));
     let earlier = topics.iter().take_while(move |topic| topic.name.as_str() < name);
 
-    // The topic where the previous step stopped comes twice: its later partitions first, and its earlier ones last.
+    // The topic that contains `after` is visited twice. Its partitions above `after` come at the very start, and its
+    // other partitions at the very end.
     let rest = split.and_then(|(topic, id)| Some((topic, id.checked_add(1)?, i32::MAX)));
     let others = later.chain(earlier).map(|topic| (&**topic, i32::MIN, i32::MAX));
     rest.into_iter().chain(others).chain(split.map(|(topic, id)| (topic, i32::MIN, id)))

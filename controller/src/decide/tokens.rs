@@ -1,4 +1,5 @@
-//! Creates, renews and expires delegation tokens (KIP-48, KIP-373). [`metadata::tokens`] has their secrets and permissions.
+//! Creates, renews and expires delegation tokens (KIP-48, KIP-373). [`metadata::tokens`] computes their HMACs, and
+//! defines who may use them.
 
 use metadata::tokens::{TokenSettings, created, may_renew, owner};
 use protocol::messages::{
@@ -14,7 +15,7 @@ use crate::event::{Asked, Decision, Event};
 
 /// The only type of principals that may renew a token.
 const USER: &str = "User";
-/// The maximum number of tokens that one step removes.
+/// The maximum number of expired tokens that one decision removes.
 const REMOVED_AT_ONCE: usize = 1_000;
 
 /// Creates a token.
@@ -74,7 +75,7 @@ fn new_token(
     })
 }
 
-/// The requested duration, capped at `limit`. A duration that is not positive means `limit`.
+/// The requested duration, capped at `limit`. If `requested` is zero or negative, this returns `limit`.
 fn capped(limit: i64, requested: i64) -> i64 {
     if requested > 0 { limit.min(requested) } else { limit }
 }

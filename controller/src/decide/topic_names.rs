@@ -12,13 +12,14 @@ pub(super) fn in_any_case(topics: &TopicsImage, name: &str) -> Option<String> {
     find_spelling(topics, name, |letter| [letter.to_ascii_lowercase(), letter.to_ascii_uppercase()])
 }
 
-/// Finds a topic whose name has one of the two `forms` of each letter of `name`.
+/// Finds an existing topic whose name is a variant of `name`. `forms` returns the two characters that may appear in a
+/// variant in place of each character of `name`.
 fn find_spelling(topics: &TopicsImage, name: &str, forms: impl Fn(char) -> [char; 2]) -> Option<String> {
     let is_used =
         |prefix: &String| topics.iter_from(prefix).next().is_some_and(|topic| topic.name.starts_with(prefix));
 
-    // Extend the prefixes letter by letter. Keeping only those that some topic starts with avoids trying every
-    // combination.
+    // Build the variants one character at a time. Drop a prefix as soon as no topic name starts with it, because trying
+    // every combination would take exponential time.
     let mut prefixes = vec![String::new()];
     for [one, other] in name.chars().map(forms) {
         if one == other {

@@ -1,5 +1,5 @@
-//! The topic configuration that elections depend on. It is resolved once per topic, and only once for all topics
-//! without overrides.
+//! The topic configuration that elections depend on. Resolving it through the configuration layers is done once for
+//! each topic, not for each partition. All topics without overrides share one result.
 
 use metadata::config::{Layers, NoOverrides, Overrides, Value};
 use metadata::image::{ConfigResource, TopicImage};
@@ -13,13 +13,13 @@ pub(crate) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 /// Which leaders an election may choose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Election {
-    /// The first replica if it is in the ISR, otherwise like `Online`.
+    /// Elects the first replica of the assignment if it is in the ISR. Otherwise this is the same as `Online`.
     Preferred,
-    /// This replica if it is in the ISR, otherwise like `Online`.
+    /// Elects the given replica if it is in the ISR. Otherwise this is the same as `Online`.
     Chosen(i32),
-    /// This replica if it is alive, even if it is not in the ISR, otherwise like `Online`.
+    /// Elects the given replica if it is alive, even from outside the ISR. Otherwise this is the same as `Online`.
     Forced(i32),
-    /// A member of the ISR, preferably the current leader.
+    /// Elects a member of the ISR, and keeps the current leader if possible.
     Online,
     /// Like `Online`, but falls back to any live replica.
     Unclean,
@@ -55,7 +55,7 @@ impl<'a> TopicRules<'a> {
     }
 }
 
-/// Resolves the rules of many topics.
+/// Resolves the election configuration of many topics. It computes the values for topics without overrides only once.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Resolver<'v> {
     view: View<'v>,

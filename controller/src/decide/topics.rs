@@ -64,8 +64,11 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateTopi
     Decision::atomic(records, response)
 }
 
-/// Rejects a topic whose name differs from another only in case. `claimed` maps lowercase names to the names that are
-/// taken but not in the image yet, and gains this one.
+/// Rejects a new topic whose name differs only in case from another topic's name, because both would use the same
+/// directories on a case-insensitive file system.
+///
+/// `claimed` has the names that are taken but are not in the image, such as earlier topics of the same request. Its
+/// keys are the names in lowercase. If `name` is accepted, it is added to `claimed`.
 fn claim_folders<'a>(
     view: View<'_>,
     claimed: &mut BTreeMap<String, &'a str>,
@@ -130,7 +133,8 @@ fn create_topic(view: View<'_>, entropy: &mut Entropy, topic: &CreatableTopic) -
     let partitions =
         if topic.assignments.is_empty() { placed(view, entropy, topic)? } else { assigned(view, topic)? };
 
-    // A topic that a reset removed gets its old id back, because some clients never accept a new id for a known topic.
+    // If a cluster reset has removed a topic with this name, reuse that topic's id. Clients keep running during a
+    // reset, and some never accept a new id for a topic that they know.
     let former = view.rules.reset_epochs.topic_id(name).filter(|id| view.image.topics.by_id(*id).is_none());
     let id = former.unwrap_or_else(|| entropy.id());
 
@@ -251,15 +255,17 @@ pub(super) fn new_partition(view: View<'_>, replicas: Vec<i32>) -> Option<Partit
     let isr: Vec<i32> = replicas.iter().copied().filter(|id| view.image.cluster.is_active(*id)).collect();
     let directories = replicas.iter().map(|id| partition_change::default_directory(view, *id)).collect();
 
-    // After a restore, a broker that is down may still have a log for this partition, so start above its leader epochs.
+    // Choose the first leader epoch, which is normally 0. If the metadata was restored from a backup, a broker that is
+    // down may still have an old log for this partition, so start above any epoch in such a log. After a cluster reset,
+    // clients may remember old epochs too.
     let first_epoch = Restore::of_producer_id(view.image.next_producer_id).first_epoch();
     let leader = *isr.first()?;
     let leader_epoch = first_epoch.max(view.rules.reset_epochs.leader_epoch);
     Some(PartitionRegistration { replicas, directories, isr, leader, leader_epoch, ..Default::default() })
 }
 
-/// Validates the manual assignment of one partition. The brokers in `current` already have a replica, which they may
-/// keep even if all their directories are cordoned.
+/// Validates `replicas`, the manual assignment of one partition. `current` lists the brokers that already have a
+/// replica of the partition. They may keep it even if all their log directories are cordoned.
 ///
 /// # Errors
 /// INVALID_REPLICA_ASSIGNMENT with Kafka's message.
@@ -342,14 +348,16 @@ pub(super) fn delete(view: View<'_>, version: i16, request: &DeleteTopicsRequest
     let repeats = view.rules.deletes_repeated_topics;
     for ((name, id), times) in asked {
         let mut id = id;
-        // If repeats are allowed, each entry gets its own result. Otherwise they share one error.
+        // If the mode allows a topic to be listed repeatedly, check it as if it were listed once, and repeat its result
+        // for each entry. Otherwise the repetition is an error, which is reported once.
         let (times, result_count) = if repeats { (1, times) } else { (times, 1) };
         let result = check_deletion(view, version, name, id, times).and_then(|topic| {
             if deleted.insert(topic.id) || repeats {
                 return Ok(topic);
             }
 
-            // The request also lists this topic by its id. Neither entry deletes it, and they share one error.
+            // The request lists this topic both by id and by name. Do not delete the topic, and replace the earlier
+            // result for its id with a single error.
             id = topic.id;
             deleted.remove(&id);
             response.responses.retain(|earlier| earlier.topic_id != id);

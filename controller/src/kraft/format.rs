@@ -24,7 +24,7 @@ use crate::store::kraft::snapshot_file::{self, Header, SnapshotError};
 /// Name of the file with the first records of an empty log.
 pub const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
 
-/// The epoch of a snapshot of imported metadata.
+/// The Raft epoch of the snapshot that holds imported metadata, for example after a migration from ZooKeeper.
 pub const FIRST_EPOCH: i32 = 1;
 
 /// What to format.
@@ -41,7 +41,8 @@ pub struct FormatArgs<'a> {
     pub metadata_log_dir: &'a Path,
     /// The records of `bootstrap.checkpoint`: see [`bootstrap_records`].
     pub bootstrap: &'a [Record],
-    /// The first voters of a dynamic quorum; `None` writes no snapshot.
+    /// The initial voters of a dynamic quorum, which are written to the first snapshot. With `None`, that snapshot is
+    /// not written.
     pub voters: Option<&'a VoterSet>,
     /// Now, in ms since 1970.
     pub now_ms: i64,
@@ -49,10 +50,10 @@ pub struct FormatArgs<'a> {
     pub sync: bool,
 }
 
-/// The records of `bootstrap.checkpoint`: `metadata.version`, then the other features above level 0 sorted by name,
-/// then `more` (SCRAM credentials).
+/// Builds the records of `bootstrap.checkpoint`. The level of `metadata.version` comes first. The other enabled
+/// features follow, sorted by name, and the records in `more` (SCRAM credentials) come last.
 ///
-/// A feature that `levels` does not name gets the default of `version`. `kraft.version` is never among the records.
+/// A feature that is not in `levels` gets its default level for `version`. `kraft.version` is never among the records.
 pub fn bootstrap_records(
     version: MetadataVersion,
     levels: &BTreeMap<String, i16>,
@@ -121,8 +122,9 @@ pub fn format(args: &FormatArgs<'_>) -> Result<(), StorageError> {
 
 /// Formats a controller with imported metadata. Its log starts after a snapshot that contains `records`.
 ///
-/// All controllers that are formatted with the same arguments, apart from the directories, get the same snapshot. None
-/// of them has to fetch it, and a controller without it cannot be elected.
+/// The snapshot does not depend on the directories, so all controllers that are formatted with the same metadata start
+/// with the same snapshot, and need not fetch it. A controller that was formatted without it has a shorter log, and
+/// cannot be elected.
 ///
 /// # Errors
 /// See [`format()`].
@@ -137,8 +139,8 @@ pub fn format_with_metadata(
     format(&FormatArgs { voters: None, ..args.clone() })
 }
 
-/// Encodes a snapshot for a static quorum that ends at `offset` and `epoch` or later. Returns its file name and its
-/// bytes.
+/// Encodes a snapshot for a static quorum, and returns its file name and its bytes. The snapshot's end offset and epoch
+/// are at least `offset` and `epoch`.
 ///
 /// # Errors
 /// A record cannot be encoded at `version`.
@@ -170,7 +172,8 @@ pub fn decode_snapshot(bytes: &[u8]) -> Result<MetadataImage, SnapshotError> {
     Ok(delta.after().clone())
 }
 
-/// The path and the bytes of a snapshot. Creates the folder of the metadata log.
+/// Encodes a snapshot, and returns its path and its bytes without writing it. Also creates the directory of the
+/// metadata log.
 fn snapshot(
     args: &FormatArgs<'_>,
     id: OffsetAndEpoch,

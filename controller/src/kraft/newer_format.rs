@@ -1,7 +1,8 @@
-//! Detects metadata from another release that this one cannot read, before any file is changed.
+//! Detects metadata that another release wrote and that this release cannot read. The check runs before any file is
+//! changed.
 //!
-//! An unknown format is not corruption, so this module reports only intact data that it does not understand. Corruption and
-//! IO errors end the check without a result, and are handled when the log is opened.
+//! This module reports only data that is intact but has an unknown format. If it meets corruption or an IO error, it
+//! stops without reporting anything. Those problems are handled later, when the log is opened.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -57,7 +58,8 @@ pub enum Unreadable {
     },
 }
 
-/// Checks the metadata in `dir`, which is `metadata.log.dir`. Only a controller uses the records that `storage format` left.
+/// Checks that this release can read the metadata in `dir`, which is `metadata.log.dir`. The feature levels from
+/// `storage format` are checked only if `is_controller`, because a broker does not use them.
 ///
 /// # Errors
 /// This release must not open the directory.
@@ -83,7 +85,8 @@ pub fn check_readable(dir: &Path, is_controller: bool) -> Result<(), Unreadable>
         return Err(Unreadable::Levels { dir: dir.to_owned(), levels, change });
     }
 
-    // The bootstrap levels matter only to a controller whose log has no metadata yet.
+    // Check the feature levels from `storage format` too. They matter only to a controller whose log has no metadata
+    // yet.
     let is_new = !found.levels.contains_key(METADATA_VERSION);
     let mut first = Found::default();
     first.read_snapshot(&folder.join(file_name(BOOTSTRAP_ID)));
@@ -95,7 +98,8 @@ pub fn check_readable(dir: &Path, is_controller: bool) -> Result<(), Unreadable>
     found.unknown.or(first.unknown).map_or(Ok(()), Err)
 }
 
-/// Whether the batch at `offset` may have been unsynced when the node crashed, in which case its bytes can be anything.
+/// Whether the batch at `offset` may be a torn write: the node did not shut down cleanly, and the batch had not been
+/// synced. Such a batch can contain any bytes, so it does not indicate a newer format.
 fn may_be_torn(folder: &Path, offset: i64) -> bool {
     !folder.with_file_name(CleanShutdown::FILE_NAME).exists()
         && matches!(SyncedEnd::read(folder), Ok(Some(end)) if offset >= end)
@@ -106,7 +110,7 @@ fn may_be_torn(folder: &Path, offset: i64) -> bool {
 struct Found {
     /// The latest level of each feature. Earlier levels do not matter.
     levels: BTreeMap<String, i16>,
-    /// The first thing that cannot be read.
+    /// The error for the first record or batch with an unknown format.
     unknown: Option<Unreadable>,
 }
 

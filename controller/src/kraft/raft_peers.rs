@@ -4,9 +4,10 @@
 //!   Effect::Send ─▶ slot of the peer ─▶ task: connect, encode, wait ─▶ response queue ─▶ Input::Response
 //! ```
 //!
-//! A new request replaces one that is still in flight, because the Raft node has given up on the older one. The
-//! connection is then reopened, since it would deliver the older response first. The Raft node decides what to retry.
-//! This module only backs off between connection attempts.
+//! A new request to a peer cancels the one that is still in flight, because the Raft node has given up on the older
+//! request. The connection is then reopened, since the old connection would deliver the older response first.
+//!
+//! This module never retries a request: the Raft node decides that. It only backs off between connection attempts.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -28,7 +29,8 @@ use crate::store::kraft::quorum::{PeerResponse, Peers};
 /// The range of the reconnect backoff. A longer backoff would only extend the time without a leader.
 const RECONNECT_MIN: Duration = Duration::from_millis(20);
 const RECONNECT_MAX: Duration = Duration::from_millis(200);
-/// How long a peer may take to learn of a new leader, before it is suspected of being in another quorum.
+/// How long a peer may keep reporting a conflicting leader before this node warns that the peer may be in another
+/// quorum. The delay gives the peer time to learn of a new leader.
 const OTHER_QUORUM_WARNING_DELAY: Duration = Duration::from_secs(5);
 /// The interval between warnings about another quorum.
 const OTHER_QUORUM_WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -55,8 +57,8 @@ pub(crate) struct RaftPeers {
 }
 
 impl RaftPeers {
-    /// Starts without connections; the receiver gets the responses. Peers are reached on the listener `listener`, and the
-    /// requests run on `runtime`.
+    /// Creates the peers without any connections, and returns the receiver for their responses. Peers are reached on
+    /// the listener named `listener`, and the requests run on `runtime`.
     pub(crate) fn new(
         limits: ClientLimits,
         listener: &str,
@@ -87,7 +89,7 @@ impl Peers for RaftPeers {
     }
 }
 
-/// Sends the requests for one peer, always the newest one, until the [`RaftPeers`] are dropped.
+/// Sends the requests for one peer, until the [`RaftPeers`] are dropped. A new request cancels the one in flight.
 async fn serve(
     mut link: Link,
     mut requests: watch::Receiver<Option<Outgoing>>,
@@ -196,7 +198,8 @@ impl Link {
         })
     }
 
-    /// Logs once why the peer rejects this node. The Raft node itself would just retry forever.
+    /// Logs an error if the peer rejects this node's cluster id or principal, but only when the peer's error changes.
+    /// Without this, the Raft node would retry forever without saying why.
     fn log_refusal(&mut self, Address { host, port }: &Address, response: &Response) {
         let error = match response {
             Response::Vote(vote) => vote.top_level_error,
@@ -219,9 +222,13 @@ impl Link {
         tracing::error!("The controller at {host}:{port} refuses this node with {}: {remedy}", error.name());
     }
 
-    /// Logs an error if the peer keeps reporting a leader that cannot belong to this node's quorum: a different leader
-    /// in the epoch that this node leads, or a leader of an older epoch. The Raft node itself fails only if it would
-    /// have to follow such a leader.
+    /// Logs an error if the peer keeps reporting a leader that cannot belong to this node's quorum. There are two such
+    /// cases:
+    ///
+    /// - This node is the leader, and the peer reports another leader for the same epoch.
+    /// - The peer rejects a fetch because it does not know this node's epoch, and reports a leader of an older epoch.
+    ///
+    /// The Raft node does not report these cases. It fails only if it would have to follow such a leader.
     fn log_other_quorum(&mut self, outgoing: &Outgoing, response: &Response) {
         let leader = match (&outgoing.request, response) {
             (Request::BeginQuorumEpoch(own), Response::BeginQuorumEpoch(response)) => Some(&response.leader)
@@ -308,7 +315,8 @@ async fn exchange(
             let (_, response) = connection.request(0..=0, |_| raft_voters::update_request(request)).await?;
             Some(Response::UpdateVoter(raft_voters::read_updated(listener, &response)))
         }
-        // The supported range was already fetched with ApiVersions when the connection was opened.
+        // No request is needed. The peer's supported range is in the ApiVersions response from when the connection was
+        // opened.
         Request::KRaftVersions => {
             let (min, max) = connection.versions().feature(KRAFT_VERSION).unwrap_or((0, 0));
             Some(Response::KRaftVersions { min, max })

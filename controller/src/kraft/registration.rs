@@ -1,6 +1,8 @@
-//! Registers this controller with the active controller, until the metadata log has the registration (KIP-919).
+//! Registers this controller with the active controller, and retries until the registration is in the metadata log
+//! (KIP-919).
 //!
-//! Source: `ControllerRegistrationManager`. The active controller registers itself without a request.
+//! This corresponds to Kafka's `ControllerRegistrationManager`. The active controller does not need it, because it
+//! writes its own registration directly.
 
 use std::time::Duration;
 
@@ -35,8 +37,8 @@ pub(crate) async fn run(
             pause = RETRY_MIN;
         }
 
-        // If another process has replaced this registration, leave it. Two processes with the same id would otherwise
-        // take turns forever.
+        // If another process with the same node id has replaced this registration, do not register again. Otherwise the
+        // two processes would overwrite each other's registrations forever.
         let is_registered = is_own || was_registered && known.is_some();
         let is_supported = image.features.finalized_metadata_version.is_some()
             && image.features.metadata_version().is_controller_registration_supported();

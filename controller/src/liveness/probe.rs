@@ -7,12 +7,12 @@
 //!        none does, and no contact since ─▶ Event::BrokerUnreachable: the session is shortened
 //! ```
 //!
-//! A dead process closes its connections and listeners. A hung process keeps them open, but does not respond. A process
-//! that has only lost a connection opens another.
+//! A probe can tell three cases apart. A dead process has closed its listeners. A hung process keeps them open, but
+//! does not respond. A live process that has only lost a connection responds.
 //!
-//! The three triggers are only hints, and correctness does not depend on them. If a hint is lost, the broker is fenced
-//! when its session expires. If a probe is wrong, the next heartbeat restores the session. A broker that is fenced by
-//! mistake rejoins like any other fenced broker.
+//! The three triggers in the diagram are only hints, and correctness does not depend on them. If a hint is lost, the
+//! broker is fenced when its session expires. If a probe is wrong, the next heartbeat restores the session. A broker
+//! that is fenced by mistake rejoins like any other fenced broker.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,7 +27,8 @@ use tokio::task::JoinSet;
 
 /// How long a broker has to respond.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(600);
-/// Capacity of the queue of hints. Further hints are dropped.
+/// The capacity of the queue of brokers whose last connection has closed. If it is full, further brokers are not probed
+/// for that reason.
 const HINTS_MAX: usize = 256;
 
 /// The connections on which brokers send their heartbeats to this controller.
@@ -76,7 +77,8 @@ impl Drop for BrokerConnection {
         *count -= 1;
         if *count == 0 {
             open.remove(&self.broker);
-            // If the queue is full, the hint is dropped, which is harmless.
+            // Ask the controller to probe the broker. If the queue is full, this is skipped, which at worst delays the
+            // fencing of a dead broker.
             let _ = self.all.ended.try_send(self.broker);
         }
     }
@@ -85,11 +87,11 @@ impl Drop for BrokerConnection {
 /// The result of probing a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProbeResult {
-    /// It responds, or the result is unclear.
+    /// The broker responds, or the result is unclear.
     Alive,
     /// No response came in time.
     Silent,
-    /// Nothing listens at any of its addresses.
+    /// Nothing listens at any of the broker's addresses.
     Gone,
 }
 
@@ -102,7 +104,7 @@ pub(crate) struct Probe {
     /// When the probe began.
     pub(crate) since_ms: i64,
     pub(crate) result: ProbeResult,
-    /// A new hint arrived during this probe, so its result is stale.
+    /// Whether another probe of the broker was requested while this one was running. If so, the result may be outdated.
     pub(crate) is_stale: bool,
 }
 
@@ -112,7 +114,7 @@ pub(crate) struct LivenessProbes {
     running: JoinSet<Probe>,
     /// The brokers with a running probe, and whether another probe was requested in the meantime.
     in_progress: BTreeMap<i32, bool>,
-    /// Start of the last probe that found the broker alive.
+    /// For each broker, the start time of the last probe that found it alive.
     found_at: BTreeMap<i32, i64>,
 }
 
@@ -144,7 +146,8 @@ impl LivenessProbes {
                 }
                 Probe { is_stale, ..probe }
             }
-            // A panic in a probe has already been logged. The broker keeps its session.
+            // No probe is running, or a probe has panicked. A panic has already been logged, and the broker keeps its
+            // session.
             Some(Err(_)) | None => std::future::pending().await,
         }
     }
@@ -160,8 +163,8 @@ impl LivenessProbes {
     }
 }
 
-/// Probes each listener of a broker. TLS listeners are probed with TLS, since plaintext would count as a failed
-/// authentication.
+/// Starts a probe of each listener of a broker. A TLS listener is probed with TLS, because the broker would count a
+/// plaintext request as a failed authentication.
 pub(crate) fn probe_each(listeners: &[Endpoint]) -> JoinSet<Reach> {
     let with_tls = [SecurityProtocol::Ssl, SecurityProtocol::SaslSsl].map(SecurityProtocol::code);
     let probes = listeners.iter().cloned().map(|Endpoint { host, port, security_protocol, .. }| async move {

@@ -32,7 +32,8 @@ impl SessionSnapshot {
 #[derive(Debug)]
 pub(crate) struct SessionHealth {
     session_timeout: Duration,
-    /// The latest state, and when the connection was lost if there is none.
+    /// The latest state of the session, and the time at which the connection was lost. The time is `None` while
+    /// connected.
     known: Mutex<(SessionSnapshot, Option<Instant>)>,
 }
 

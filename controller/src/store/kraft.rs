@@ -85,18 +85,20 @@ pub trait MetadataLog: raft::Log {
     /// Records that were not durable may be lost.
     fn close(&mut self) -> Result<(), StorageError>;
 
-    /// Returns a function that writes a snapshot durably, without blocking the log. The snapshot is not used until
-    /// [`MetadataLog::adopt_snapshot`] is called.
+    /// Returns a function that writes a snapshot file durably. The function does not borrow the log, so the log stays
+    /// usable during the write. The snapshot is not used until [`MetadataLog::adopt_snapshot`] is called.
     fn snapshot_writer(&self, id: OffsetAndEpoch) -> SnapshotWriter;
 
-    /// Adds the snapshot `id`, whose `bytes` were written before.
+    /// Starts using the snapshot `id`, after the function from [`MetadataLog::snapshot_writer`] has written `bytes` to
+    /// its file.
     ///
     /// # Errors
     /// The snapshot does not exist. The log is unchanged.
     fn adopt_snapshot(&mut self, id: OffsetAndEpoch, bytes: &[u8], last_time_ms: i64) -> io::Result<()>;
 }
 
-/// Access to the [`Quorum`]: direct for a single thread, through a lock for several.
+/// Gives access to the [`Quorum`]. A single-threaded caller owns it directly, and a real node shares it between threads
+/// through a lock.
 pub(crate) trait Access {
     type Log: MetadataLog;
     type Peers: Peers;
@@ -138,7 +140,7 @@ pub(crate) struct KraftStore<A> {
     wake: Arc<Notify>,
     /// The loop has received all records below this offset.
     observed: i64,
-    /// The epoch in which the loop is the active controller.
+    /// The epoch in which this node is the active controller, as last reported to the loop; `None` if it is not active.
     leading: Option<i32>,
     bytes_written: u64,
 }
@@ -218,7 +220,7 @@ impl<A: Access> KraftStore<A> {
             batches.push(committed_batch(&batch)?);
         }
 
-        // Without progress, the caller would read the same bytes forever.
+        // Fail if no batch was decoded, because the caller would otherwise read the same bytes forever.
         if self.observed == before {
             return Err(format!("no batch at offset {before} of the metadata log"));
         }
@@ -270,7 +272,7 @@ fn committed_batch(batch: &raft::batch::Batch<'_>) -> Result<CommittedBatch, Str
     })
 }
 
-/// Encodes the records of each batch. No batch may exceed the size limit.
+/// Encodes the records of each batch. Fails if a batch would exceed the size limit.
 fn encode(batches: &[Vec<Record>], metadata_version: i16) -> Result<Vec<Vec<Bytes>>, AppendError> {
     let mut encoded = Vec::with_capacity(batches.len());
     for records in batches {
@@ -346,7 +348,7 @@ impl<A: Access> MetadataStore for KraftStore<A> {
         let adopted =
             written.and_then(|bytes| self.quorum.write().adopt_snapshot(id, &bytes, last_timestamp_ms));
         if let Err(error) = adopted {
-            // The log is complete without the snapshot, and the next snapshot may succeed.
+            // This is not fatal. The log still has all records, and the next snapshot may succeed.
             tracing::error!(%error, end_offset, "A metadata snapshot could not be written");
         }
     }

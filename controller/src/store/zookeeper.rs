@@ -7,7 +7,7 @@
 //!
 //! Invariants:
 //!
-//! - The [`Keeper`] sends one request at a time, so a read never overlaps a write.
+//! - The [`Keeper`], the task that talks to ZooKeeper, sends one request at a time, so a read never overlaps a write.
 //! - Every write checks the version of `/controller_epoch`, so a controller that has been replaced cannot write.
 //! - If a write is rejected, or its outcome is unknown, this node steps down. It can be elected again, and then reloads
 //!   all metadata.
@@ -15,13 +15,15 @@
 //! Pending reads are batched and deduplicated, because a tool can change thousands of znodes at once, and decisions wait
 //! behind the reads.
 //!
-//! ZooKeeper has no offsets, so the store numbers the records that this process has seen. Each election uses up one
-//! offset.
+//! ZooKeeper has no offsets, so the store assigns its own, by counting the records that this process has seen. Each
+//! controller election that this node wins also takes one offset.
 //!
-//! Changes that tools or brokers make in ZooKeeper arrive through watches, and reach the controller's loop as
-//! externally written records. A znode under `/admin` is translated into the equivalent admin request. The controller
-//! keeps its session during a ZooKeeper outage and resumes afterwards, in a new controller epoch if a write was in
-//! flight.
+//! Changes that tools or brokers make in ZooKeeper arrive through watches. The store translates them into records, and
+//! passes these to the controller's loop. A znode under `/admin` is translated into the equivalent admin request
+//! instead.
+//!
+//! The controller keeps its session during a ZooKeeper outage, and resumes afterwards. If a write was in flight when
+//! the outage began, it resumes in a new controller epoch.
 
 mod admin_znodes;
 mod controller_probe;
@@ -59,8 +61,8 @@ use super::{AppendError, CommittedBatch, MetadataStore, StoreEvent};
 use crate::entropy::Entropy;
 use crate::event::Event;
 
-/// The `metadata.version` of ZooKeeper mode: 3.7-IV2. ZooKeeper does not store the log directories of replicas, but the
-/// controller needs them in its image to remember which replicas are offline.
+/// The `metadata.version` of ZooKeeper mode: 3.7-IV2, the first version with the log directories of replicas. ZooKeeper
+/// does not store those directories, but the controller uses them in its image to remember which replicas are offline.
 pub(crate) const LEVEL: MetadataVersion = MetadataVersion(17);
 
 /// The parent znode of all topics.
@@ -88,14 +90,15 @@ pub(crate) struct Links {
     pub(crate) leading: watch::Receiver<Option<i32>>,
     /// Deleted topics that still have replicas.
     pub(crate) deletions: Deletions,
-    /// For the events that result from the brokers' responses to control requests.
+    /// Passes events to the controller's loop that result from the brokers' responses to control requests.
     pub(crate) reports: mpsc::UnboundedSender<Event>,
     /// The number of log directory failures that each broker has reported.
     pub(crate) failed_dirs: watch::Receiver<FailedDirs>,
 }
 
 impl Settings {
-    /// The settings of the candidate `broker_id`. `broker_epoch` is -1 until its broker is registered.
+    /// Creates the settings for a node that takes part in the controller election as `broker_id`. `broker_epoch` is -1
+    /// until the node's broker is registered.
     pub(crate) fn new(
         sessions: Sessions,
         broker_id: i32,
@@ -112,7 +115,8 @@ impl Settings {
         (Self { candidate, leads, deletions, replicas_gone, reports, failed_dirs }, links)
     }
 
-    /// Sets the listener on which this node probes the active controller. Without one, it waits for that session to expire.
+    /// Sets the listener on which this node probes the active controller, to detect quickly that it has died. Without a
+    /// listener, this node has to wait until the dead controller's ZooKeeper session expires.
     pub(crate) fn reaching(self, listener: String, limits: Arc<ClientLimits>) -> Self {
         Self { candidate: Candidate { listener, limits, ..self.candidate }, ..self }
     }
@@ -121,28 +125,30 @@ impl Settings {
 /// The store that the controller's loop uses.
 pub struct ZooKeeperStore {
     entropy: Entropy,
-    /// The image with all records that were appended or observed.
+    /// The latest image. It has all records that the controller has appended, even if ZooKeeper has not confirmed them
+    /// yet, and all changes that were read from ZooKeeper.
     tip: Loader,
-    /// Builds the multis. `None` unless this node is the active controller.
+    /// Builds the ZooKeeper multi requests for writes. `None` unless this node is the active controller.
     multi_builder: Option<MultiBuilder>,
     notifications: Notifications,
     age: NotificationAges,
     /// Writes that ZooKeeper has not confirmed yet, oldest first.
     pending_writes: VecDeque<Write>,
-    /// Commands that wait for the next flush.
+    /// Commands for the keeper task, which are sent at the next flush.
     outbox: Vec<Command>,
     /// Reads that are queued or in flight.
     pending_reads: BTreeSet<Target>,
-    /// The znodes to delete at the next flush: expired notifications and admin znodes. The loop decides on an admin
-    /// znode before that flush, so the resulting records are written before it is deleted.
+    /// The znodes to delete at the next flush: expired notifications, and admin znodes that have been read. The loop
+    /// decides on an admin znode's request before that flush, so the resulting records are written before the znode is
+    /// deleted.
     to_delete: Vec<String>,
     events: VecDeque<StoreEvent>,
-    /// Commands for the keeper, each with its controller epoch.
+    /// Sends commands to the keeper, the task that talks to ZooKeeper. Each command comes with its controller epoch.
     commands: mpsc::UnboundedSender<(i32, Command)>,
     keeper_events: mpsc::UnboundedReceiver<KeeperEvent>,
     leads: watch::Sender<Option<i32>>,
-    /// The epoch of a newly elected controller that is still correcting the metadata that it loaded. It sends no
-    /// control requests yet.
+    /// Set to the controller epoch right after an election, while the new controller's first changes (such as leader
+    /// elections) are still being written. No control requests are sent to brokers during that time.
     starting_epoch: Option<i32>,
     deletions: Deletions,
     /// The names of topics whose replicas are all gone.
@@ -152,7 +158,7 @@ pub struct ZooKeeperStore {
     /// Counts the log directory failures of each broker.
     failed_dirs: watch::Sender<FailedDirs>,
     stop: CancellationToken,
-    /// Ends the task when the store is dropped.
+    /// Stops the keeper task when the store is dropped.
     _guard: DropGuard,
 }
 
@@ -160,7 +166,7 @@ pub struct ZooKeeperStore {
 #[derive(Default)]
 struct ReadEffects {
     observed: Vec<CommittedBatch>,
-    /// Operations that add missing ids to topic znodes.
+    /// Operations that write a topic id to each topic znode that has none.
     ids: Vec<Op>,
     /// The znodes to read next.
     read: Vec<Target>,
@@ -183,7 +189,8 @@ impl ZooKeeperStore {
         store
     }
 
-    /// Like [`ZooKeeperStore::start`], but the caller drives the keeper.
+    /// Like [`ZooKeeperStore::start`], but returns the [`Keeper`] for the caller to drive, instead of spawning a task
+    /// for it.
     pub(crate) fn with_keeper(settings: Settings, entropy: Entropy, seed: u64) -> (Self, Keeper) {
         let (commands, command_receiver) = mpsc::unbounded_channel();
         let (reporter, keeper_events) = mpsc::unbounded_channel();
@@ -243,8 +250,8 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Called when the loop has handled all events. A new controller starts sending control requests once its
-    /// corrections are written.
+    /// Flushes when the loop has handled all events. For a newly elected controller, this also enables the control
+    /// requests to brokers, as soon as ZooKeeper has confirmed all of its first writes.
     fn on_idle(&mut self) {
         self.flush();
         if self.pending_writes.is_empty()
@@ -279,7 +286,8 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Makes this node the active controller, with the metadata from the znodes that the keeper has read.
+    /// Makes this node the active controller, with the metadata from the znodes that were read after it won the
+    /// election.
     fn on_elected(&mut self, elected: Elected) {
         let Elected { multi_builder, tree, notifications } = elected;
 
@@ -293,7 +301,7 @@ impl ZooKeeperStore {
             tracing::error!(%error, path, "Ignoring an invalid znode");
         }
 
-        // The election uses up one offset, so that the new image is newer than the previous one.
+        // Give the new image the next offset, so that it counts as newer than the previous image.
         let mut image = loaded.image;
         image.features.finalized_metadata_version = Some(LEVEL);
         let epoch = multi_builder.epoch;
@@ -311,12 +319,13 @@ impl ZooKeeperStore {
         self.multi_builder = Some(multi_builder);
         self.starting_epoch = Some(epoch);
 
-        // Topics that had no id get the one that was just chosen.
+        // Some topic znodes may have had no topic id. Write the ids that were just chosen for them to ZooKeeper.
         let ids =
             without_id.iter().filter_map(|path| id_op(self.tip.image(), path, tree.get(path)?)).collect();
         self.write_ids(self.tip.image().next_offset(), ids);
 
-        // Report the image before the leadership. Then look for what happened while there was no controller.
+        // Report the image first, because the loop needs it when it becomes active. Then report the brokers that
+        // restarted while there was no controller, and read the admin znodes that were written in that time.
         self.events.push_back(loaded);
         self.events.push_back(StoreEvent::Leading { epoch });
         self.events.extend(restarted.into_iter().map(StoreEvent::Asked));
@@ -327,14 +336,15 @@ impl ZooKeeperStore {
     fn missing_id(&mut self, tree: &Tree, name: &str, epoch: i32) -> Uuid {
         let partitions = format!("{}/partitions/", TopicZnode::path(name));
         if !tree.has_prefix(&partitions) {
-            // No partition has ever had a leader, so the topic is new.
+            // The topic has no partition state znodes, so it is new, and gets a random id.
             return self.entropy.id();
         }
 
-        // Reuse the id that this node knows, unless another controller was active in between and may have recreated the
-        // topic.
+        // If this node was also the previous controller, reuse the id from its old image. If another controller was
+        // active in between, that id cannot be trusted, because the topic may have been recreated.
         let previous = Some(self.tip.image()).filter(|image| image.provenance.last_epoch == epoch - 1);
-        // Otherwise derive the id from the name. That tells brokers to keep their logs, whatever id those have.
+        // Otherwise derive the id from the topic name. Brokers recognize a derived id, and keep their existing logs
+        // even if those have a different topic id.
         previous
             .and_then(|image| image.topics.by_name(name))
             .map_or_else(|| derived_topic_id(name), |topic| topic.id)
@@ -348,7 +358,8 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Compares a batch of reads with the image, and reports the differences. An admin znode is always read on its own.
+    /// Compares the results of a batch of reads with the image, and reports the differences to the loop as records. A
+    /// batch with an admin znode never contains other znodes.
     fn compare_all(&mut self, all: &[(Target, Found)]) {
         let first_offset = self.tip.image().next_offset();
         let mut effects = ReadEffects::default();
@@ -368,7 +379,8 @@ impl ZooKeeperStore {
 
     /// Compares the result of one read with the image.
     fn compare(&mut self, target: &Target, found: &Found, effects: &mut ReadEffects) {
-        // A pending write makes this read stale, so read again after that write.
+        // If an unconfirmed write changes what was read, the result is already outdated. Ignore it, and read again
+        // after that write.
         if self.pending_writes.iter().any(|write| is_overwritten(target, &write.multis)) {
             return effects.read.push(target.clone());
         }
@@ -385,7 +397,8 @@ impl ZooKeeperStore {
             return;
         }
 
-        // Ignore the markers and the znodes of topics that are already being deleted.
+        // Ignore the remaining topic deletion markers, which all belong to deletions in progress. Also ignore the znode
+        // of a topic that is being deleted.
         if target.path() == admin_znodes::DELETIONS {
             return;
         }
@@ -403,7 +416,8 @@ impl ZooKeeperStore {
                     self.to_delete.extend(self.age.outdated(folder, names, steady_ms()));
                 }
                 let mut unread = self.notifications.unread(folder, names);
-                // The znodes of a deleted topic stay until its replicas are gone.
+                // Skip the topics that are being deleted. They are no longer in the image, but their znodes stay until
+                // their replicas are gone.
                 unread.retain(|name| folder != TOPICS || !self.deletions.has(name));
                 Ok(diff::children(image, folder, &unread))
             }
@@ -430,7 +444,9 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Replays externally written records on the tip, and returns them as a batch. If one conflicts, all are ignored.
+    /// Applies the records for a change that a tool or a broker made in ZooKeeper to the store's latest image, and
+    /// returns them as a batch. If any record conflicts with the image, the whole change is ignored, and this returns
+    /// `None`.
     fn observe(&mut self, records: Vec<Record>) -> Option<CommittedBatch> {
         let epoch = self.multi_builder.as_ref()?.epoch;
         if records.is_empty() {
@@ -453,15 +469,16 @@ impl ZooKeeperStore {
         Some(CommittedBatch { base_offset, last_offset, epoch, timestamp_ms, records })
     }
 
-    /// Reports the committed offset, which is that of the first unconfirmed write.
+    /// Tells the loop up to which offset the records are committed. That is the first offset of the oldest write that
+    /// ZooKeeper has not confirmed, or the end offset if all writes are confirmed.
     fn commit(&mut self) {
         let end =
             self.pending_writes.front().map_or(self.tip.image().next_offset(), |write| write.first_offset);
         self.events.push_back(StoreEvent::Committed(end));
     }
 
-    /// Writes the missing ids to topic znodes. The records from `first_offset` on stay uncommitted until then, so that
-    /// no broker sees an id that is not durable.
+    /// Queues the operations `ids`, which add topic ids to topic znodes that have none. The records from `first_offset`
+    /// on stay uncommitted until ZooKeeper confirms this write, so that no broker sees a topic id that is not durable.
     fn write_ids(&mut self, first_offset: i64, ids: Vec<Op>) {
         if let Some(multi_builder) = self.multi_builder.as_ref().filter(|_| !ids.is_empty()) {
             let multis = multi_builder.multis_of(ids);
@@ -475,8 +492,8 @@ impl ZooKeeperStore {
         self.outbox.push(Command::Write(multis));
     }
 
-    /// Deletes the znodes of the topic `first`, whose replicas are all gone, and of any other topics that are ready
-    /// too.
+    /// Deletes the znodes of the topic named `first`, whose replicas are all gone. Any other such topics that are
+    /// waiting in `replicas_gone` are deleted in the same write.
     fn finish_deletions(&mut self, first: String) {
         let mut names = vec![first];
         names.extend(std::iter::from_fn(|| self.replicas_gone.try_recv().ok()));
@@ -489,13 +506,16 @@ impl ZooKeeperStore {
 
     fn send(&self, command: Command) {
         let Some(multi_builder) = &self.multi_builder else { return };
-        // The keeper's task ends only when it is stopped, or after it has reported a failure.
+        // A failed send can be ignored. The keeper task ends only when it is stopped, or after it has reported a
+        // failure.
         let _ = self.commands.send((multi_builder.epoch, command));
     }
 }
 
-/// The operation that writes a topic's id from the image to its znode, if the znode has none. Tools older than Kafka
-/// 2.8 create topics without an id, and drop it when they add partitions (KAFKA-14190).
+/// If `znode` is a topic znode without a topic id, returns the operation that writes the id from the image to it.
+///
+/// Tools older than Kafka 2.8 create topics without an id, and drop an existing id when they add partitions
+/// (KAFKA-14190).
 fn id_op(image: &MetadataImage, path: &str, znode: &Znode) -> Option<Op> {
     let ZnodeKind::Topic(name) = ZnodeKind::of(path) else { return None };
     let mut topic = TopicZnode::decode(&znode.data).ok().filter(|topic| topic.topic_id.is_none())?;
@@ -515,7 +535,7 @@ impl MetadataStore for ZooKeeperStore {
             return Err(AppendError::Overtaken);
         }
 
-        // Work on copies of the tip and the builder, so that a failed append changes nothing.
+        // Work on copies of the latest image and of the multi builder, so that a failed append changes nothing.
         let mut tip = self.tip.clone();
         let timestamp_ms = steady_ms();
         for batch in batches {
@@ -529,7 +549,8 @@ impl MetadataStore for ZooKeeperStore {
 
         let deltas = tip.publish();
         let mut multis = multi_builder.multis(&deltas)?;
-        // The loop is still deciding on these admin znodes, so they exist, and must be overwritten instead of created.
+        // The znodes in `to_delete` still exist until the next flush. If a multi would create one of them, make it
+        // overwrite that znode instead.
         op::expect(&self.to_delete.iter().map(String::as_str).collect(), &mut multis);
 
         // Nothing can fail from here on.
@@ -543,7 +564,7 @@ impl MetadataStore for ZooKeeperStore {
         let deleted = deleted.collect();
         self.queue(first_offset, multis, deleted);
 
-        // Reading a new topic sets the watch on its znode.
+        // Read the znodes of the new topics, because a read is what sets the watch on a znode.
         let created = deltas.iter().flat_map(|delta| &delta.changes.topics_created);
         let created = created.filter_map(|id| self.tip.image().topics.by_id(*id));
         let created = created.map(|topic| Target::Data(TopicZnode::path(&topic.name))).collect();
@@ -553,7 +574,8 @@ impl MetadataStore for ZooKeeperStore {
 
     fn flush(&mut self) {
         let mut to_delete = std::mem::take(&mut self.to_delete);
-        // A topic's deletion marker stays until its replicas are gone.
+        // Do not delete the marker of a topic whose deletion is in progress. It must stay until the topic's replicas
+        // are gone.
         to_delete
             .retain(|path| !admin_znodes::deleted_topic(path).is_some_and(|name| self.deletions.has(name)));
         if let Some(multi_builder) = self.multi_builder.as_ref().filter(|_| !to_delete.is_empty()) {

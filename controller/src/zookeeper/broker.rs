@@ -7,8 +7,8 @@
 //! Three tasks run until shutdown. One maintains the session, one follows configuration changes, and one watches the
 //! registration and recreates it if it disappears.
 //!
-//! The broker epoch is the czxid of `/brokers/ids/N`. The controller candidate has a separate session
-//! ([`crate::store::zookeeper`]), so a node can lose either one without the other.
+//! The broker epoch is the czxid of `/brokers/ids/N`. The node uses a separate session for the controller election
+//! ([`crate::store::zookeeper`]), so it can lose one of its two sessions and keep the other.
 
 mod configs;
 mod registration;
@@ -41,7 +41,8 @@ pub use self::registration::RegistrationError;
 /// The current state of some znodes, by path. `None` means that the znode does not exist.
 pub type Znodes = Vec<(String, Option<Znode>)>;
 
-/// A callback for changed znodes. Returns the offset of the change in the broker's metadata.
+/// A callback that applies changed znodes to the broker's metadata. It returns the offset that the change got in that
+/// metadata.
 pub type Observer = Arc<dyn Fn(Znodes) -> i64 + Send + Sync>;
 
 /// A callback that returns the broker's current metadata.
@@ -69,13 +70,14 @@ struct Shared {
     /// `None` after [`ZkBroker::close`].
     client: watch::Sender<Option<Client>>,
     health: Arc<SessionHealth>,
-    /// The epoch of a previous registration whose process is known to be dead.
+    /// The broker epoch of an earlier registration with this broker's id, if its process is known to be dead.
     ended: OnceLock<i64>,
     /// The registration that this process maintains.
     registered: OnceLock<Registered>,
     /// The epoch of the newest registration; -1 before the first.
     epoch: watch::Sender<i64>,
-    /// The offset up to which this broker has applied the metadata of this node's controller.
+    /// The offset up to which this broker has applied the local controller's records. It advances only while this node
+    /// is the active controller.
     applied_offset: watch::Sender<i64>,
     settings: OnceLock<Settings>,
     tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
@@ -118,12 +120,14 @@ impl ZkBroker {
         Arc::clone(&self.shared.health)
     }
 
-    /// The offset up to which this broker has applied the metadata of this node's controller.
+    /// The offset up to which this broker has applied the local controller's records. It advances only while this node
+    /// is the active controller.
     pub(crate) fn applied_offset(&self) -> watch::Sender<i64> {
         self.shared.applied_offset.clone()
     }
 
-    /// The cluster id. The first broker to start writes `proposal`, and every later session must find the same id.
+    /// Reads the cluster id. If ZooKeeper has none yet, `proposal` is written first. From then on, every new session of
+    /// this node must find the same id.
     pub async fn cluster_id(&self, proposal: &str) -> String {
         let first = &ClusterIdZnode(proposal.to_owned()).encode();
         let data = self.retry(|client| async move {
@@ -170,7 +174,8 @@ impl ZkBroker {
         }
     }
 
-    /// Checks whether the process that is registered with this id is alive. This process must not be listening yet.
+    /// Checks that no other live process is registered with this broker id. The check probes the registered addresses,
+    /// so it must run before this process starts listening.
     ///
     /// # Errors
     /// The other process is alive.
@@ -224,9 +229,11 @@ impl ZkBroker {
         .await;
     }
 
-    /// Decides a change that brokers write themselves, writes it, and applies it to this broker. Returns the response,
-    /// and the offset of the change in the broker's metadata. Retries until ZooKeeper accepts the change or rejects it
-    /// permanently.
+    /// Makes a change that a broker writes to ZooKeeper itself, such as a configuration change. Reads the znodes at
+    /// `paths`, calls `decide` on the result, writes the records, and applies them to this broker's metadata.
+    ///
+    /// Retries until ZooKeeper accepts the change or rejects it permanently. Returns the response from `decide`, and
+    /// the offset of the change in the broker's metadata.
     pub(crate) async fn change<T>(
         &self,
         known: &Known,
@@ -247,8 +254,8 @@ impl ZkBroker {
         }
     }
 
-    /// Passes these znodes to the broker as they are now, without waiting for their notifications. Returns the offset of the
-    /// change in the broker's metadata. This waits until ZooKeeper responds.
+    /// Reads these znodes and applies them to the broker's metadata immediately, instead of waiting for their change
+    /// notifications. Returns the offset of the change in the broker's metadata. This waits until ZooKeeper responds.
     pub(crate) async fn refresh(&self, paths: &[String]) -> i64 {
         let Some(settings) = self.shared.settings.get() else { return -1 };
         self.retry(|client| settings.refresh(client, paths.to_vec())).await
@@ -257,8 +264,9 @@ impl ZkBroker {
     /// Passes all configurations, quotas, credentials and ACLs to `observe`, and returns. A background task then passes
     /// on every change until [`ZkBroker::close`].
     ///
-    /// The lock `turn` is held from each read until `observe` has the result. Any other code that reads znodes for the
-    /// broker must hold it too.
+    /// The lock `turn` is held from the start of each read until `observe` has applied the result, so that an older
+    /// version of a znode never overwrites a newer one. Any other code that reads znodes for the broker must hold this
+    /// lock too.
     pub async fn follow(&self, observe: Observer, turn: Arc<tokio::sync::Mutex<()>>) {
         let settings = self.shared.settings.get_or_init(|| Settings::new(observe, turn)).clone();
         let mut following = self.retry(|client| settings.begin(client)).await;
@@ -343,8 +351,8 @@ impl ZkBroker {
         }
     }
 
-    /// Recreates the registration, and its parent znodes if they are gone too. If the cluster id is gone, nothing is
-    /// written.
+    /// Creates the registration again, along with any parent znodes that are missing. If ZooKeeper no longer has this
+    /// cluster's id, this fails without writing anything.
     async fn register_again(&self, client: &Client, own: &Registered) -> Result<i64, String> {
         self.shared.sessions.create_folders(client).await.map_err(|error| error.to_string())?;
         register(client, own, None).await.map_err(|error| error.to_string())
@@ -368,7 +376,7 @@ impl ZkBroker {
             if let Some(client) = client.filter(|client| !client.has_ended()) {
                 return client;
             }
-            // The sender lives as long as `self`.
+            // This cannot fail, because `self` owns the sender.
             let _ = clients.changed().await;
         }
     }

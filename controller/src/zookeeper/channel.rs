@@ -11,8 +11,8 @@
 //! | changes of configurations, quotas and delegation tokens | znodes, which this broker writes |
 //! | all others | the same request, to the controller that UpdateMetadata named |
 //!
-//! Invariant: the response is sent when this broker has applied the change. If that takes too long, for example because
-//! ZooKeeper is down, the response is REQUEST_TIMED_OUT.
+//! Invariant: the response to a client is sent only after this broker has applied the change. If that takes too long,
+//! for example because ZooKeeper is down, the response is REQUEST_TIMED_OUT.
 
 mod acls;
 
@@ -135,7 +135,7 @@ impl ZkChannel {
             ApiKey::BROKER_REGISTRATION => {
                 let request = decode(&header, body)?;
                 let response = self.on_runtime(|this| async move { this.register(request).await }).await?;
-                // The first metadata that the controller sends has the offset 0.
+                // Make the broker wait for the first metadata from the controller, which gets offset 0.
                 Ok(EncodedResponse { committed_offset: 0, ..encode(&header, &response)? })
             }
             ApiKey::BROKER_HEARTBEAT => {
@@ -193,8 +193,9 @@ impl ZkChannel {
             ApiKey::ALTER_CONFIGS => self.write::<AlterConfigsRequest>(write).await,
             ApiKey::INCREMENTAL_ALTER_CONFIGS => self.write::<IncrementalAlterConfigsRequest>(write).await,
             ApiKey::ALTER_CLIENT_QUOTAS => self.write::<AlterClientQuotasRequest>(write).await,
-            // Only the controller accepts this, but it is written like a quota, because credentials and quotas share
-            // znodes.
+            // Only the active controller accepts changes to SCRAM credentials. It writes them like a broker writes
+            // quotas, by reading and conditionally updating the znode, because a user's credentials and quotas share
+            // one znode.
             ApiKey::ALTER_USER_SCRAM_CREDENTIALS if self.handle.metrics().is_active => {
                 self.write::<AlterUserScramCredentialsRequest>(write).await
             }
@@ -202,7 +203,8 @@ impl ZkChannel {
             ApiKey::CREATE_DELEGATION_TOKEN => self.change_token::<CreateDelegationTokenRequest>(write).await,
             ApiKey::RENEW_DELEGATION_TOKEN => self.change_token::<RenewDelegationTokenRequest>(write).await,
             ApiKey::EXPIRE_DELEGATION_TOKEN => self.change_token::<ExpireDelegationTokenRequest>(write).await,
-            // Authorize here, because a controller on another node sees only this broker's principal.
+            // Authorize ACL changes before forwarding them. They are forwarded without an Envelope, so a controller on
+            // another node sees this broker's principal instead of the client's.
             ApiKey::CREATE_ACLS | ApiKey::DELETE_ACLS
                 if !write.access.may(Operation::Alter, Resource::CLUSTER) =>
             {
@@ -214,8 +216,8 @@ impl ZkChannel {
         }
     }
 
-    /// Forwards an ACL change to the controller, and reads the changed znodes before responding, so that this broker
-    /// enforces it.
+    /// Forwards an ACL change to the controller. Before responding, this reads the changed ACL znodes, so that this
+    /// broker already enforces the new ACLs when the client gets the response.
     async fn change_acls(
         &self,
         request: Bytes,
@@ -316,8 +318,9 @@ impl ZkChannel {
         Ok(EncodedResponse { committed_offset, ..encode(header, &response)? })
     }
 
-    /// Decides on a request and writes it to ZooKeeper. Returns the response and its offset in the broker's metadata, or
-    /// the reason why ZooKeeper has rejected the change.
+    /// Decides on a request on this broker, and writes the change to ZooKeeper. The inner result has the response and
+    /// the offset of the change in the broker's metadata. It is an error if ZooKeeper has rejected the change
+    /// permanently.
     async fn decide_and_write(
         &self,
         version: i16,
@@ -366,8 +369,8 @@ impl ZkChannel {
         self.active.forward(request, client, timeout).await
     }
 
-    /// Passes a request to the controller in this process, which may not be the active one. It cannot commit changes
-    /// while ZooKeeper is down, so the response is REQUEST_TIMED_OUT after `timeout`.
+    /// Passes a request to the controller in this process, whether or not that controller is the active one. If it does
+    /// not respond within `timeout`, for example because ZooKeeper is down, the response is REQUEST_TIMED_OUT.
     ///
     /// # Errors
     /// The controller has stopped, or does not know the request.
@@ -388,7 +391,9 @@ impl ZkChannel {
         let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Refused)?;
         let body = request.slice(header.body_start..);
 
-        // Only a client needs this broker to have the new metadata first. A broker acts on the response itself.
+        // If a client has asked for a change, delay the response until this broker has applied it, so that the client
+        // sees it in later requests. A request from a broker needs no delay, because the broker uses the response
+        // itself.
         let is_awaited = client.is_some() && header.api_key != ApiKey::LIST_PARTITION_REASSIGNMENTS;
         let response = async {
             let response = self.handle.handle_local(client, &header, body.clone()).await?;
@@ -403,7 +408,8 @@ impl ZkChannel {
         let response =
             response.inspect_err(|error| tracing::warn!("The controller refused a request: {error}"));
 
-        // The controller's offsets mean nothing in the broker's metadata.
+        // The controller and the broker number their metadata independently. Drop the controller's offset, so that the
+        // broker does not wait for it.
         response
             .map(|response| EncodedResponse { committed_offset: -1, ..response })
             .map_err(|_| Unavailable::Refused)
@@ -412,7 +418,7 @@ impl ZkChannel {
     /// Waits until this broker has applied the local controller's records up to `offset`.
     async fn wait_until_applied(&self, offset: i64) {
         let offset = offset.min(self.handle.image().provenance.last_offset);
-        // The sender lives as long as `self`.
+        // This cannot fail, because `self` keeps the sender alive.
         let _ = self.member.applied_offset().subscribe().wait_for(|applied| *applied >= offset).await;
     }
 
@@ -449,14 +455,16 @@ impl ZkChannel {
         };
 
         let id = request.broker_id.0;
-        // After a session expiry, a background task has already registered the broker again.
+        // If this broker has registered before, return its current epoch. After a session expiry, a background task
+        // creates the new registration, so there is nothing to do here.
         let known = *self.member.epoch().borrow();
         let registered = if known >= 0 { Ok(known) } else { self.member.register(id, znode).await };
         match registered {
             Ok(epoch) => BrokerRegistrationResponse::default().with_broker_epoch(epoch),
             Err(error) => {
                 let code = match error {
-                    // This error code makes the broker give up. The one below makes it retry.
+                    // INVALID_REQUEST makes the broker give up. For a ZooKeeper error, DUPLICATE_BROKER_REGISTRATION
+                    // makes it retry.
                     RegistrationError::IdTaken { .. } | RegistrationError::AddressTaken { .. } => {
                         tracing::error!("Broker {id} cannot register: {error}");
                         ErrorCode::INVALID_REQUEST
@@ -471,14 +479,18 @@ impl ZkChannel {
         }
     }
 
-    /// Handles a report of a replica that has lost records, which must leave the ISR. The broker registers again, which
-    /// makes the controller remove it from every ISR and elect other leaders.
+    /// Handles AssignReplicasToDirs. ZooKeeper mode supports only one use of it: the broker reports that a replica has
+    /// lost records, and must leave the ISR.
+    ///
+    /// To achieve that, the broker registers again. The controller then removes it from every ISR, and elects other
+    /// leaders.
     async fn assign(self, request: &AssignReplicasToDirsRequest) -> ErrorCode {
         if !request.directories.iter().any(|directory| directory.id == LOST) {
             return ErrorCode::UNSUPPORTED_VERSION;
         }
         if request.broker_epoch < *self.member.epoch().borrow() {
-            // The broker has registered again since the report, which covered all its replicas.
+            // The broker has already registered again since it made this report. That removed all its replicas from
+            // their ISRs, so there is nothing left to do.
             return ErrorCode::NONE;
         }
         match self.member.register_anew().await {

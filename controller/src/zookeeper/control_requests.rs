@@ -7,15 +7,16 @@
 //!                             └─ the broker has responded: a heartbeat for the controller's loop
 //! ```
 //!
-//! - A sender's first delta starts from the empty image, so a broker gets the full metadata after it registers and
-//!   after every controller election.
+//! - There is one sender task for each broker registration. Its first delta starts from the empty image, so a broker
+//!   gets the full metadata after it registers and after every controller election.
 //! - A request is retried until the broker responds, or its registration is gone.
 //! - If a broker rejects a LeaderAndIsr request, its partitions are sent again with new leader epochs ([`queue`]).
-//! - A response is passed on as a heartbeat with the broker's offset, so decisions get the same input as in KRaft mode.
+//! - After a broker has responded, its sender gives the controller's loop a heartbeat with the offset that the broker
+//!   has reached. Decisions therefore get the same input as in KRaft mode.
 //!
-//! A broker ignores a LeaderAndIsr request with a leader epoch that it already knows, and an Apache Kafka leader
-//! otherwise learns of changes only from the responses to its own AlterPartition requests. In this mode, every other
-//! change to a partition therefore increments the leader epoch.
+//! A broker ignores a LeaderAndIsr request with a leader epoch that it already knows. The only other way for an Apache
+//! Kafka leader to learn of a change is the response to its own AlterPartition request. In ZooKeeper mode, every
+//! partition change that the leader did not request therefore increments the leader epoch.
 
 pub(crate) mod queue;
 
@@ -58,7 +59,7 @@ pub(crate) struct Brokers {
     pub(crate) publisher: Arc<Publisher>,
     pub(crate) commands: mpsc::Sender<Command>,
     pub(crate) connections: Arc<BrokerConnections>,
-    /// The state shared with the store.
+    /// The state that the senders share with the ZooKeeper store.
     pub(crate) links: Links,
     /// Brokers in a controlled shutdown. Their responses do not count as heartbeats.
     pub(crate) leaving: Leaving,
@@ -76,8 +77,9 @@ pub(crate) async fn run(brokers: Brokers) {
             _ = leading.wait_for(|now| *now != Some(epoch)) => {}
         }
 
-        // It is unknown when the next controller will send the remaining metadata, so release the local requests that
-        // wait for it.
+        // This node is no longer the active controller. Local requests may still be waiting for its broker to apply
+        // their changes, and it is unknown when the next controller will send those. Release the requests by marking
+        // all published metadata as applied.
         brokers.own_applied_offset.send_replace(brokers.publisher.image().provenance.last_offset);
     }
 }
@@ -116,7 +118,8 @@ async fn run_senders(brokers: &Arc<Brokers>, epoch: i32) {
     }
 }
 
-/// The next delta of this controller epoch. Earlier deltas are superseded by the metadata loaded at the election.
+/// The next delta of the controller epoch `epoch`. Deltas of earlier epochs are skipped, because the metadata that was
+/// loaded at the election has replaced them.
 async fn next_of(committed: &mut Subscription, epoch: i32) -> Option<Arc<MetadataDelta>> {
     loop {
         let delta = committed.next().await?;
@@ -144,7 +147,7 @@ struct Link {
     _known: BrokerConnection,
 }
 
-/// What a sender waits for.
+/// The events that wake up a broker's sender task.
 enum SenderEvent {
     Delta(Arc<MetadataDelta>),
     /// The broker has lost a log directory.
@@ -172,7 +175,8 @@ impl BrokerSender {
                 SenderEvent::Delta(delta) => self.queue.begin(&delta),
                 SenderEvent::DirFailed => {
                     failures = self.failures();
-                    // The broker's response to LeaderAndIsr shows which replicas are offline.
+                    // Send LeaderAndIsr for all of the broker's replicas again. The errors in the response show which
+                    // replicas are offline.
                     let image = self.brokers.publisher.image();
                     self.queue.repeat_roles(&image);
                 }
@@ -183,7 +187,8 @@ impl BrokerSender {
             }
 
             if self.send_queued().await.is_err() {
-                // The controller or the registration is stale. Wait until the new one cancels this task.
+                // The broker has reported a stale controller epoch or broker epoch, so stop sending. This task is
+                // cancelled when the controller steps down, or when it sees the broker's new registration.
                 std::future::pending::<()>().await;
             }
 
@@ -194,7 +199,8 @@ impl BrokerSender {
         }
     }
 
-    /// Connects if necessary, and waits until the connection closes. Staying connected shows that the broker is alive.
+    /// Connects to the broker if necessary, and waits until the connection closes. The sender keeps a connection open
+    /// even while it has nothing to send, because that tells the controller that the broker is alive.
     async fn disconnected(&mut self) {
         if self.link.is_none() {
             self.connect().await;
@@ -245,12 +251,12 @@ impl BrokerSender {
         Ok(())
     }
 
-    /// Passes a broker's report to the controller's loop, which ignores it if the broker has registered again in the
-    /// meantime.
+    /// Passes an event that results from the broker's response to the controller's loop, after the queue's backoff. The
+    /// loop ignores the event if the broker has registered again in the meantime.
     fn report(&self, report: Event) {
         let reports = self.brokers.links.reports.clone();
         let backoff = self.queue.backoff();
-        // The store is gone only if the controller has ended.
+        // Sending fails only if the store is gone because the controller has ended, which is harmless.
         let forward = move || drop(reports.send(report));
         if backoff.is_zero() {
             return forward();
@@ -329,7 +335,8 @@ impl BrokerSender {
     }
 }
 
-/// The versions of each control request that this controller can send. Kafka 3.0 and later support the lowest.
+/// The versions of each control request that this controller can send. Kafka 3.0 and later support at least the lowest
+/// version of each range.
 fn versions(key: i16) -> RangeInclusive<i16> {
     match key {
         ApiKey::LEADER_AND_ISR => 5..=7,

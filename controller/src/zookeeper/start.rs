@@ -43,14 +43,14 @@ pub struct ZooKeeperArgs<'a> {
     pub leader: watch::Receiver<LeaderAndEpoch>,
     /// How this node connects to brokers.
     pub security: ClientSecurity,
-    /// What clients remember from before a reset of the cluster.
+    /// The leader epoch and the topic ids that clients may remember from before the cluster was reset.
     pub reset_epochs: ResetEpochs,
     /// Whether slow brokers keep their sessions.
     pub leniency: net::Leniency,
 }
 
-/// A node that has a ZooKeeper session, but has not started its controller yet. As in [`crate::start()`], it has its
-/// own runtime, so serving clients cannot block it.
+/// A node that has a ZooKeeper session, but has not started its controller yet. As in KRaft mode ([`crate::start()`]),
+/// the controller gets its own runtime, so that client traffic cannot block it.
 pub struct Joining {
     runtime: OwnRuntime,
     member: ZkBroker,
@@ -69,7 +69,8 @@ impl Joining {
         Ok(Self { runtime, member })
     }
 
-    /// The cluster id. The first broker to start writes `proposal`. This blocks until ZooKeeper responds.
+    /// Reads the cluster id. If ZooKeeper has none yet, `proposal` is written first. This blocks until ZooKeeper
+    /// responds.
     ///
     /// # Errors
     /// The node is killed meanwhile.
@@ -85,8 +86,8 @@ impl Joining {
         Ok(self.block_on(self.member.next_number())?.saturating_add(reserved))
     }
 
-    /// Checks that no other live process has broker id `id`. The node must not be listening yet. This blocks until
-    /// ZooKeeper responds.
+    /// Checks that no other live process has broker id `id`. The check probes the registered addresses, so it must run
+    /// before this node starts listening. This blocks until ZooKeeper responds.
     ///
     /// # Errors
     /// Another process with this id is alive.
@@ -115,7 +116,8 @@ impl Joining {
         let (shared, ended) =
             Shared::new(node, &config, &setup, senders, args.security.clone(), args.leader.clone());
 
-        // The store and the senders of control requests share their links, and connect to brokers in the same way.
+        // Set up the ZooKeeper store and the senders of control requests. They share state through `links`, and both
+        // connect to brokers with the same listener and limits.
         let (settings, links) = Settings::new(member.sessions(), node_id, member.epoch());
         let listener = args.zookeeper.control_listener_name.clone();
         let limits = Arc::new(limits(args));

@@ -25,7 +25,7 @@ pub(crate) async fn drive<L: MetadataLog, P: Peers>(
             biased;
             Some((id, result)) = responses.recv() => quorum.lock().step(Input::Response { id, result }),
             Some(command) = inbox.recv() => quorum.lock().on_command(command),
-            // The health check may have stopped waiting.
+            // Responding fails only if the health check has stopped waiting, which is harmless.
             Some(reply) = pings.recv() => drop(reply.send(())),
             () = woken.notified() => {}
             () = tokio::time::sleep(sleep) => quorum.lock().tick(),

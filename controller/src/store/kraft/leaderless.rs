@@ -12,13 +12,13 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// Decides when a warning is due.
 #[derive(Default)]
 pub(super) struct Reminder {
-    /// How long the node had been waiting at the last warning.
+    /// How long the quorum had been leaderless when the last warning was logged.
     warned_at: Option<Duration>,
 }
 
 impl Reminder {
-    /// Takes how long the quorum has been leaderless, or `None` if it has a leader. Returns that time in seconds if a
-    /// warning is due.
+    /// Checks whether a warning is due. `waited` is how long the quorum has been leaderless, or `None` if it has a
+    /// leader. If a warning is due, returns `waited` in seconds.
     pub(super) fn due(&mut self, waited: Option<Duration>) -> Option<u64> {
         let Some(waited) = waited else {
             self.warned_at = None;

@@ -2,11 +2,12 @@
 //!
 //! Invariants:
 //!
-//! - [`MetadataLog::sync`] makes everything durable that was flushed. The store calls it before anything that depends
-//!   on those records leaves this node, so several internal steps can share one sync.
+//! - [`MetadataLog::sync`] makes all flushed records durable. The store calls it only before something that depends on
+//!   those records leaves this node, so several flushes can share one sync.
 //! - A snapshot gets its final name only when it is complete and durable.
 //! - The log starts at 0 or at a snapshot.
-//! - A log that ends below its synced end is never opened silently: see [`report_lost_records`].
+//! - The offset up to which the log was synced, called the synced end, is kept in a checkpoint file. If the log ends
+//!   below that offset at startup, the loss is always reported: see [`report_lost_records`].
 
 mod repair;
 pub(crate) mod synced_end;
@@ -40,7 +41,8 @@ pub(crate) struct KraftLog {
     partial: Option<(OffsetAndEpoch, File)>,
     /// Whether some flushed records are not synced yet.
     dirty: bool,
-    /// `None` for a temporary directory, which is never synced.
+    /// The checkpoint file with the offset up to which the log is synced. `None` for a temporary directory, which is
+    /// never synced.
     synced_end: Option<SyncedEnd>,
     now_ms: fn() -> i64,
 }
@@ -67,7 +69,7 @@ pub enum OpenError {
          discards all later metadata"
     )]
     Damaged(#[source] storage::OpenError),
-    /// The leader epoch of the last batch is corrupt. No checksum covers it.
+    /// The leader epoch of the last batch is corrupt. The batch's checksum does not cover that field.
     #[error(
         "the metadata log cannot be used: the batch at offset {offset} in {dir}, or the one before it, has a corrupt leader \
          epoch. Restore the segment, or copy the directory from another controller"
@@ -110,8 +112,8 @@ impl KraftLog {
         let snapshots = find_snapshots(&dir)?;
         let stored_end = SyncedEnd::read(&dir)?;
         let snapshot_end = snapshots.last().map_or(0, |newest| newest.id.offset);
-        // The log may lack records that the newest snapshot contains, because the node may have stopped before it
-        // restarted the log at the end of that snapshot.
+        // If the newest snapshot covers all synced records, the log need not contain them. The node may have stopped
+        // after it stored the snapshot, but before it restarted the log at the snapshot's end offset.
         let required_end = stored_end.filter(|end| *end > snapshot_end).unwrap_or(0);
 
         // Open the log. The directory's clean shutdown marker does not cover this log, so it is always validated.
@@ -120,8 +122,9 @@ impl KraftLog {
             |end| storage::Log::open(&dir, log_config.clone(), OpenArgs { durable_end: Some(end), ..args });
         let mut result = open(required_end);
 
-        // If that fails, try a repair. Without a synced end, as in a directory written by Apache Kafka, no record is
-        // known to be unsynced, so nothing may be removed.
+        // If the log does not open, try to repair it. A repair needs the checkpoint of the synced offset, which a
+        // directory written by Apache Kafka lacks. Without it, any record may have been synced, so nothing may be
+        // removed.
         if let (Err(_), Some(stored_end)) = (&result, stored_end)
             && let Some(end) = repair::repair(&dir, snapshot_end, stored_end)?
         {
@@ -139,7 +142,7 @@ impl KraftLog {
         }
         check_last_epoch(&log)?;
 
-        // A log that ends early has lost records that this node may have acknowledged.
+        // If the log ends below the offset that was synced, it has lost records that this node may have acknowledged.
         let end = log.log_end_offset().max(snapshot_end);
         if end < required_end {
             let cause = format!(
@@ -149,12 +152,12 @@ impl KraftLog {
             report_lost_records(&dir, &cause)?;
         }
 
-        // Records beyond the stored end may not be durable yet. The log starts dirty, so that the first sync covers
-        // them.
+        // Do not raise the checkpoint of the synced offset yet, because the records above it may not be durable. The
+        // log is opened with `dirty` set, so the first sync covers them.
         let synced_end = config.durable.then(|| SyncedEnd::open(&dir, stored_end, end)).transpose()?;
 
-        // Both branches sync the directory, because a killed process may have renamed a snapshot or `quorum-state`
-        // without syncing it.
+        // Write `partition.metadata` if it is missing, which syncs the directory. Otherwise sync the directory
+        // explicitly, because a killed process may have renamed a snapshot or `quorum-state` without syncing it.
         match read_partition_metadata(&dir)? {
             None => write_partition_metadata(&dir, METADATA_TOPIC_ID)?,
             Some(_) => durable::sync_dir(&dir)?,
@@ -166,8 +169,9 @@ impl KraftLog {
         Ok(opened)
     }
 
-    /// Restarts the log at the newest snapshot if that snapshot has a later offset or epoch than the log. This happens
-    /// if the node stopped right after it fetched the snapshot from the leader (Kafka's `truncateToLatestSnapshot`).
+    /// Discards the log and restarts it at the newest snapshot, if that snapshot has a later offset or epoch than the
+    /// log. That is the case if the node stopped right after it fetched the snapshot from the leader. This corresponds
+    /// to Kafka's `truncateToLatestSnapshot`.
     fn skip_to_snapshot(&mut self) -> Result<(), OpenError> {
         let Some(id) = self.snapshots.last().map(|newest| newest.id) else { return Ok(()) };
         if id.offset > self.log.log_end_offset()
@@ -185,7 +189,7 @@ impl KraftLog {
         &self.dir
     }
 
-    /// Lowers the synced end before the log is truncated to `offset`.
+    /// Lowers the checkpoint of the synced offset to `offset`. This must be called before the log is truncated there.
     fn lower_synced_end(&mut self, offset: i64) -> io::Result<()> {
         self.synced_end.as_mut().map_or(Ok(()), |synced_end| synced_end.lower(offset))
     }
@@ -214,9 +218,11 @@ impl KraftLog {
     }
 }
 
-/// Rejects a log whose last batch raises the epoch but is not the control batch that starts every epoch. An epoch that
-/// is corrupt and too high could let this node win an election without the newest records. In earlier batches, the
-/// storage layer ignores such an epoch.
+/// Rejects a log whose last batch has a corrupt leader epoch, which the checksum does not cover.
+///
+/// Every epoch starts with a control batch, so a data batch with a higher epoch than the batch before it must be
+/// corrupt. An epoch that is too high could let this node win an election without having the newest records. Only the
+/// last batch is checked, because the storage layer ignores such an epoch in earlier batches.
 fn check_last_epoch(log: &storage::Log) -> Result<(), OpenError> {
     let header_before = |end: i64| -> io::Result<Option<BatchHeader>> {
         if end <= log.log_start_offset() {
@@ -321,7 +327,8 @@ impl raft::Log for KraftLog {
     }
 
     fn truncate_to(&mut self, end_offset: i64) -> Result<(), LogError> {
-        // Lower the synced end first, so that it is never above the log end, even after a crash.
+        // Lower the checkpoint of the synced offset before truncating. In the other order, a crash in between would
+        // look like a loss of synced records.
         self.lower_synced_end(end_offset)?;
         self.log.truncate_to(end_offset).map_err(failed)?.remove()?;
         self.dirty = true;
@@ -393,14 +400,15 @@ impl raft::Log for KraftLog {
         let last_contained_log_timestamp_ms = header_timestamp(&path)?;
         self.add_snapshot(SnapshotInfo { id, size, last_contained_log_timestamp_ms });
 
-        // Only now is it safe to discard the log and the older snapshots.
+        // The new snapshot is durable now, so it is safe to discard the log and the older snapshots.
         self.lower_synced_end(id.offset)?;
         self.log.truncate_fully_and_start_at(id.offset).map_err(failed)?.remove()?;
         Ok(self.drop_snapshots_before(id)?)
     }
 
     fn delete_before(&mut self, id: OffsetAndEpoch) -> Result<(), LogError> {
-        // A snapshot contains only committed records.
+        // The log start offset cannot pass the high watermark, so raise the high watermark first. That is safe, because
+        // a snapshot contains only committed records.
         self.log.set_high_watermark(id.offset);
         self.log.advance_log_start(id.offset);
         self.log.truncate_epochs_to(id.offset).map_err(failed)?;
@@ -419,8 +427,9 @@ impl MetadataLog for KraftLog {
         if self.synced_end.is_some() {
             durable::replace(&path, state.encode().as_bytes()).map_err(|error| error.source)
         } else {
-            // A temporary directory needs no atomic replacement. Overwrite the file without truncating it first: ext4
-            // would write a truncated file to disk early, and the next change would wait for that.
+            // A temporary directory needs no atomic replacement, so overwrite the file in place. Set its length only
+            // afterwards. If the file were truncated first, ext4 would start writing it to disk, and the next change
+            // would have to wait for that write.
             let mut file = File::options().write(true).create(true).truncate(false).open(path)?;
             let text = state.encode();
             file.write_all(text.as_bytes())?;
@@ -432,7 +441,8 @@ impl MetadataLog for KraftLog {
         if std::mem::take(&mut self.dirty)
             && let Some(synced_end) = &mut self.synced_end
         {
-            // Sync the records first, so that the synced end is never too high.
+            // Sync the records before raising the checkpoint of the synced offset, so that the checkpoint is never too
+            // high.
             let end = self.log.log_end_offset();
             self.log.flush(end)?;
             synced_end.set(end).map_err(StorageError::of("write", &self.dir))?;

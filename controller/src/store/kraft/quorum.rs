@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //!
-//! - The effects of a step are executed in order, and before the next step.
+//! - Each input to the Raft node (a step) returns a list of effects. They are executed in order, and before the next
+//!   step.
 //! - The election state and the log are durable before anything that depends on them leaves this node: a request, a
 //!   response, or committed records.
 //! - Records that the controller has queued are appended before any record that the Raft node writes itself, so every
@@ -67,7 +68,8 @@ pub(crate) enum QuorumEvent {
     Failed(String),
 }
 
-/// An event in the queue for the controller's loop. Committed records are read only when the loop asks for them.
+/// An entry in the queue of events for the controller's loop. The queue does not hold committed records: they are read
+/// from the log only when the loop asks for them.
 #[derive(Debug)]
 enum QueuedEvent {
     /// The high watermark has advanced to this offset, past records that the loop has not seen.
@@ -102,7 +104,7 @@ pub(crate) struct Quorum<L, P> {
     leading: Option<i32>,
     events: VecDeque<QueuedEvent>,
     event_wake: Arc<Notify>,
-    /// Whether the loop wants a [`QuorumEvent::Heard`] for the next fetch.
+    /// Whether the next Fetch request from any node triggers a [`QuorumEvent::Heard`].
     reports_next_fetch: bool,
     metrics: Arc<Metrics>,
     /// When the quorum became leaderless; `None` while it has a leader.
@@ -112,7 +114,8 @@ pub(crate) struct Quorum<L, P> {
     upgraded: Option<Result<(), UpgradeError>>,
     /// Whether the node has stopped, because the log is closed or a write has failed.
     is_stopped: bool,
-    /// The deadline for a shutdown, even if the peers have not responded.
+    /// During a shutdown, the time at which the log is closed even if the peers have not acknowledged this node's
+    /// resignation.
     shutdown_deadline: Option<i64>,
     /// When the Raft thread's current sleep ends.
     sleeps_until: i64,
@@ -198,8 +201,8 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         self.update_metrics();
     }
 
-    /// Stops the node after a failed write. It must not send anything further, because the records that it would depend
-    /// on may not be durable.
+    /// Stops the Raft node after a fatal error, such as a failed write. The node must not send any further message,
+    /// because a message could depend on records that are not durable.
     pub(super) fn fail(&mut self, reason: String) {
         self.is_stopped = true;
         self.events.clear();
@@ -233,7 +236,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
             Effect::PersistQuorumState(state) => {
                 self.node.log_mut().write_quorum_state(&state).map_err(|error| error.to_string())?;
             }
-            // A message may acknowledge records, so they must be durable first.
+            // Sync the log before sending a request or a response, because the message may acknowledge records.
             Effect::Send { id, to, address, request } => {
                 self.sync()?;
                 self.peers.send(id, to, address, request);
@@ -241,11 +244,12 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
             Effect::Reply { id, response } => {
                 self.sync()?;
                 if let Some(reply) = self.pending_replies.remove(&id) {
-                    // The caller may have stopped waiting.
+                    // Sending fails only if the caller has stopped waiting, which is harmless.
                     let _ = reply.send(response);
                 }
             }
-            // The controller has already replayed these records at the offsets that it expected.
+            // The records must end at exactly the expected offset, because the controller has already replayed them at
+            // those offsets. Any other offset is a fatal error.
             Effect::Appended { result: Ok(last), .. } if last + 1 == self.queued_end => {}
             Effect::Appended { result: Ok(last), .. } => {
                 return Err(format!("appended up to {last} where {} was expected", self.queued_end - 1));
@@ -260,7 +264,8 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
                     self.stop_leading();
                 }
             }
-            // The active controller already has its own records. Any other node must read them from the log.
+            // The active controller wrote the newly committed records itself, so it needs only the offset. Any other
+            // node must read the records from the log.
             Effect::HighWatermark(offset) if self.leading.is_some() => {
                 self.emit(QuorumEvent::Committed(offset))
             }
@@ -271,7 +276,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
                 self.emit(QuorumEvent::Leading { epoch });
             }
             Effect::LoadSnapshot(id) => {
-                // The queued events refer to a log that no longer exists.
+                // The snapshot has replaced the log, so drop the queued events, which refer to the old log.
                 self.events.clear();
                 self.emit(QuorumEvent::Fenced);
                 self.emit(QuorumEvent::Snapshot(id));
@@ -332,7 +337,8 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         self.event_wake.notify_one();
     }
 
-    /// Reports that records from other leaders are committed up to `offset`. Consecutive reports are merged.
+    /// Queues a note that records are committed up to `offset`, and that the loop must read them from the log. If the
+    /// last queued entry is such a note too, it is updated instead.
     fn emit_observable(&mut self, offset: i64) {
         match self.events.back_mut() {
             Some(QueuedEvent::Observable(end)) => *end = offset,
@@ -341,8 +347,8 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         self.event_wake.notify_one();
     }
 
-    /// The next event for the loop. Committed records start at offset `observed`, and are limited to `max_bytes` or one
-    /// batch.
+    /// The next event for the loop. `observed` is the offset of the first record that the loop has not seen. An event
+    /// with committed records starts there, and has up to `max_bytes`, but at least one batch.
     pub(super) fn next_event(&mut self, observed: i64, max_bytes: usize) -> Option<QuorumEvent> {
         loop {
             // An `Observable` entry stays at the front of the queue until the loop has read all its records.
@@ -354,7 +360,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
                     self.events.pop_front();
                     continue;
                 }
-                // The controller publishes these records next, so they must be durable.
+                // Sync the log before reporting a commit, because the controller then publishes the committed records.
                 QueuedEvent::Other(QuorumEvent::Committed(_)) => self.sync().map(|()| None),
                 QueuedEvent::Other(_) => Ok(None),
             };
@@ -400,14 +406,14 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
                 }
             }
             RaftCommand::Describe(reply) => {
-                // The caller may have stopped waiting.
+                // Sending fails only if the caller has stopped waiting, which is harmless.
                 let _ = reply.send(self.node.describe_quorum());
             }
         }
     }
 
-    /// Queues batches after all earlier records, if this node still leads in `epoch` and the first record would get
-    /// `first_offset`.
+    /// Queues batches after all earlier records. Fails if this node is no longer the leader in `epoch`, or if the first
+    /// record would not get the offset `first_offset`.
     pub(super) fn queue(
         &mut self,
         epoch: i32,
@@ -450,7 +456,8 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         last_time_ms: i64,
     ) -> io::Result<()> {
         if self.is_stopped || self.node.log().snapshots().last().is_some_and(|known| known.id >= id) {
-            // A newer snapshot has arrived from the leader in the meantime. The next startup deletes the unused file.
+            // The node has stopped, or a newer snapshot has arrived from the leader in the meantime. Ignore this
+            // snapshot. The next startup deletes its file.
             return Ok(());
         }
 
@@ -490,7 +497,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         self.step(Input::UpgradeKRaftVersion { id: self.last_id, epoch, level, validate_only });
         self.reschedule();
 
-        // The step above has set the result.
+        // Handling the input above has stored the result in `upgraded`.
         self.upgraded.take().unwrap_or(Err(UpgradeError::Fenced))
     }
 
@@ -539,7 +546,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         Arc::clone(&self.event_wake)
     }
 
-    /// Notified when the Raft thread must wake up earlier than [`Quorum::sleep`] returned.
+    /// Notified when the Raft thread must wake up before the time that [`Quorum::sleep`] returned has passed.
     pub(super) fn tick_wake(&self) -> Arc<Notify> {
         Arc::clone(&self.tick_wake)
     }
@@ -566,7 +573,8 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         self.node.next_deadline().into_iter().chain(self.shutdown_deadline).min().unwrap_or(i64::MAX)
     }
 
-    /// Wakes the Raft thread if it would sleep for too long.
+    /// Wakes the Raft thread if the node has stopped, or if its next deadline is now earlier than the end of the
+    /// thread's sleep.
     fn reschedule(&mut self) {
         if self.is_stopped || self.next_deadline() < self.sleeps_until {
             self.tick_wake.notify_one();
@@ -574,8 +582,8 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
     }
 }
 
-/// Whether a later effect overwrites the election state before any message is sent. If so, the current write can be
-/// skipped.
+/// Whether a write of the election state can be skipped. That is the case if one of the `remaining` effects writes the
+/// election state again before any message is sent.
 fn is_superseded(remaining: &VecDeque<Effect>) -> bool {
     let decisive = remaining.iter().find(|effect| {
         matches!(effect, Effect::PersistQuorumState(_) | Effect::Send { .. } | Effect::Reply { .. })

@@ -1,5 +1,5 @@
-//! Read-only access to the files of a metadata log, without opening it. Opening would repair and clean up the
-//! directory.
+//! Read-only access to the files of a metadata log. It avoids opening the log in the normal way, which would repair
+//! files and clean up the directory.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
@@ -24,7 +24,7 @@ pub struct StoredLog {
     folder: PathBuf,
     /// Base offsets of the segments, in ascending order.
     segments: Vec<i64>,
-    /// In ascending order, without the snapshot that `storage format` writes.
+    /// The ids of the snapshots, in ascending order. The bootstrap snapshot from `storage format` is left out.
     snapshots: Vec<OffsetAndEpoch>,
 }
 
@@ -114,8 +114,8 @@ impl StoredLog {
                 let offset = bytes.first_chunk().map_or(-1, |offset| i64::from_be_bytes(*offset));
                 let rest = match batch_size(&bytes) {
                     Ok(Some(size)) if size <= MAX_BATCH_BYTES => size - PREFIX_SIZE,
-                    // Tell an unknown format from garbage after a crash, which is unlikely to start with an offset in
-                    // this segment's range.
+                    // The magic byte is unknown. Report a newer format only if the batch's offset is plausible for this
+                    // segment. Otherwise the bytes are probably garbage from a crash.
                     Err(BatchError::Magic(magic)) if offset.abs_diff(*base_offset) < 1 << 31 && magic > 0 => {
                         return Ok(StoredEnd::Format(magic));
                     }
@@ -136,8 +136,8 @@ impl StoredLog {
         Ok(StoredEnd::Done)
     }
 
-    /// Writes a metadata log with the records below `end`, and with `state`, into the empty directory
-    /// `metadata_log_dir`. It is durable when this returns.
+    /// Copies the records below `end` to a new metadata log in the empty directory `metadata_log_dir`, and gives that
+    /// log the election state `state`. The copy is durable when this returns.
     ///
     /// # Errors
     /// A file cannot be read or written, or records are missing.
@@ -145,7 +145,7 @@ impl StoredLog {
         let folder = metadata_log_dir.join(CLUSTER_METADATA_DIR);
         durable::create_dir_all(&folder)?;
 
-        // Copy the snapshot first, so that the new log opens at its end.
+        // Copy the snapshot before opening the new log, so that the new log starts at the snapshot's end offset.
         if let Some(name) = self.snapshot_before(end).map(file_name) {
             let snapshot = fs::read(self.folder.join(&name))?;
             durable::replace(&folder.join(name), &snapshot).map_err(io::Error::other)?;

@@ -1,8 +1,8 @@
-//! Admin znodes are requests to the controller under `/admin`. Tools older than Kafka 2.4 write them, and brokers mark
-//! topics for deletion there.
+//! Admin znodes are the znodes under `/admin`, which are requests to the controller. Tools older than Kafka 2.4 write
+//! them. Brokers also write them, to mark topics for deletion.
 //!
-//! Each one is translated into the request that a newer tool would send. The controller deletes the znode after its
-//! decision.
+//! This module translates each admin znode into the request that a newer tool would send. The controller deletes the
+//! znode after it has decided on that request.
 
 use metadata::zookeeper::znode::{
     LogDirEventZnode, PartitionsZnode, ReassignPartitionsZnode, TopicPartition, ZnodeError, ZnodeKind,
@@ -60,8 +60,8 @@ pub(super) fn deleted_topic(path: &str) -> Option<&str> {
     path.strip_prefix(DELETIONS)?.strip_prefix('/')
 }
 
-/// Translates a read into an admin request, if it contains one. `is_known` is true for topics that are already being
-/// deleted.
+/// Translates the result of a read into an admin request. Returns `None` if the read found no new admin znode.
+/// `is_known` returns true for topics that are already being deleted, whose deletion markers are skipped.
 pub(super) fn admin_request(
     target: &Target,
     found: &Found,
@@ -98,7 +98,8 @@ pub(super) fn admin_request(
     }
 }
 
-/// Uses version 5, in which DeleteTopics takes topic names. The version does not matter for the other requests.
+/// Wraps a request in an event with request version 5, the last version in which DeleteTopics has a plain list of topic
+/// names. The version does not matter for the other requests.
 fn event(request: impl Into<Request>) -> Event {
     Event::Request { version: 5, request: request.into() }
 }
@@ -118,7 +119,10 @@ fn reassignment(data: &[u8]) -> Result<Request, ZnodeError> {
     Ok(AlterPartitionReassignmentsRequest::default().with_topics(topics.collect()).into())
 }
 
-/// An invalid znode becomes an empty election, so that it is deleted too. Otherwise no tool could write the next one.
+/// Translates the preferred replica election znode into an ElectLeaders request.
+///
+/// If the data is invalid, the request has no partitions. The znode is then still deleted after the decision. That
+/// matters because tools cannot request another election while the znode exists.
 fn election(data: &[u8]) -> Request {
     let partitions = PartitionsZnode::decode(data).unwrap_or_else(|error| {
         tracing::error!(%error, "Deleting an invalid preferred replica election request");

@@ -5,11 +5,14 @@
 //!   connected to the controller's broker ─▶ the connection ends, or is silent ─▶ a probe fails ─▶ delete /controller
 //! ```
 //!
-//! A candidate deletes `/controller` only if it had been connected, since an address that it never reached says nothing
-//! about the process. A wrong guess is harmless: the new epoch fences the old controller, which can be elected again.
+//! A candidate deletes `/controller` only if it had been connected to the controller's broker before. If it never
+//! reached that address, a failed probe does not show that the process has died.
 //!
-//! If `/controller` names the candidate's own broker, an earlier process left it behind. That process is known to be
-//! gone once this broker has registered.
+//! Deleting the znode of a live controller by mistake is harmless. The new controller epoch fences the old controller,
+//! which can then be elected again.
+//!
+//! If `/controller` names the candidate's own broker id, an earlier process of this broker left it behind. The
+//! candidate deletes it once its own broker has registered, which proves that the earlier process is gone.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -95,7 +98,8 @@ async fn until_disconnected(connection: &Connection) {
     }
 }
 
-/// The listeners of a broker. Waits for its registration, because a controller may be elected before that.
+/// Reads the listeners of a broker from its registration. If the broker is not registered yet, this waits for it,
+/// because a node can be elected as the controller before its broker registers.
 async fn listeners(client: &Client, broker: i32) -> Result<Vec<Endpoint>, Error> {
     let path = BrokerZnode::path(broker);
     loop {
@@ -107,13 +111,15 @@ async fn listeners(client: &Client, broker: i32) -> Result<Vec<Endpoint>, Error>
             Err(error) => return Err(error),
         }
         if let (None, watcher) = client.watch_exists(&path).await? {
-            // A session that has ended fails the next read.
+            // Wait for the registration to appear. An error can be ignored: if the session has ended, the next read
+            // fails.
             let _ = watcher.changed().await;
         }
     }
 }
 
-/// Connects like a controller does, with the same TLS and SASL settings.
+/// Connects to the controller's broker, with the listener and the TLS and SASL settings that are used for control
+/// requests.
 async fn connect(candidate: &Candidate, listeners: &[Endpoint]) -> Option<Connection> {
     let listener = listeners.iter().find(|listener| listener.name == candidate.listener)?;
     Connection::open(&listener.host, listener.port, Arc::clone(&candidate.limits)).await.ok()

@@ -5,8 +5,8 @@
 //!        ─▶ all have responded ─▶ the topic's znodes are deleted
 //! ```
 //!
-//! A broker that is down responds when it comes back. Until then the name cannot be reused, because the broker would
-//! mistake its old log for a replica of the new topic.
+//! If a broker is down, the deletion waits until it comes back. Until then, the topic name cannot be reused, because
+//! that broker would mistake its old log for a replica of the new topic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,7 +28,8 @@ struct Deletion {
     topic: Arc<TopicImage>,
     /// The brokers that still have a replica.
     waits_for: BTreeSet<i32>,
-    /// Whether the deletion marker is written. Until then, a new controller could still see the topic as live.
+    /// Whether the deletion marker under `/admin/delete_topics` is written. Replicas may be deleted only after that,
+    /// because without the marker a new controller would still see the topic as live.
     is_durable: bool,
 }
 
@@ -39,8 +40,10 @@ impl Deletions {
         (Self { topics: Arc::default(), done }, finished)
     }
 
-    /// Starts tracking a deletion whose marker is being written. A partition without a state znode has no replicas on
-    /// disk yet.
+    /// Starts tracking the deletion of a topic whose deletion marker is being written.
+    ///
+    /// The deletion waits for every broker with a replica. Partitions with a negative partition epoch are skipped: they
+    /// have no state znode yet, so no broker has created a log for them.
     pub(crate) fn begin(&self, topic: &Arc<TopicImage>) {
         let begun = topic.partitions.values().filter(|partition| partition.partition_epoch >= 0);
         let waits_for = begun.flat_map(|partition| partition.replicas.iter().copied()).collect();
@@ -87,7 +90,7 @@ impl Deletions {
     }
 
     fn finish(&self, name: &str) {
-        // The store is gone only if the controller has ended.
+        // Sending fails only if the store is gone because the controller has ended, which is harmless.
         let _ = self.done.send(name.to_owned());
     }
 

@@ -29,7 +29,8 @@ pub(crate) struct Keeper {
     pub(crate) rules: KeeperRules,
     commands: mpsc::UnboundedReceiver<(i32, Command)>,
     events: mpsc::UnboundedSender<KeeperEvent>,
-    /// Whether this node can never be the controller.
+    /// Whether the state machine has reported that this node can never become the controller, because a KRaft
+    /// controller has taken over the cluster.
     has_failed: bool,
 }
 
@@ -59,7 +60,8 @@ impl Keeper {
         }
     }
 
-    /// Runs until `stop`, or until this node can never be the controller.
+    /// Runs until `stop` is cancelled, or until the state machine reports that this node can never become the
+    /// controller.
     pub(super) async fn run(mut self, candidate: Candidate, stop: CancellationToken) {
         let mut session = None;
         let mut last = None;
@@ -87,7 +89,8 @@ impl Keeper {
             let has_ended = client.has_ended();
             self.step(if has_ended { Input::Disconnected } else { Input::Tick }, steady_ms());
 
-            // The state machine forgets its watches when it restarts the election, so the reader must too.
+            // When the state machine restarts the election, it forgets which watches are set. Create a new reader, so
+            // that the old watches are dropped too.
             if let Some(reason) = self.rules.restart_reason.take() {
                 if warned.is_over(tokio::time::Instant::now()) {
                     tracing::warn!(%reason, "This broker lost the controller role in ZooKeeper, or was not elected");
@@ -103,7 +106,8 @@ impl Keeper {
                 None => self.wait(client, &mut reader, candidate).await,
             };
 
-            // Deliver the reply before any watch events, because it determines which watches are set.
+            // Deliver the reply before any watch events. The reply tells the state machine which watches the read has
+            // set, and it ignores events from watches that it does not know.
             self.rules.step(input, steady_ms());
             for target in reader.fired_so_far() {
                 self.rules.step(Input::Fired(target), steady_ms());
@@ -135,7 +139,7 @@ async fn send_request(client: &Client, reader: &mut Reader, request: KeeperReque
     };
     match reply {
         Ok(reply) => Input::Replied(reply),
-        // The client reconnects by itself, and sends the next request once it has.
+        // This does not end the session. The client reconnects by itself, and then sends the next request.
         Err(Error::ConnectionLoss) => Input::ConnectionLost,
         Err(error) => Input::Failed(error.to_string()),
     }

@@ -21,7 +21,8 @@ pub(super) struct MultiBuilder {
     pub(super) epoch: i32,
     /// The version of `/controller_epoch`, which every multi checks. The next election increments it.
     pub(super) epoch_version: i32,
-    /// The versions of znodes that brokers write too.
+    /// The last known versions of the znodes that brokers write too: ACLs and the producer id block. The controller's
+    /// writes to them are conditional on these versions.
     versions: Arc<BTreeMap<String, i32>>,
 }
 
@@ -40,7 +41,8 @@ impl MultiBuilder {
         }
     }
 
-    /// Builds the multis that write `deltas`, and advances the known versions as if they had succeeded.
+    /// Builds the multis that write `deltas`. Also updates the known znode versions as if these multis had already
+    /// succeeded, so that the next write can be built before ZooKeeper responds.
     pub(super) fn multis(&mut self, deltas: &[MetadataDelta]) -> Result<Vec<Vec<Op>>, AppendError> {
         let mut multis = Vec::new();
         for delta in deltas {
@@ -63,7 +65,7 @@ impl MultiBuilder {
         ops::multis(list, &self.writer())
     }
 
-    /// The multis that delete the znodes of topics without replicas.
+    /// The multis that delete the znodes of deleted topics, once all their replicas are gone.
     pub(super) fn delete_topics(&self, topics: &[Arc<TopicImage>]) -> Vec<Vec<Op>> {
         ops::delete_topics(topics, &self.writer())
     }

@@ -1,8 +1,9 @@
 //! Finds brokers that have restarted while there was no active controller.
 //!
 //! A restarted broker may have lost acknowledged records, so the active controller removes it from the ISRs when it
-//! sees the new registration. A controller that is elected later does not see that change. It detects the restart
-//! because the registration is newer than a partition state that lists the broker as in sync.
+//! sees the broker register again. If there was no controller at that time, the next controller has to detect the
+//! restart afterwards. The sign is a broker registration that is newer than a partition state with that broker in its
+//! ISR.
 
 use std::collections::BTreeMap;
 
@@ -13,21 +14,26 @@ use uuid::Uuid;
 
 use crate::event::Event;
 
-/// Returns an event for each such broker. If all live members of an ISR have restarted, one stays in it, preferably the
-/// last leader. That replica checks which one has the most records before it leads.
+/// Returns an event for each broker that has restarted without a controller noticing. The event lists the partitions
+/// whose ISR the broker must leave.
+///
+/// If all live members of an ISR have restarted, one of them stays in the ISR, preferably the last leader. Before it
+/// acts as the leader, that broker checks which replica has the most records.
 pub(super) fn unnoticed(image: &MetadataImage, tree: &Tree) -> Vec<Event> {
     let mut restarted: BTreeMap<i32, Vec<(Uuid, i32)>> = BTreeMap::new();
     for topic in image.topics.iter() {
         for (id, partition) in &topic.partitions {
             let Some(state) = tree.get(&PartitionStateZnode::path(&topic.name, *id)) else { continue };
 
-            // A broker epoch is the zxid of its registration, so it can be compared with the zxid of the state.
+            // A broker has restarted if it registered after the partition state was last written. The broker epoch is
+            // the zxid of its registration, so the two zxids can be compared directly.
             let has_restarted =
                 |member: &i32| image.cluster.broker(*member).is_some_and(|broker| broker.epoch > state.mzxid);
             let (newer, older): (Vec<i32>, Vec<i32>) =
                 partition.isr.iter().partition(|member| has_restarted(member));
 
-            // Keep one restarted member, unless a member that has not restarted is alive.
+            // If a member that has not restarted is alive, all restarted members leave the ISR. Otherwise one of them
+            // stays, so that the partition can have a leader.
             let has_intact_member = older.iter().any(|member| image.cluster.broker(*member).is_some());
             let preferred = newer.iter().find(|member| **member == partition.leader).or(newer.first());
             let kept = if has_intact_member { None } else { preferred };

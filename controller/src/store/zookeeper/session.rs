@@ -1,13 +1,14 @@
 //! Opens this node's ZooKeeper sessions, and checks that they reach the right cluster.
 //!
-//! A client ends when no server responds for longer than the session timeout. But only ZooKeeper can expire a session, and
-//! sessions survive an outage of the whole ensemble, so the next client first tries to resume the same one.
+//! A ZooKeeper client gives up when no server responds for longer than the session timeout. Its session may still be
+//! alive, because only ZooKeeper can expire a session, and sessions survive an outage of the whole ensemble. The next
+//! client therefore tries to resume the same session first.
 //!
-//! Invariant: once the cluster id is known, a ZooKeeper with a different id, or none, is rejected. To a controller, an
-//! emptied ZooKeeper would look as if all topics were deleted.
+//! Invariant: once this node knows its cluster id, it rejects a ZooKeeper that has a different cluster id or none.
+//! Otherwise, if ZooKeeper lost its data, the controller would conclude that all topics were deleted.
 //!
-//! Both sessions of a node, the broker's and the controller candidate's, are opened here. A server is rejected if it is
-//! behind the highest zxid that this node has seen.
+//! A node has two sessions, one for its broker and one for the controller election, and both are opened here. They
+//! share the highest zxid that this node has seen, and reject a server that is behind it.
 
 pub(crate) mod reader;
 pub(crate) mod survey;
@@ -25,8 +26,10 @@ use net::LogPause;
 use tokio::time::Instant;
 use zookeeper::client::{Client, CreateMode, Error, Servers, Session};
 
-/// The parent znodes that every broker creates at startup. `/latest_producer_id_block` is left out, because Apache
-/// Kafka cannot read it while it is empty, and this client cannot write null data.
+/// The parent znodes that every broker creates at startup.
+///
+/// `/latest_producer_id_block` is deliberately not created. Apache Kafka creates it with null data, which this client
+/// cannot write, and fails to read it if the data is empty instead.
 #[cfg_attr(not(feature = "simulation"), expect(unreachable_pub, reason = "the simulation begins with them"))]
 pub const FOLDERS: [&str; 13] = [
     "/consumers",
@@ -48,7 +51,8 @@ pub const FOLDERS: [&str; 13] = [
 pub(crate) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// The backoff after a session was rejected.
 const REJECTION_BACKOFF: Duration = Duration::from_secs(1);
-/// How long a shutdown waits for the session to close. If it does not close, the other nodes wait for it to expire.
+/// How long a shutdown waits for ZooKeeper to close the session. If ZooKeeper does not respond in time, this node's
+/// ephemeral znodes stay until the session expires.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How this node reaches ZooKeeper.
@@ -94,8 +98,8 @@ impl Sessions {
         }
     }
 
-    /// Sets the cluster id that all later sessions must find. Only the first call has an effect, and its id is
-    /// returned.
+    /// Sets the cluster id that all later sessions must find in ZooKeeper. Only the first call has an effect. Returns
+    /// the id from that first call.
     pub(crate) fn belong_to(&self, cluster_id: String) -> &str {
         self.cluster_id.get_or_init(|| cluster_id)
     }

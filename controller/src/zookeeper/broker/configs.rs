@@ -1,9 +1,11 @@
 //! Keeps a broker up to date with the configurations, quotas, credentials and ACLs in ZooKeeper.
 //!
-//! Whoever changes one of them writes a notification afterwards, which only names the znode to read again.
+//! Whoever changes one of these znodes creates a notification znode afterwards. The notification has no data of the
+//! change: it only names the znode to read again.
 //!
-//! Invariant: the broker sees the versions of a znode in order. A session never reads an older version after a newer
-//! one, and each reader holds the lock `turn` from its read until the broker has the result.
+//! Invariant: the broker sees the versions of a znode in order. ZooKeeper never gives a session an older version after
+//! a newer one. In addition, each task holds the lock `turn` from the start of its read until the broker has applied
+//! the result, so results cannot overtake each other.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -24,7 +26,7 @@ use crate::store::zookeeper::session::watcher::{Found, Notifications, Target};
 pub(super) struct Settings {
     observer: Observer,
     turn: Arc<tokio::sync::Mutex<()>>,
-    /// The paths that the observer believes to exist.
+    /// The paths of the znodes that were last reported to the broker as existing.
     known: Arc<Mutex<BTreeSet<String>>>,
 }
 
@@ -46,7 +48,8 @@ impl Settings {
         let mut reader = Reader::new(client);
         let (tree, notifications) = reader.survey(Survey::of_settings()).await?;
 
-        // After a reconnect, known znodes that are missing now must be reported as deleted.
+        // Report all znodes that were found. After a reconnect, also report as deleted any znode that existed before
+        // and is missing now.
         let known = std::mem::take(&mut *self.known.lock());
         let gone = known.into_iter().filter(|path| tree.get(path).is_none()).map(|path| (path, None));
         let found = tree.iter().map(|(path, znode)| (path.to_owned(), Some(znode.clone())));
@@ -109,7 +112,8 @@ fn named(path: &str, notification: Option<&Znode>) -> Vec<String> {
     }
 }
 
-/// Reads znodes after a sync, because this session's server may lag behind the writer's.
+/// Reads znodes after a ZooKeeper `sync`. Without the `sync`, the read could miss a change that another node has just
+/// made, because this session's server may lag behind.
 pub(super) async fn read_newest(client: Client, paths: Vec<String>) -> Result<Znodes, Error> {
     client.sync().await?;
     read(client, paths).await

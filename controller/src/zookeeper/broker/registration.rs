@@ -1,11 +1,13 @@
 //! The registration of a broker: the ephemeral znode `/brokers/ids/N`.
 //!
-//! The znode of a killed process stays until its session expires. The next process replaces it earlier only if two checks
-//! show that the owner is gone: nothing responds at its addresses, and it does not respond to a ping through ZooKeeper. The
-//! addresses alone are not enough: `localhost` or a container's name can lead to the new process while the old one runs.
+//! The znode of a killed process stays until its session expires. A restarted broker replaces it sooner only if two
+//! checks show that the owner is gone: nothing responds at the registered addresses, and the owner does not respond to
+//! a ping through ZooKeeper. The first check alone is not enough. An address such as `localhost` or a container's name
+//! may lead to the new process's machine while the old process still runs elsewhere.
 //!
-//! The ping rewrites the znode with the same data, which makes its version even. The owner responds with another write,
-//! which makes it odd. Brokers of Apache Kafka do not respond, and ignore both writes.
+//! To ping the owner, the new process rewrites the znode with the same data. A registration normally has an odd
+//! version, so this write makes the version even. A live owner responds with another write, which makes the version odd
+//! again. Apache Kafka brokers ignore these writes, and never respond.
 
 use std::time::Duration;
 
@@ -16,7 +18,8 @@ use zookeeper::client::{Client, CreateMode, Error, MultiError, Operation, Stat, 
 
 use crate::liveness::probe::probe_each;
 
-/// How long the owner of a registration has to respond to a ping. Every startup after a kill waits this long.
+/// How long the owner of a registration has to respond to a ping. A broker that restarts after it was killed always
+/// waits this long, because nobody responds.
 const PING_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The registration of this process.
@@ -55,9 +58,13 @@ pub enum RegistrationError {
     ZooKeeper(#[from] Error),
 }
 
-/// Checks whether the process that is registered as broker `id` is alive, which is an error. Returns the epoch of its
-/// registration if it is dead, and `None` if there is no registration or the process is hung. The caller is not
-/// listening yet, so anything that responds at the registered addresses is another process.
+/// Checks on the process that is currently registered as broker `id`. The inner result is:
+///
+/// - an error if that process is alive;
+/// - the broker epoch of its registration if it is dead;
+/// - `None` if there is no registration, or if the process may be hung.
+///
+/// The caller is not listening yet, so anything that responds at the registered addresses is another process.
 pub(super) async fn check_predecessor(
     client: &Client,
     id: i32,
@@ -74,7 +81,8 @@ pub(super) async fn check_predecessor(
         return Ok(Err(taken(id, &data)));
     }
 
-    // The process is dead only if it also ignores the ping. If every listener timed out, it may just be hung.
+    // No listener has responded, so ping the owner through ZooKeeper. If it ignores the ping too, it counts as dead,
+    // unless all its listeners timed out, which suggests that it is only hung.
     match ping_owner(client, &path, &data, &stat).await {
         Ok(true) => Ok(Err(taken(id, &data))),
         Ok(false) => {
@@ -90,7 +98,8 @@ pub(super) async fn check_predecessor(
 async fn ping_owner(client: &Client, path: &str, data: &[u8], stat: &Stat) -> Result<bool, Error> {
     if !is_ping_pending(stat) {
         match client.set_data(path, data, Some(stat.version)).await {
-            // An Apache Kafka broker may protect its znode with an ACL. It would not respond anyway.
+            // An Apache Kafka broker may protect its znode with an ACL. Such a broker never responds to pings, so treat
+            // this as no response.
             Err(Error::NoAuth) => return Ok(false),
             written => written?,
         };
@@ -98,13 +107,15 @@ async fn ping_owner(client: &Client, path: &str, data: &[u8], stat: &Stat) -> Re
 
     let (_, now, watcher) = client.watch_data(path).await?;
     if is_ping_pending(&now) {
-        // The next read decides, whether the watch fires or times out.
+        // Wait until the znode changes or the time is up. In both cases, the read below shows whether the owner has
+        // responded.
         let _ = timeout(PING_TIMEOUT, watcher.changed()).await;
     }
     Ok(!is_ping_pending(&client.get_data(path).await?.1))
 }
 
-/// Whether a ping is pending. A new registration has the version 1.
+/// Whether the registration's owner has a ping to respond to, which an even znode version indicates. A new registration
+/// has version 1.
 fn is_ping_pending(stat: &Stat) -> bool {
     stat.version % 2 == 0
 }
@@ -117,9 +128,12 @@ fn taken(id: i32, data: &[u8]) -> RegistrationError {
 
 /// Creates the znode, and returns the broker epoch: the czxid.
 ///
-/// The registration with the epoch `ended` belongs to a dead process, and is replaced immediately if it has this
-/// broker's addresses. For any other registration, this waits for its session to expire. If that takes more than two
-/// session timeouts, its process is alive.
+/// If a registration with this broker id already exists, there are two cases:
+///
+/// - It has the epoch `ended`, so its process is known to be dead, and it has the same addresses as this broker. It is
+///   then replaced immediately.
+/// - Otherwise this waits for its session to expire. If that takes more than two session timeouts, and the process is
+///   not known to be dead, the broker id counts as taken.
 pub(super) async fn register(
     client: &Client,
     own: &Registered,
@@ -140,7 +154,7 @@ pub(super) async fn register(
         };
 
         if stat.ephemeral_owner == client.session().id {
-            // The response to an earlier attempt was lost.
+            // This session owns the registration, so an earlier attempt has succeeded, and only its response was lost.
             return Ok(stat.czxid);
         }
 
@@ -160,7 +174,8 @@ pub(super) async fn register(
     }
 }
 
-/// The epoch of the registration and a watch on it, if this session owns it. Also responds to a pending ping.
+/// Returns the broker epoch of the registration and a watch on its znode, or `None` if this session does not own it. If
+/// another process has pinged the registration to see whether this one is alive, this also responds to the ping.
 pub(super) async fn watch_own(client: &Client, id: i32) -> Result<Option<(i64, Watcher)>, Error> {
     let path = BrokerZnode::path(id);
     let (data, stat, watcher) = match client.watch_data(&path).await {
@@ -184,13 +199,14 @@ pub(super) async fn watch_own(client: &Client, id: i32) -> Result<Option<(i64, W
 pub(super) async fn replace(client: &Client, own: &Registered) -> Result<i64, Error> {
     let path = BrokerZnode::path(own.id);
     let stat = client.exists(&path).await?;
-    // If this session owns no registration, a newer one exists or is about to be created.
+    // Fail if this session does not own the registration. There is then nothing to replace, because a newer
+    // registration exists or is about to be created.
     let stat = stat.filter(|stat| stat.ephemeral_owner == client.session().id).ok_or(Error::NoNode)?;
     create(client, &path, &own.znode.encode(), Some(stat.version)).await?.ok_or(Error::NodeExists)
 }
 
-/// Creates the znode, after deleting the one with version `replaced` if given. Returns its czxid, or `None` if the
-/// znode exists.
+/// Creates the registration znode, and returns its czxid. Returns `None` if the znode already exists. If `replaced` is
+/// given, the existing znode with that version is deleted in the same multi.
 async fn create(
     client: &Client,
     path: &str,
@@ -199,7 +215,8 @@ async fn create(
 ) -> Result<Option<i64>, Error> {
     let mut multi = Vec::from_iter(replaced.map(|version| Operation::Delete(path, Some(version))));
     multi.push(Operation::Create(path, b"", CreateMode::Ephemeral));
-    // The data is set in a separate operation, because only that operation returns the czxid.
+    // Create the znode empty, and set its data in a second operation. Only SetData returns the znode's stat, which has
+    // the czxid.
     multi.push(Operation::SetData(path, data, Some(0)));
     match client.multi(&multi).await {
         Ok(stats) => Ok(Some(stats.first().ok_or(Error::Malformed)?.czxid)),

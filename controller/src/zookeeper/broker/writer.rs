@@ -7,9 +7,11 @@
 //!         └──────────────────────────────────────┘
 //! ```
 //!
-//! One znode holds all keys of an entity, and brokers learn of changes with a delay, so a decision based on a cached
-//! copy could undo another broker's change. As in Apache Kafka, the multi also checks `/controller`, so that a KRaft
-//! controller that takes over the cluster misses no change.
+//! The broker always reads the znodes before it decides. Its cached copy may lack another broker's recent change, and
+//! one znode holds all keys of an entity, so a write based on that copy could undo the other change.
+//!
+//! As in Apache Kafka, each write also checks the version of `/controller`, so that a KRaft controller that takes over
+//! the cluster misses no change.
 
 use std::collections::BTreeMap;
 
@@ -66,7 +68,8 @@ pub(super) async fn change<T>(
 ) -> Result<(T, Vec<String>), WriteError> {
     // Bring the broker's image up to date with the znodes that the request may change.
     let read = configs::read(client.clone(), paths.to_vec()).await?;
-    // The broker's image has no metadata version, because control requests do not carry one.
+    // Set the metadata version, which the decision needs. The broker's image has none, because control requests do not
+    // carry one.
     image.features.finalized_metadata_version = Some(LEVEL);
     let mut delta = MetadataDelta::new(image);
     for (path, znode) in &read {
@@ -96,12 +99,14 @@ pub(super) async fn change<T>(
     let mut paths = paths.to_vec();
     for mut multi in multis(&delta) {
         for op in &mut multi {
-            // The path of a new token is known only after the decision.
+            // Add the paths of delegation token znodes to the result. The caller could not list them, because they are
+            // known only after the decision.
             if matches!(ZnodeKind::of(op.path()), ZnodeKind::DelegationToken(_)) {
                 paths.push(op.path().to_owned());
             }
             *op = match std::mem::replace(op, Op::Check { path: controller.clone(), version }) {
-                // Only the controller can check its epoch, so check the version of `/controller` instead.
+                // The multi was built with a check of `/controller_epoch`, whose expected version only the controller
+                // knows. Check the version of `/controller` instead.
                 Op::Check { .. } => Op::Check { path: controller.clone(), version },
                 op => conditional(op, &read),
             };

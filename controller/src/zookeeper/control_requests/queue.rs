@@ -4,9 +4,9 @@
 //!
 //! - A request is retried until the broker responds. Only then is the next one sent, so the broker sees changes in
 //!   order.
-//! - A rejected LeaderAndIsr request is not retried as it is. An Apache Kafka broker can fail halfway through one, for
-//!   example when its ZooKeeper session expires. It has then recorded the leader epochs, and would ignore the same
-//!   request forever. The controller sends the partitions again with new leader epochs instead.
+//! - A rejected LeaderAndIsr request is never retried unchanged. An Apache Kafka broker can fail halfway through the
+//!   request, for example when its ZooKeeper session expires. By then it has recorded the leader epochs, so it would
+//!   ignore every retry. Instead, the controller bumps the leader epochs and sends the partitions again.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -59,7 +59,8 @@ impl ControlResponse {
     }
 }
 
-/// The queue must stop: the broker reports a stale controller epoch or a stale broker epoch.
+/// The broker has reported a stale controller epoch or a stale broker epoch, so this queue must not send any more
+/// requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Replaced;
 
@@ -95,8 +96,8 @@ pub(crate) struct ControlQueue {
     /// The image that the queued requests were built from.
     image: MetadataImage,
     requests: VecDeque<Arc<ControlRequest>>,
-    /// The StopReplica request for deleted topics. It comes last, and is built once the other requests are
-    /// acknowledged.
+    /// The state of the StopReplica request for deleted topics. That request is sent last, and is built only after the
+    /// broker has acknowledged all other requests.
     deletes: Deletes,
     /// The offset up to which the broker has applied the metadata.
     applied_offset: i64,
@@ -127,7 +128,7 @@ impl ControlQueue {
         }
     }
 
-    /// Queues the requests for a delta. Those of the previous delta must all be acknowledged.
+    /// Queues the requests for a delta. The broker must already have acknowledged all requests for the previous delta.
     pub(crate) fn begin(&mut self, delta: &MetadataDelta) {
         self.image = delta.after().clone();
         let requests = plan(delta, self.route.sender(), self.route.broker, &self.deletions.all());
@@ -151,7 +152,7 @@ impl ControlQueue {
             self.deletes = request.as_ref().map_or(Deletes::No, |_| Deletes::Now(deleted));
             self.requests.extend(request.map(ControlRequest::StopReplica).map(Arc::new));
 
-            // With nothing to delete, the broker has applied the whole delta.
+            // No StopReplica request is needed, so the broker has now applied the whole delta.
             if self.requests.is_empty() {
                 self.applied_offset = self.image.provenance.last_offset;
             }
@@ -193,7 +194,8 @@ impl ControlQueue {
         Ok(None)
     }
 
-    /// Handles a rejection. A LeaderAndIsr request is dropped and reported, and any other request stays queued.
+    /// Handles a request that the broker has rejected. A LeaderAndIsr request is dropped, and the returned event makes
+    /// the controller bump the leader epochs of its partitions. Any other request stays queued for a retry.
     fn on_rejected(&mut self) -> Option<Event> {
         let Some(ControlRequest::LeaderAndIsr(request)) = self.requests.front().map(AsRef::as_ref) else {
             return None;
@@ -213,8 +215,10 @@ impl ControlQueue {
         Some(refused)
     }
 
-    /// How long to wait before acting on the broker's response. New leader epochs also disrupt the other replicas, so
-    /// this backs off exponentially while the broker keeps rejecting LeaderAndIsr.
+    /// How long to wait before the event from the broker's response is passed to the controller's loop.
+    ///
+    /// Each rejected LeaderAndIsr request leads to new leader epochs, which disrupt the other replicas too. The delay
+    /// therefore grows exponentially while the broker keeps rejecting these requests.
     pub(crate) fn backoff(&self) -> Duration {
         match self.rejections {
             0 => Duration::ZERO,

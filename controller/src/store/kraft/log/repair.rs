@@ -1,16 +1,18 @@
 //! Repairs the metadata log after a power loss, or after it was copied from a running node. This runs only if the log
-//! fails to open.
+//! fails to open. The "synced end" is the offset up to which the log was synced, according to its checkpoint file.
 //!
-//! - Segments that the newest snapshot covers are removed if one of them is invalid or missing. Retention may have
-//!   deleted a segment while the directory was being copied.
-//! - At or above the synced end, the log is truncated at the first batch that is invalid or missing. Unsynced pages and segments
-//!   reach the disk in any order, so valid batches may follow it.
-//! - The last segment may end below the synced end if it ends with a complete batch, since it may have been copied
-//!   before the checkpoint file. An incomplete batch is rejected there, because a complete batch with a corrupt length
-//!   can look the same.
-//! - A log without any segment starts at its newest snapshot, or empty, as in Kafka.
+//! - If an old segment is invalid or missing, but the newest snapshot covers it, all segments that the snapshot covers
+//!   are removed. Retention may have deleted a segment while the directory was being copied.
+//! - If a batch at or above the synced end is invalid or missing, the log is truncated there, even if valid batches
+//!   follow. Unsynced pages and segments reach the disk in any order.
+//! - The last segment may end below the synced end, because it may have been copied before the checkpoint file was. But
+//!   it must then end with a complete batch. An incomplete batch is not accepted, because it looks the same as a synced
+//!   batch with a corrupt length.
+//! - As in Kafka, a log without any segment starts at its newest snapshot. If there is no snapshot either, it starts
+//!   empty.
 //!
-//! Removed bytes are kept in `.quarantined` files. Anything else is corruption, and no file is changed.
+//! Removed bytes are kept in `.quarantined` files. Any other damage counts as corruption: the repair fails, and no file
+//! is changed.
 
 use std::fs::{self, File};
 use std::io;
@@ -44,7 +46,8 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> Result<O
         last += 1;
     };
 
-    // Below the synced end, anything but a clean end of the last segment is corruption.
+    // If the valid batches end below the offset that was synced, only one case can be repaired: the log is not empty,
+    // and its last segment simply ends after a complete batch. Anything else is corruption.
     let rest = &bytes[valid_bytes..];
     let later = &segments[last + 1..];
     if end < synced_end && (end == 0 || !later.is_empty() || !rest.is_empty()) {
@@ -53,8 +56,9 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> Result<O
 
     // Remove everything after the valid part.
     if !rest.is_empty() {
-        // The storage layer removes an ordinary torn write by itself. These bytes may be committed records, because the
-        // synced end can be too low after a power loss, or after Apache Kafka has used the directory.
+        // Keep a copy of the invalid bytes, and report a possible loss. They are not an ordinary torn write, which the
+        // storage layer removes by itself. They may even be committed records, because the checkpoint of the synced
+        // offset can be too low after a power loss, or after Apache Kafka has used the directory.
         let segment = path(segments[last]);
         let copy = quarantine_path(&segment, valid_bytes as u64);
         let cause = format!(
@@ -69,7 +73,8 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> Result<O
     }
     quarantine(dir, later, "follow an incomplete write")?;
 
-    // The earlier segments are covered by the snapshot, so they can all go if one is damaged.
+    // Check the segments before the one where the snapshot ends. If any is damaged, remove them all, since the snapshot
+    // covers their records.
     for pair in segments[..=first].windows(2) {
         let bytes = fs::read(path(pair[0]))?;
         if valid_prefix(&bytes, pair[0]) != (bytes.len(), pair[1]) {
@@ -80,9 +85,12 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> Result<O
     Ok(Some(end))
 }
 
-/// Handles a log that may have lost records that this node has acknowledged. Its vote could elect a leader without
-/// them, so a voter of a static quorum votes as if it had a new disk until it has caught up. A dynamic quorum has no
-/// such state.
+/// Logs that the metadata log may have lost records that this node has acknowledged, and marks the node as a newcomer
+/// in `quorum-state`.
+///
+/// With its shorter log, this node could vote for a candidate that lacks those records. A newcomer therefore votes as
+/// cautiously as a node with an empty disk, until it has caught up. Only a static quorum has this protection: the
+/// `quorum-state` of a dynamic quorum cannot store the mark.
 pub(super) fn report_lost_records(dir: &Path, cause: &str) -> Result<(), OpenError> {
     tracing::error!(
         "The metadata log in {} {cause}. The missing records are fetched from the quorum's leader. They are lost if this is \
@@ -90,7 +98,8 @@ pub(super) fn report_lost_records(dir: &Path, cause: &str) -> Result<(), OpenErr
         dir.display()
     );
 
-    // Only the format of a static quorum, which lists the voters, can store the flag.
+    // If there is no `quorum-state` yet, create one with a list of voters. That selects the file format of a static
+    // quorum, the only one that can store `is_newcomer`.
     let unknown = || QuorumState { current_voters: Some(Vec::new()), ..QuorumState::default() };
     let state = QuorumState { is_newcomer: true, ..read_quorum_state(dir)?.unwrap_or_else(unknown) };
     Ok(durable::replace(&dir.join(raft::quorum_state::FILE_NAME), state.encode().as_bytes())?)

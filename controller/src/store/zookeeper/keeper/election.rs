@@ -6,8 +6,8 @@
 pub(super) enum Holder {
     /// The znode does not exist.
     Nobody,
-    /// This candidate's session owns it. Either it won and missed the response, or it stepped down because the outcome
-    /// of a write is unknown.
+    /// This candidate's own session owns the znode. Either the candidate won the election but lost the response, or it
+    /// has stepped down because the outcome of a write is unknown.
     ThisNode {
         /// The version of the znode.
         version: i32,
@@ -58,8 +58,8 @@ impl Holder {
 
 /// The next step of a candidate.
 ///
-/// A node that already owns `/controller` still claims a new epoch. After that, each of its writes from the old epoch
-/// has either been applied or never will be.
+/// Even a node that already owns `/controller` claims a new epoch. This fences its own writes from the old epoch whose
+/// outcome is unknown: once the epoch has changed, each of them has either been applied or never will be.
 pub(super) fn next_step(holder: Holder, epoch: Option<Epoch>) -> Step {
     let held = match holder {
         Holder::Other => return Step::Wait,

@@ -1,5 +1,5 @@
-//! The state machine that chooses the keeper's next ZooKeeper request. It is pure, and both the node and the simulation
-//! drive it.
+//! The state machine of the keeper, the task that talks to ZooKeeper for the controller. It chooses the next ZooKeeper
+//! request. It does no IO, so that both a real node and the simulation can drive it.
 //!
 //! One request is in flight at a time. New work begins only at [`Input::Tick`], so the driver can first deliver all pending
 //! inputs.
@@ -112,7 +112,7 @@ enum Stage {
     ReadingHolder,
     /// Reading `/controller_epoch`.
     ReadingEpoch(Holder),
-    /// Waiting for `/controller` to change. Has the current controller's epoch and broker id.
+    /// Waiting for `/controller` to change. The fields are the current controller's epoch and broker id.
     Standby(Epoch, Option<i32>),
     /// Deleting `/controller`, because its owner looks dead.
     DeletingController,
@@ -122,7 +122,7 @@ enum Stage {
     CreatingFeatures(Epoch),
     /// Reading `/controller` again, to set a watch and to confirm that this session still owns it.
     ConfirmingClaim(Epoch),
-    /// Loading all metadata. Has the targets of the read in flight.
+    /// Loading all metadata. The last field has the targets of the read that is in flight.
     Loading(Epoch, Survey, Vec<Target>),
     Leading(Epoch, Work),
 }
@@ -144,7 +144,8 @@ pub(crate) struct KeeperRules {
     commands: VecDeque<Command>,
     /// Events for the store, which the driver drains.
     pub(super) events: Vec<KeeperEvent>,
-    /// Why this node has stepped down or restarted the election. The driver takes it, and discards its watches.
+    /// Set to the reason when this node steps down or restarts the election. The driver of the state machine takes the
+    /// value, and must then discard all its watches.
     pub(super) restart_reason: Option<String>,
     /// The watches that are set and have not fired.
     armed: BTreeSet<Target>,
@@ -156,12 +157,13 @@ pub(crate) struct KeeperRules {
     holder: Option<i32>,
     /// The session that owns `/controller`.
     owner: i64,
-    /// The session of a controller that looks dead, until `/controller` is read again.
+    /// The session id of a controller that looks dead. It is kept until `/controller` has been read again, so that the
+    /// deletion of that znode can be retried.
     dead_owner: Option<i64>,
     request: Option<KeeperRequest>,
     /// The watch that each read in flight asks for.
     watches: Vec<Watch>,
-    /// Chooses among the kinds of work that are due.
+    /// Chooses at random what the active controller does next, if several kinds of work are due.
     rng: Rng,
 }
 
@@ -204,14 +206,15 @@ impl KeeperRules {
             (Input::Fired(target), _) => self.fired.extend(self.armed.take(&target)),
             (Input::Replied(Reply::Read(results)), _) => self.on_read_reply(now, results),
             (Input::Replied(Reply::Written(result)), _) => self.on_write_reply(now, result),
-            // A lost read can simply be repeated. A lost write may or may not have been applied.
+            // If the connection was lost during a read, simply repeat the read. A lost write may or may not have been
+            // applied, so the arms below back off or wait instead.
             (Input::ConnectionLost, Stage::Leading(_, Work::Reading(targets))) => self.read(&targets.clone()),
             (Input::ConnectionLost | Input::Failed(_), Stage::DeletingController) => {
                 self.stage = Stage::Standby(Epoch::default(), None);
             }
             (Input::ConnectionLost, _) => self.back_off(now, "the connection has ended"),
             (Input::Failed(why), _) => self.back_off(now, &why),
-            // Commands from an earlier controller epoch are dropped.
+            // Queue a command only if it is from the current controller epoch. Others are dropped by the last arm.
             (Input::Command(of_epoch, command), Stage::Leading(epoch, _)) if of_epoch == epoch.epoch => {
                 self.commands.push_back(command);
             }
@@ -239,8 +242,8 @@ impl KeeperRules {
         if let Stage::Standby(_, holder) = self.stage { holder } else { None }
     }
 
-    /// Deletes `/controller`. The check of the epoch's version fails if another node has become the controller in the
-    /// meantime.
+    /// Deletes the `/controller` znode of a controller that looks dead. The multi also checks the version of
+    /// `/controller_epoch`, so it fails if another node has become the controller in the meantime.
     fn delete_dead_controller(&mut self, epoch: Epoch) {
         let check = Op::Check { path: ControllerEpochZnode::PATH.to_owned(), version: epoch.version };
         let delete = Op::Delete { path: ControllerZnode::PATH.to_owned(), version: None };
@@ -275,7 +278,9 @@ impl KeeperRules {
         self.stage = Stage::BackingOff(now + RETRY_BACKOFF_MS);
     }
 
-    /// Starts one piece of due work. The kind is chosen at random, so that none can starve the others.
+    /// Starts one piece of work for the active controller: stepping down because `/controller` has changed, reading
+    /// znodes whose watches have fired, or running a command from the store. The choice is random, so that no kind of
+    /// work can starve the others.
     fn work(&mut self, now: i64, epoch: Epoch) {
         while self.request.is_none()
             && (self.has_holder_changed || !self.fired.is_empty() || !self.commands.is_empty())
@@ -283,8 +288,9 @@ impl KeeperRules {
             match self.rng.below(3) {
                 0 if self.has_holder_changed => return self.back_off(now, "/controller has changed"),
                 1 if !self.fired.is_empty() => {
-                    // Thousands of topics may have changed together, so plain znodes are read in one batch. Parent
-                    // znodes and admin znodes are read on their own.
+                    // If the watch of a child list or of an admin znode has fired, read that target on its own.
+                    // Otherwise read all changed znodes in one batch, because thousands of topics may have changed
+                    // together.
                     let alone = self.fired.extract_if(.., |target| !target.is_plain()).next();
                     let targets = match alone {
                         Some(alone) => vec![alone],
@@ -323,8 +329,10 @@ impl KeeperRules {
         self.request = Some(KeeperRequest::Read(looks));
     }
 
-    /// Converts the results of a read, and records the watches that this read has set. An older watch is not recorded
-    /// again, because it may have fired since the read was sent.
+    /// Converts the results of a read, and adds the watches that this read has set to `armed`.
+    ///
+    /// If a target already had a watch, the read has set none, and the target is not added again. That older watch may
+    /// have fired while the read was in flight.
     fn found(&mut self, targets: &[Target], results: Vec<ReadResult>) -> Vec<Found> {
         let reads = targets.iter().zip(&self.watches).zip(results);
         let found = reads.map(|((target, watch), result)| {
@@ -386,8 +394,9 @@ impl KeeperRules {
     fn take_step(&mut self, now: i64, step: Step, epoch: Epoch) {
         let is_dead = self.dead_owner.take() == Some(self.owner);
         match step {
-            // The first deletion failed because the dead controller had claimed a new epoch with the same znode, which
-            // fires no watch.
+            // The session that looked dead still owns `/controller`, so try to delete it again. The first attempt
+            // failed because that controller had claimed a new epoch without changing `/controller`, so no watch had
+            // told this node.
             Step::Wait if is_dead => self.delete_dead_controller(epoch),
             Step::Wait => self.stage = Stage::Standby(epoch, self.holder),
             Step::Refuse => self.events.push(KeeperEvent::Failed(MIGRATED.to_owned())),
@@ -436,7 +445,7 @@ impl KeeperRules {
                 self.stage = stage;
                 self.back_off(now, "the chroot does not exist");
             }
-            // Whether or not these succeed, the znodes are read again.
+            // Restart the election whether or not the write has succeeded, which reads the current state of the znodes.
             Stage::CreatingEpoch | Stage::DeletingController => self.start_election(),
             Stage::Claiming(epoch) if result.is_ok() => {
                 self.stage = Stage::CreatingFeatures(epoch);
@@ -452,8 +461,9 @@ impl KeeperRules {
                 if let Err((at, error)) = result
                     && let Some(multi) = multis.front_mut()
                 {
-                    // If the multi guessed wrong about whether a znode exists, it is corrected and sent again. Any other
-                    // rejection usually means that another node is the controller.
+                    // A multi sometimes has to guess whether a znode exists. If it was rejected for a wrong guess,
+                    // correct it and send it again. Any other rejection usually means that another node is the
+                    // controller, so step down.
                     let path = multi.get(at).map(|op| op.path().to_owned()).unwrap_or_default();
                     if !op::correct(multi, at, error) {
                         self.stage = Stage::Leading(epoch, Work::Idle);

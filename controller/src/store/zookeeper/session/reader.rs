@@ -32,7 +32,7 @@ impl Reader {
         Self { sets_watches: false, ..Self::new(client) }
     }
 
-    /// Performs all reads of a survey.
+    /// Loads the metadata by performing all reads that `survey` asks for.
     pub(crate) async fn survey(&mut self, mut survey: Survey) -> Result<(Tree, Notifications), Error> {
         while let Some(targets) = survey.next() {
             let found = self.read_all(&targets).await?;
@@ -104,7 +104,8 @@ impl Reader {
         }
     }
 
-    /// Returns the target of a finished watch task, unless a newer watch has replaced that one.
+    /// Returns the target whose watch has fired, given the result of the task that waited for that watch. Returns
+    /// `None` if a newer watch on the same target has replaced it.
     fn disarm(&mut self, joined: Result<(Id, Target), JoinError>) -> Option<Target> {
         let (id, target) = joined.ok()?;
         if self.armed.get(&target)?.id() != id {
@@ -115,7 +116,10 @@ impl Reader {
     }
 }
 
-/// Reading a missing znode sets no watch, so [`Watch::Always`] needs a second request in that case.
+/// Performs one read, and sets its watch.
+///
+/// ZooKeeper sets no watch if the znode does not exist. With [`Watch::Always`], a second request then sets a watch for
+/// the znode's creation.
 async fn read_or_watch_creation(
     client: &Client,
     look: &ZnodeRead,

@@ -1,7 +1,10 @@
 //! The order in which a new controller loads the metadata from ZooKeeper. This module does no IO.
 //!
-//! A writer changes a configuration first and creates the notification afterwards, so reading the notifications first
-//! misses no change. The steps are not one consistent snapshot, but watches report anything that changes between them.
+//! The existing change notifications are listed first, and the metadata afterwards. A writer changes a configuration
+//! before it creates the notification, so the load includes every change whose notification was listed.
+//!
+//! The load takes several batches of reads, and is not a consistent snapshot. Watches report anything that changes in
+//! between.
 
 use std::collections::VecDeque;
 
@@ -18,7 +21,7 @@ const SUBTREES: [&str; 4] = ["/config", "/kafka-acl", "/kafka-acl-extended", "/d
 enum Step {
     Notifications,
     Data(Vec<String>),
-    /// The children of these znodes, whose data is read next.
+    /// Lists the children of these znodes. The following step reads the children's data.
     Members(Vec<String>),
     /// The partition states of all topics that were read.
     States,
@@ -81,7 +84,7 @@ impl Survey {
         }
     }
 
-    /// Takes the results of the current step, in the order of its targets.
+    /// Stores the results of the reads that [`Survey::next`] last returned. `found` is in the same order as `targets`.
     pub(crate) fn take(&mut self, targets: Vec<Target>, found: Vec<Found>) {
         let mut below = Vec::new();
         for (target, found) in targets.into_iter().zip(found) {
@@ -95,7 +98,8 @@ impl Survey {
             }
         }
 
-        // Read the children's data next. In a subtree, their own children follow.
+        // Read the data of the listed children next. If this step loads a whole subtree, list their own children after
+        // that.
         if let Some(Step::Below(_)) = self.current {
             self.steps.push_front(Step::Below(below.iter().filter(|path| !is_leaf(path)).cloned().collect()));
         }
@@ -119,7 +123,8 @@ fn partition_states(tree: &Tree) -> Vec<String> {
     paths
 }
 
-/// Whether to skip listing the znode's children. There can be many such znodes, and none has relevant children.
+/// Whether the znode's children need not be listed. These znodes never have children that matter, and there can be many
+/// of them, so skipping them saves many requests.
 fn is_leaf(path: &str) -> bool {
     path.starts_with("/config/topics/") || path.starts_with("/config/changes")
 }

@@ -1,7 +1,10 @@
 //! The znodes that the controller watches, because tools and brokers may change them.
 //!
-//! A watch fires only once, so each read of a watched znode also sets the watch again, and no change is missed. Other
-//! znodes have no watch, because whoever changes them also creates a notification.
+//! A ZooKeeper watch fires only once. Each read of a watched znode therefore sets the watch again, so that no change is
+//! missed.
+//!
+//! Configurations, ACLs and delegation tokens are not watched directly. Whoever changes one of them also creates a
+//! notification znode, and the controller watches for new notifications.
 
 #![cfg_attr(
     not(feature = "simulation"),
@@ -89,7 +92,8 @@ impl Target {
         if at_children { Self::Children(path.to_owned()) } else { Self::Data(path.to_owned()) }
     }
 
-    /// The read for this target. With `may_watch`, it also sets the watch that the target needs.
+    /// Builds the read for this target. If `may_watch` is true and the target is one that the controller watches, the
+    /// read also sets a watch.
     pub(crate) fn look(&self, may_watch: bool) -> ZnodeRead {
         let at_children = matches!(self, Self::Children(_));
         let watch = if !may_watch {
@@ -118,12 +122,14 @@ impl Target {
         }
     }
 
-    /// Whether this is the data of an ordinary znode, which can be read in a batch with others.
+    /// Whether this target is the data of a znode other than an admin znode. Only such targets may be read in a batch
+    /// with others.
     pub(crate) fn is_plain(&self) -> bool {
         matches!(self, Self::Data(_)) && !self.is_awaited()
     }
 
-    /// Whether the watch must also fire when the znode is created, as for admin znodes.
+    /// Whether this target is an admin znode that exists only while a request is pending. Its watch must be set even
+    /// while the znode does not exist, so that it fires on creation.
     pub(crate) fn is_awaited(&self) -> bool {
         match self {
             Self::Data(path) => {
@@ -168,7 +174,9 @@ pub(crate) fn is_overwritten(target: &Target, multis: &[Vec<Op>]) -> bool {
 pub(crate) struct Notifications(BTreeMap<String, BTreeSet<String>>);
 
 impl Notifications {
-    /// The children of `folder` that need to be read: only the new ones if they are notifications, and otherwise all.
+    /// Returns the children of `folder` that need to be read, out of its current children `names`. If `folder` contains
+    /// notifications, these are the names that were not there in the previous call. For any other folder, they are all
+    /// names.
     pub(crate) fn unread<'a>(&mut self, folder: &str, names: &'a [String]) -> Vec<&'a str> {
         let all = names.iter().map(String::as_str);
         if !NOTIFICATIONS.contains(&folder) {
@@ -180,8 +188,8 @@ impl Notifications {
     }
 }
 
-/// When this node first saw each notification. Notifications stay for other nodes to read, until the controller deletes
-/// them.
+/// When this node first saw each notification znode. A notification is not deleted when it is read, because other nodes
+/// must read it too. The controller deletes it once it is old enough.
 #[derive(Debug, Default)]
 pub(crate) struct NotificationAges(BTreeMap<String, i64>);
 

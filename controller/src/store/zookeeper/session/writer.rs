@@ -15,8 +15,8 @@ pub(crate) enum WriteError {
     Refused { path: String, error: OpError },
 }
 
-/// Sends a multi once, and creates `/controller` as an ephemeral znode. The inner error has the index of the rejected
-/// operation.
+/// Sends a multi once, without retries. If the multi creates `/controller`, that znode is ephemeral. If ZooKeeper
+/// rejects the multi, the inner error has the index of the operation that failed.
 pub(crate) async fn write_as_candidate(
     client: &Client,
     multi: &[Op],
@@ -24,8 +24,11 @@ pub(crate) async fn write_as_candidate(
     send(client, multi, ControllerZnode::PATH).await
 }
 
-/// Sends a multi, and corrects it if it guessed wrong about whether a znode exists ([`op::correct`]). It never
-/// overwrites a znode that another writer has created in the meantime.
+/// Sends a multi. If it fails because it guessed wrong about whether a znode exists, it is corrected and sent again
+/// ([`op::correct`]).
+///
+/// The exception is a znode with data that another writer has created in the meantime. That znode is not overwritten,
+/// and this returns an error.
 pub(crate) async fn write_unless_changed(client: &Client, mut multi: Vec<Op>) -> Result<(), WriteError> {
     loop {
         let Err((at, error)) = send(client, &multi, "").await? else { return Ok(()) };
