@@ -516,7 +516,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn envelope_error_is_translated_for_the_client() {
+    async fn envelope_error_closes_the_client_connection_or_becomes_unknown_server_error() {
         let mut request = BytesMut::new();
         RequestHeader::put(CreateTopicsRequest::KEY, 7, 1, Some("client"), &mut request);
         let topic = protocol::messages::create_topics_request::CreatableTopic::default();

@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_election_is_unclean_if_the_leader_may_lack_records() {
+    fn unclean_election_metric_counts_only_recovering_leaders_from_outside_the_isr() {
         let topic_id = Uuid::from_u128(7);
         let topic = TopicRecord { name: "t".to_owned(), topic_id };
         let partition = PartitionRecord {

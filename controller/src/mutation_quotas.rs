@@ -256,7 +256,7 @@ mod tests {
     /// Matches what Apache Kafka 4.1.2 does with a limit of 1, for requests of 12 partitions, 1, 1 in an old version,
     /// and 1.
     #[test]
-    fn request_may_exceed_the_quota_and_later_ones_are_throttled() {
+    fn request_that_exceeds_the_mutation_quota_succeeds_and_later_requests_are_throttled() {
         let mut image = MetadataImage::empty();
         let entity = QuotaEntity::new(vec![("user".to_owned(), Some("ann".to_owned()))]);
         image.quotas.insert(entity, [(KEY.to_owned(), 1.0)].into_iter().collect());

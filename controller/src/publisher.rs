@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_subscriber_gets_a_merged_delta() {
+    fn deltas_are_merged_without_gaps_when_the_queue_of_a_slow_subscriber_is_full() {
         let publisher = Publisher::new();
         let mut slow = publisher.subscribe();
         for id in 1..=(QUEUE_MAX as i64 + 5) {

@@ -71,7 +71,7 @@ fn check<Q: Request + Encodable>(
 }
 
 #[test]
-fn recorded_raft_frames_round_trip() {
+fn raft_messages_recorded_from_kafka_decode_and_encode_to_the_same_bytes() {
     let mut seen = std::collections::BTreeSet::new();
     for frame in frames() {
         let version = frame.version;
@@ -129,7 +129,7 @@ fn recorded_raft_frames_round_trip() {
 }
 
 #[test]
-fn guard_accepts_recorded_responses_and_rejects_truncated_ones() {
+fn validation_accepts_raft_responses_recorded_from_kafka_and_rejects_truncated_ones() {
     for frame in frames() {
         let checked = guard::check_response(frame.key, frame.version, &frame.response);
         let checked = checked.unwrap_or_else(|error| panic!("{}: {error}", frame.name));

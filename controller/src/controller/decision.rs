@@ -240,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_decisions_are_split_unless_they_are_atomic() {
+    fn records_over_the_batch_limit_are_split_into_batches_unless_they_are_atomic() {
         let records = vec![Record::NoOp(NoOpRecord::default()); MAX_RECORDS_PER_BATCH + 5];
         let sizes = |atomic| split(records.clone(), atomic).iter().map(Vec::len).collect::<Vec<_>>();
         assert_eq!(sizes(false), [MAX_RECORDS_PER_BATCH, 5]);

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn response_waits_for_a_slow_broker_only_until_the_timeout() {
+    fn create_topics_response_waits_for_a_slow_broker_only_until_the_timeout() {
         let mut delayed = DelayedResponses::default();
         assert!(is_sent(&mut delayed, 0, Progress::Applied));
         assert!(!is_sent(&mut delayed, FETCH_TIMEOUT_MS - 1, Progress::Unheard));
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn late_broker_is_waited_for_again_once_it_has_caught_up() {
+    fn responses_wait_for_a_lagging_broker_again_once_it_has_caught_up() {
         let mut delayed = DelayedResponses::default();
         assert!(is_sent(&mut delayed, APPLY_TIMEOUT_MS, Progress::Known));
         delayed.forget_lateness(|_| 6);
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn response_does_not_wait_for_records_after_the_last_partition_change() {
+    fn create_topics_response_does_not_wait_for_brokers_to_apply_later_unrelated_records() {
         let mut delayed = DelayedResponses::default();
         delayed.partitions_changed(7);
         let (reply, mut response) = oneshot::channel();

@@ -37,7 +37,7 @@ pub(super) async fn ask(commands: &mpsc::Sender<Command>, request: Request) -> D
 }
 
 #[tokio::test]
-async fn external_records_are_visible_to_the_next_decision() {
+async fn topic_that_a_tool_wrote_directly_to_the_store_can_be_deleted_with_a_request() {
     let Bench { setup, publisher, commands, stop } = bench();
     let (store, writer) = MemoryStore::shared();
     let running = async { run(setup, store).await.unwrap() };

@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acl_is_created_once_and_deleted_by_a_filter() {
+    fn duplicate_acl_creations_and_deletions_write_only_one_record() {
         let (liveness, mut entropy) = (Liveness::default(), Entropy::from_seed([7; 32]));
         let rules = Rules { has_authorizer: true, ..Rules::default() };
         let mut image = MetadataImage::empty();

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_resume_where_they_stopped_and_decide_equal_partitions_once() {
+    fn large_change_resumes_after_each_batch_and_reuses_the_result_for_identical_partitions() {
         let (mut delta, rules) = (cluster(), Rules::default());
         let liveness = Liveness::new(delta.after(), 0);
         let (visits, decisions, mut steps) = (Cell::new(0), Cell::new(0), 0);

@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn token_creation_needs_user_renewers_a_secret_key_and_a_recent_metadata_version() {
+    fn token_creation_fails_with_a_non_user_renewer_no_secret_key_or_an_old_metadata_version() {
         let mut bench = Bench::new(MetadataVersion::LATEST_PRODUCTION);
         let code = |bench: &mut Bench, kind| {
             let made: CreateDelegationTokenResponse = bench.ask("ann", 0, renewer(kind));

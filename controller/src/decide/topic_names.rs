@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_differ_only_in_case_or_separators_collide() {
+    fn topic_names_that_differ_only_in_case_or_in_dots_and_underscores_collide() {
         let topic = |(name, id): (&str, u128)| {
             Record::Topic(TopicRecord { name: name.into(), topic_id: Uuid::from_u128(id) })
         };

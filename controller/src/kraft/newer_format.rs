@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn error_names_the_unknown_level_or_format_in_a_log_or_snapshot() {
+    fn unknown_feature_level_or_format_in_a_log_or_snapshot_is_named_in_the_error() {
         let control = |key: &'static [u8], value: &'static [u8]| {
             batch::encode(1, 1, 0, true, &[(Some(Bytes::from_static(key)), Bytes::from_static(value))])
                 .to_vec()
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_magic_byte_above_the_synced_end_is_a_torn_write() {
+    fn unknown_magic_byte_in_an_unsynced_batch_after_a_crash_is_not_reported_as_a_newer_format() {
         const END: &str = "__cluster_metadata-0/recovery-point-offset-checkpoint";
         let mut second = value(1, b"");
         second[16] = 3;
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_latest_level_of_a_feature_is_checked() {
+    fn unsupported_feature_level_is_accepted_if_a_later_record_downgrades_it() {
         let raised = [level(0, "metadata.version", 34), level(1, "streams.version", 2)].concat();
         let lowered = [level(9, "metadata.version", 27), level(10, "streams.version", 0)].concat();
         assert_eq!(refusal(true, &[(LOG, &[&raised[..], &lowered].concat()), (BOOTSTRAP_FILE, &raised)]), "");

@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn other_quorum_is_logged_after_five_seconds_and_then_every_minute() {
+    fn peer_with_a_conflicting_leader_is_logged_after_five_seconds_and_then_every_minute() {
         assert_eq!(lines(None), [5, 65, 125]);
         assert_eq!(lines(Some(4)), [10, 70, 130], "a peer may need a moment to hear of a new leader");
     }

@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn closing_the_last_connection_of_a_broker_sends_a_hint() {
+    fn controller_is_notified_only_when_the_last_connection_of_a_broker_closes() {
         let (connections, mut hints) = BrokerConnections::new();
         let first = BrokerConnection::new(&connections, 3);
         let second = BrokerConnection::new(&connections, 3);
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn probe_distinguishes_alive_silent_and_gone_brokers() {
+    async fn probe_distinguishes_live_hung_and_dead_brokers() {
         let one = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let two = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let ports = [&one, &two].map(|listener| listener.local_addr().unwrap().port());

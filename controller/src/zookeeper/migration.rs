@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_nodes_read_the_same_metadata_until_the_migration_is_undone() {
+    async fn migration_freezes_the_zookeeper_metadata_until_the_last_node_is_rolled_back() {
         let (_server, ensemble, tool) = cluster().await;
         let first = begin(&ensemble, 1).await.unwrap();
         assert_eq!((first.cluster_id.as_str(), first.is_first), ("cluster", true));

@@ -14,13 +14,13 @@ use protocol::records::ConfigRecord;
 use script::World;
 
 #[test]
-fn kraft_scripts_produce_their_recorded_output() {
+fn decisions_in_kraft_mode_match_the_golden_scripts() {
     assert!(check("scripts", World::new) >= 5);
 }
 
 /// The cases in which Apache Kafka 3.9 decides differently in ZooKeeper mode.
 #[test]
-fn zookeeper_scripts_produce_their_recorded_output() {
+fn decisions_in_zookeeper_mode_match_the_golden_scripts() {
     assert!(check("zookeeper", World::in_zookeeper_mode) >= 1);
 }
 
@@ -50,7 +50,7 @@ fn check(folder: &str, world: fn() -> World) -> usize {
 /// The same events produce the same records and responses in both modes, except that in ZooKeeper mode more changes
 /// bump the leader epoch, and therefore name the leader.
 #[test]
-fn both_modes_make_the_same_decisions_apart_from_leader_epochs() {
+fn kraft_and_zookeeper_mode_make_the_same_decisions_apart_from_leader_epochs() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/controller/decide/scripts");
     // Both modes support log directories of replicas, and nothing newer.
     let level = MetadataVersion(17);
@@ -77,7 +77,7 @@ fn both_modes_make_the_same_decisions_apart_from_leader_epochs() {
 
 /// In KRaft mode, the records of a request must fit one batch.
 #[test]
-fn only_kraft_mode_refuses_a_topic_with_many_partitions() {
+fn only_kraft_mode_rejects_a_new_topic_with_more_than_10000_partitions() {
     let commands = "broker 1 unfence\ncreate-topic big partitions=10001 factor=1\n---\n";
     let is_refused = |world| run_in(world, commands).contains("POLICY_VIOLATION");
     assert_eq!((is_refused(World::new()), is_refused(World::in_zookeeper_mode())), (true, false));
@@ -103,7 +103,7 @@ fn first_election_after_a_migration_drops_unregistered_brokers_from_the_isr() {
 }
 
 #[test]
-fn heartbeat_during_a_multi_step_fencing_leaves_no_partition_leaderless() {
+fn broker_that_heartbeats_while_it_is_being_fenced_regains_all_its_leaderships() {
     let mut world = World::with(Rules { partitions_per_step: 1, ..Rules::default() }, MetadataVersion(21));
     for command in ["broker 1 unfence", "create-topic t partitions=2 factor=1", "wait 9001"] {
         world.run(command);
@@ -135,7 +135,7 @@ fn assert_after(world: &mut World, commands: &[&str], expected: &str) {
 }
 
 #[test]
-fn only_zookeeper_mode_delays_a_reassignment_for_an_offline_replica_that_stays() {
+fn reassignment_that_keeps_an_offline_replica_waits_for_it_only_in_zookeeper_mode() {
     let commands = ["reassign t-0 replicas=1,4,3", "alter-isr t-0 isr=1,2,4"];
     assert_after(&mut with_a_replica_down(World::new()), &commands, "replicas=[1, 4, 3] isr=[1, 4]");
     assert_after(
@@ -164,7 +164,7 @@ fn a_reassignment_back_to_the_original_replicas_completes() {
 }
 
 #[test]
-fn no_replica_is_removed_while_the_leader_recovers() {
+fn reassignment_removes_no_replica_while_the_leader_recovers_from_an_unclean_election() {
     let world = &mut with_a_replica_down(World::new());
     let commands = [
         "reassign t-0 replicas=4,2,3",
@@ -178,7 +178,7 @@ fn no_replica_is_removed_while_the_leader_recovers() {
 }
 
 #[test]
-fn a_crashed_broker_registers_at_once_and_leads_only_when_unfenced() {
+fn last_known_leader_that_restarts_after_a_crash_is_elected_only_once_it_is_unfenced() {
     let world = &mut with_a_replica_down(World::new());
     assert_after(
         world,
@@ -190,7 +190,7 @@ fn a_crashed_broker_registers_at_once_and_leads_only_when_unfenced() {
 }
 
 #[test]
-fn a_stored_key_that_kafka_has_removed_blocks_no_change() {
+fn obsolete_key_in_a_topic_config_does_not_block_changes_to_other_keys() {
     let world = &mut with_a_replica_down(World::new());
     let (name, value) = ("message.format.version".to_owned(), Some("2.8".to_owned()));
     world.replay(&[ConfigRecord { resource_type: 2, resource_name: "t".to_owned(), name, value }.into()]);

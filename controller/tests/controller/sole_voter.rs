@@ -49,7 +49,7 @@ async fn topics_survive_a_restart() {
 }
 
 #[tokio::test]
-async fn early_and_late_subscribers_get_contiguous_deltas() {
+async fn subscriber_receives_all_metadata_without_gaps_whenever_it_subscribes() {
     let node = Node::format();
     let controller = node.start();
     let mut early = controller.subscribe();
@@ -72,7 +72,7 @@ async fn early_and_late_subscribers_get_contiguous_deltas() {
 }
 
 #[tokio::test]
-async fn many_requests_share_a_flush() {
+async fn five_hundred_concurrent_topic_creations_finish_within_five_seconds() {
     let node = Node::format();
     let controller = node.start();
     let epoch = register(&controller, &node).await;
@@ -181,7 +181,7 @@ async fn controller_listener_handles_valid_requests_and_rejects_invalid_ones() {
 }
 
 #[tokio::test]
-async fn a_silent_broker_is_fenced() {
+async fn broker_without_heartbeats_is_fenced_after_the_session_timeout() {
     let node = Node::format_with(&[("broker.session.timeout.ms", "300")]);
     let controller = node.start();
     let epoch = register(&controller, &node).await;

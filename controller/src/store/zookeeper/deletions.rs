@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn deletion_finishes_when_every_broker_has_confirmed() {
+    fn topic_deletion_finishes_when_every_broker_has_deleted_its_replicas() {
         let (deletions, mut finished) = Deletions::new();
         let topic = topic(&[1, 2], 0);
         deletions.begin(&topic);
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn deletion_of_a_topic_without_replicas_finishes_immediately() {
+    fn deletion_of_a_topic_whose_replicas_were_never_created_waits_for_no_broker() {
         let (deletions, mut finished) = Deletions::new();
         deletions.begin(&topic(&[1], -1));
         deletions.mark_durable("t");

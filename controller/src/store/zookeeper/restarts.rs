@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn registration_newer_than_the_partition_state_counts_as_a_restart() {
+    fn isr_member_that_registered_after_the_partition_state_was_written_counts_as_restarted() {
         assert_eq!(found(&[]), []);
         let who = |after: &[i32]| -> Vec<i32> {
             let found = found(after);

@@ -216,7 +216,7 @@ async fn controller_stays_active_through_a_short_zookeeper_outage() {
 
 /// A tool creates many topics while the controller reads them. Each change of the parent znode lists them all again.
 #[tokio::test]
-async fn topic_is_read_once_even_if_its_parent_changes_repeatedly() {
+async fn topic_znode_is_read_once_even_if_the_topic_list_changes_repeatedly() {
     let ensemble = Ensemble { connect: String::new(), session_timeout: Duration::from_secs(1) };
     let (settings, _) = Settings::new(Sessions::new(ensemble), 1, watch::channel(-1).1);
     let (commands, mut commanded) = mpsc::unbounded_channel();

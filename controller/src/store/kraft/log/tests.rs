@@ -26,7 +26,7 @@ fn append(log: &mut KraftLog) -> u64 {
 }
 
 #[test]
-fn corruption_below_the_synced_end_is_refused() {
+fn log_with_a_corrupt_synced_batch_fails_to_open_and_is_left_unchanged() {
     let temporary = tempfile::tempdir().unwrap();
     let mut log = KraftLog::open(temporary.path(), config()).unwrap();
     let sizes: Vec<u64> = (0..4).map(|_| append(&mut log)).collect();
@@ -89,7 +89,7 @@ fn restart(dir: &Path) -> (i64, bool) {
 }
 
 #[test]
-fn a_copy_that_ends_below_its_synced_end_starts_as_a_newcomer() {
+fn log_that_lacks_its_last_synced_batches_opens_and_records_the_loss_in_quorum_state() {
     for (kept, end) in [(None, 4), (Some(0), 4), (Some(BATCH_SIZE), 5)] {
         let (temporary, [.., last]) = three_segments();
         match kept {
@@ -102,14 +102,14 @@ fn a_copy_that_ends_below_its_synced_end_starts_as_a_newcomer() {
 }
 
 #[test]
-fn a_log_whose_segments_were_all_removed_starts_as_a_newcomer() {
+fn log_whose_segments_were_all_removed_opens_empty_and_records_the_loss_in_quorum_state() {
     let (temporary, segments) = three_segments();
     segments.iter().for_each(|segment| fs::remove_file(segment).unwrap());
     assert_eq!(restart(temporary.path()), (0, true));
 }
 
 #[test]
-fn copy_that_ends_inside_a_batch_opens_after_truncation_at_the_reported_position() {
+fn log_with_an_incomplete_synced_batch_opens_only_after_truncation_at_the_position_in_the_error() {
     for (kept, end) in [(5, 4), (70, 4), (BATCH_SIZE + 26, 5)] {
         let (temporary, [.., last]) = three_segments();
         let copy = &fs::read(&last).unwrap()[..kept];
@@ -125,7 +125,7 @@ fn copy_that_ends_inside_a_batch_opens_after_truncation_at_the_reported_position
 }
 
 #[test]
-fn a_last_batch_with_a_corrupt_length_and_corrupt_contents_is_refused() {
+fn log_fails_to_open_if_its_last_batch_has_a_corrupt_length_and_corrupt_contents() {
     let (temporary, [.., last]) = three_segments();
     let good = fs::read(&last).unwrap();
     for at in BATCH_SIZE + protocol::batch::PREFIX_SIZE..good.len() {
@@ -139,7 +139,7 @@ fn a_last_batch_with_a_corrupt_length_and_corrupt_contents_is_refused() {
 }
 
 #[test]
-fn invalid_batch_above_the_synced_end_is_treated_as_a_torn_write() {
+fn log_is_truncated_at_an_invalid_unsynced_batch_even_if_valid_segments_follow() {
     let losses: [fn(&mut Vec<u8>); 3] = [Vec::clear, |bytes| bytes[..40].fill(0), |bytes| bytes[16] = 3];
     for lose in losses {
         let (temporary, [_, middle, last]) = three_segments();
@@ -155,7 +155,7 @@ fn invalid_batch_above_the_synced_end_is_treated_as_a_torn_write() {
 }
 
 #[test]
-fn corruption_above_the_synced_end_is_quarantined_and_makes_the_node_a_newcomer() {
+fn corrupt_unsynced_batch_is_quarantined_and_the_loss_is_recorded_in_quorum_state() {
     for has_quorum_state in [true, false] {
         let (temporary, [.., last]) = three_segments();
         SyncedEnd::open(last.parent().unwrap(), Some(6), 1).unwrap();
@@ -171,7 +171,7 @@ fn corruption_above_the_synced_end_is_quarantined_and_makes_the_node_a_newcomer(
 }
 
 #[test]
-fn a_corrupt_epoch_in_the_last_batch_is_refused() {
+fn log_fails_to_open_if_its_last_batch_has_a_corrupt_leader_epoch() {
     let (temporary, [.., last]) = three_segments();
     let good = fs::read(&last).unwrap();
     let mut bad = good.clone();
@@ -188,7 +188,7 @@ fn a_corrupt_epoch_in_the_last_batch_is_refused() {
 
 /// Retention moves the start of the first epoch up to the snapshot, which can be in the middle of a segment.
 #[test]
-fn an_epoch_that_retention_has_shortened_is_not_corrupt() {
+fn log_reopens_after_retention_moves_its_start_offset_into_the_middle_of_a_segment() {
     let (temporary, _) = three_segments();
     let mut log = KraftLog::open(temporary.path(), config()).unwrap();
     let id = OffsetAndEpoch { offset: 3, epoch: 1 };
@@ -201,7 +201,7 @@ fn an_epoch_that_retention_has_shortened_is_not_corrupt() {
 }
 
 #[test]
-fn valid_segments_below_a_snapshot_survive_a_repair() {
+fn log_repair_keeps_valid_segments_that_a_snapshot_covers() {
     let (temporary, [first, _, last]) = three_segments();
     fs::write(first.with_file_name(file_name(OffsetAndEpoch { offset: 4, epoch: 1 })), "a snapshot").unwrap();
     File::options().write(true).open(last).unwrap().set_len(BATCH_SIZE as u64).unwrap();
@@ -210,7 +210,7 @@ fn valid_segments_below_a_snapshot_survive_a_repair() {
 }
 
 #[test]
-fn a_missing_segment_is_accepted_only_below_a_snapshot() {
+fn log_with_a_missing_segment_opens_only_if_a_snapshot_covers_that_segment() {
     let (temporary, [first, middle, _]) = three_segments();
     fs::remove_file(&middle).unwrap();
     assert!(matches!(KraftLog::open(temporary.path(), config()), Err(OpenError::Damaged(_))));
@@ -231,7 +231,7 @@ fn a_snapshot_of_a_later_epoch_replaces_a_longer_log() {
 }
 
 #[test]
-fn empty_and_zero_filled_files_are_rebuilt() {
+fn empty_or_zero_filled_checkpoint_and_partition_metadata_files_are_rebuilt_at_startup() {
     for content in [&[][..], &[0; 43]] {
         let (temporary, [first, ..]) = three_segments();
         let names = ["partition.metadata", "leader-epoch-checkpoint", "recovery-point-offset-checkpoint"];
@@ -261,7 +261,7 @@ fn log_reopens_after_truncation_and_after_a_snapshot_install() {
 
 /// The process may exit after the leader's snapshot is in place, but before the log is restarted at its end.
 #[test]
-fn log_may_lack_records_that_a_snapshot_covers() {
+fn log_without_segments_starts_at_the_end_offset_of_its_snapshot() {
     let temporary = tempfile::tempdir().unwrap();
     let mut log = KraftLog::open(temporary.path(), config()).unwrap();
     for _ in 0..4 {
@@ -281,7 +281,7 @@ fn log_may_lack_records_that_a_snapshot_covers() {
 }
 
 #[test]
-fn unparsable_synced_end_file_is_rewritten() {
+fn unparsable_recovery_point_checkpoint_is_rewritten() {
     let temporary = tempfile::tempdir().unwrap();
     let mut log = KraftLog::open(temporary.path(), config()).unwrap();
     append(&mut log);

@@ -532,7 +532,7 @@ mod tests {
     }
 
     #[test]
-    fn dead_controller_is_deleted_even_if_it_had_raised_its_epoch() {
+    fn znode_of_a_dead_controller_is_deleted_even_if_the_controller_epoch_has_changed() {
         let mut rules = KeeperRules::new(1, 0);
         rules.step(Input::Connected(5), 0);
         assert_eq!(find_controller(&mut rules, 1), None);
@@ -543,7 +543,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_chroot_is_retried_after_a_backoff() {
+    fn controller_election_is_retried_after_a_backoff_if_the_chroot_is_missing() {
         let mut rules = KeeperRules::new(1, 0);
         rules.step(Input::Connected(5), 0);
         reply(&mut rules, ReadResult::default());

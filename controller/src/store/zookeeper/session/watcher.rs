@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_notification_is_read_once() {
+    fn change_notification_znode_is_read_only_when_it_is_first_listed() {
         let mut notifications = Notifications::default();
         let names = ["a".to_owned(), "b".to_owned()];
         assert_eq!(notifications.unread(NOTIFICATIONS[0], &names[..1]), ["a"]);
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn notification_expires_after_15_minutes() {
+    fn change_notification_znode_expires_15_minutes_after_it_is_first_seen() {
         let mut age = NotificationAges::default();
         let names = ["a".to_owned(), "b".to_owned()];
         let mut outdated = |names: &[String], minute: i64| age.outdated("/changes", names, minute * 60_000);
