@@ -6,6 +6,7 @@ pub(crate) mod console_producer;
 pub(crate) mod console_share_consumer;
 pub(crate) mod consumer_perf;
 pub(crate) mod e2e_latency;
+mod format_options;
 pub(crate) mod producer_perf;
 pub(crate) mod verifiable_consumer;
 pub(crate) mod verifiable_producer;

@@ -1,13 +1,15 @@
 //! Shell completion for the tools.
 //!
-//! Options come from the usage texts. Topic and group names come from the cluster, if it responds quickly.
+//! Options and their fixed values come from the tools' option tables. Topic and group names come from the cluster, if it
+//! responds quickly.
 
 use std::time::Duration;
 
 use client::Client;
 
 use crate::args::Syntax;
-use crate::args::usage::Value;
+use crate::args::argparse::Command;
+use crate::args::option::{Arity, LOCAL_BROKER, Opt, Values};
 use crate::connect;
 use crate::java::exception::Thrown;
 
@@ -20,142 +22,60 @@ pub struct Candidate {
     pub about: String,
 }
 
-/// Nobody waits longer for a key.
+/// How long completion waits for the cluster. A longer wait would make the shell seem stuck.
 const COMPLETION_TIMEOUT: Duration = Duration::from_millis(300);
-const SERVER: &str = "bootstrap-server";
-const LOCAL: &str = "localhost:9092";
 
-/// What the value of an option can be.
-enum Values {
-    /// One of these.
-    Fixed(&'static [&'static str]),
-    /// A topic of the cluster.
-    Topics,
-    /// A group of the cluster.
-    Groups,
-}
-
-const OFFSETS: &[&str] = &["earliest", "latest", "max-timestamp", "earliest-local", "latest-tiered"];
-const OPERATIONS: &[&str] = &[
-    "All",
-    "Alter",
-    "AlterConfigs",
-    "ClusterAction",
-    "Create",
-    "CreateTokens",
-    "Delete",
-    "Describe",
-    "DescribeConfigs",
-    "DescribeTokens",
-    "IdempotentWrite",
-    "Read",
-    "TwoPhaseCommit",
-    "Write",
-];
-const ENTITIES: &[&str] =
-    &["topics", "clients", "users", "brokers", "broker-loggers", "ips", "client-metrics", "groups"];
-
-/// Options with their values. The others take numbers, names or files.
-const VALUES: &[(&str, Values)] = &[
-    ("acks", Values::Fixed(&["all", "1", "0"])),
-    (SERVER, Values::Fixed(&[LOCAL])),
-    ("compression-codec", Values::Fixed(&["none", "gzip", "snappy", "lz4", "zstd"])),
-    ("election-type", Values::Fixed(&["PREFERRED", "UNCLEAN"])),
-    ("entity-type", Values::Fixed(ENTITIES)),
-    ("group", Values::Groups),
-    ("group-type", Values::Fixed(&["classic", "consumer", "share", "streams"])),
-    ("input-topic", Values::Topics),
-    ("input-topics", Values::Topics),
-    ("isolation-level", Values::Fixed(&["read_committed", "read_uncommitted"])),
-    ("key-distribution", Values::Fixed(&["none", "range", "random"])),
-    ("offset", Values::Fixed(&["earliest", "latest"])),
-    ("operation", Values::Fixed(OPERATIONS)),
-    ("producer-acks", Values::Fixed(&["all", "1"])),
-    ("reset-policy", Values::Fixed(&["earliest", "latest", "none"])),
-    ("resource-pattern-type", Values::Fixed(&["literal", "prefixed", "any", "match"])),
-    ("time", Values::Fixed(OFFSETS)),
-    ("topic", Values::Topics),
-];
-
-/// Finds the words that can stand at the end of these arguments.
+/// Finds the words that can complete the last of these arguments.
 pub(crate) fn complete(syntax: Syntax, arguments: &[String]) -> Vec<Candidate> {
     let Some((last, before)) = arguments.split_last() else { return Vec::new() };
-    let known = options(syntax, before);
-    let expects_value = before.last().and_then(|word| known.iter().find(|option| option.form == *word));
-    let mut all = match expects_value.filter(|option| option.has_value) {
-        Some(option) => values(option.form.trim_start_matches('-'), before),
-        None => {
-            let given = |option: &Form| before.contains(&option.form);
-            let options = known.iter().filter(|option| option.form.starts_with("--") && !given(option));
-            let options = options.map(|option| candidate(&option.form, &option.about));
-            commands(syntax, before).into_iter().chain(options).collect()
-        }
+
+    let commands: &[Command] = match syntax {
+        Syntax::Commands(tool) => tool.commands,
+        Syntax::Options(_) | Syntax::Words => &[],
     };
+    let chosen = commands.iter().find(|command| before.iter().any(|word| word == command.name));
+    let command_options = chosen.map_or(&[][..], |command| command.options);
+    let options = syntax.options().iter().chain(command_options).filter(|option| option.is_shown());
+
+    let previous = before.last().and_then(|word| options.clone().find(|option| option.is(word)));
+    let mut all = Vec::new();
+    if let Some(option) = previous.filter(|option| option.arity != Arity::Zero) {
+        all = values(option, before);
+    } else {
+        if chosen.is_none() {
+            all.extend(commands.iter().map(|command| candidate(command.name, command.about)));
+        }
+        let unused = options.filter(|option| !before.contains(&option.long_form()));
+        all.extend(unused.map(|option| candidate(&option.long_form(), option.about)));
+    }
+
     all.retain(|candidate| candidate.word.starts_with(last));
     all
 }
 
+/// A candidate with the first sentence of its description.
 fn candidate(word: &str, about: &str) -> Candidate {
-    // A row of a table has the first sentence, and perhaps a part of the next one.
     let about = about.split_once(". ").map_or(about, |(first, _)| first);
-    Candidate { word: word.to_owned(), about: about.to_owned() }
+    Candidate { word: word.to_owned(), about: about.trim_end_matches('.').to_owned() }
 }
 
-/// An option as it is typed.
-struct Form {
-    form: String,
-    has_value: bool,
-    about: String,
-}
-
-fn options(syntax: Syntax, before: &[String]) -> Vec<Form> {
-    match syntax {
-        Syntax::Options(usage) => {
-            let options = usage.options().into_iter().map(|known| Form {
-                form: format!("--{}", known.name),
-                has_value: known.value != Value::None,
-                about: known.about,
-            });
-            options.collect()
+fn values(option: &Opt, before: &[String]) -> Vec<Candidate> {
+    let names = match option.values {
+        Values::Choices(all) | Values::Suggestions(all) => {
+            all.iter().map(|value| (*value).to_owned()).collect()
         }
-        Syntax::Commands(texts) => {
-            let command = texts.names().find(|name| before.iter().any(|word| word == name));
-            let known = texts.known(command.unwrap_or_default());
-            let forms =
-                known.iter().flat_map(|known| known.forms().map(move |form| (known, form.to_owned())));
-            let forms = forms.map(|(known, form)| Form {
-                form,
-                has_value: known.has_value,
-                about: known.about.to_owned(),
-            });
-            forms.collect()
-        }
-        Syntax::Words => Vec::new(),
-    }
-}
-
-/// The commands of a tool, if none was chosen yet.
-fn commands(syntax: Syntax, before: &[String]) -> Vec<Candidate> {
-    let Syntax::Commands(texts) = syntax else { return Vec::new() };
-    let is_chosen = texts.names().any(|name| before.iter().any(|word| word == name));
-    texts.names().filter(|_| !is_chosen).map(|name| candidate(name, texts.about(name))).collect()
-}
-
-fn values(option: &str, before: &[String]) -> Vec<Candidate> {
-    let names = match VALUES.iter().find(|(name, _)| *name == option) {
-        Some((_, Values::Fixed(all))) => all.iter().map(|value| (*value).to_owned()).collect(),
-        Some((_, Values::Topics)) => ask(before, async |client| {
+        Values::Topics => ask(before, async |client| {
             Ok(client.admin().list_topics().await?.into_iter().map(|topic| topic.name).collect())
         }),
-        Some((_, Values::Groups)) => ask(before, async |client| {
+        Values::Groups => ask(before, async |client| {
             Ok(client.admin().list_groups().await?.into_iter().map(|group| group.id).collect())
         }),
-        None => Vec::new(),
+        Values::Unknown => Vec::new(),
     };
     names.iter().map(|name| candidate(name, "")).collect()
 }
 
-/// Asks the cluster that the command line names. Without an answer in time there are no names.
+/// Asks the cluster that the command line names. Returns no names if it does not respond in time.
 fn ask(before: &[String], question: impl AsyncFnOnce(Client) -> Thrown<Vec<String>>) -> Vec<String> {
     let after = |option: &str| {
         let at = before.iter().position(|word| word.strip_prefix("--") == Some(option))?;
@@ -164,7 +84,7 @@ fn ask(before: &[String], question: impl AsyncFnOnce(Client) -> Thrown<Vec<Strin
     let asked = async {
         let file = ["command-config", "consumer.config", "producer.config"].into_iter().find_map(after);
         let mut properties = connect::properties(file.map(String::as_str))?;
-        let server = after(SERVER).map_or(LOCAL, String::as_str);
+        let server = after(Opt::BOOTSTRAP_SERVER.name).map_or(LOCAL_BROKER, String::as_str);
         properties.insert("bootstrap.servers".to_owned(), server.to_owned());
         // A warning would stand in the middle of the line that is being typed.
         question(connect::connect_telling(&properties, |_| {})?).await
@@ -182,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn options_and_values_come_from_the_tables() {
+    fn options_subcommands_and_fixed_values_are_completed() {
         assert_eq!(words("kafka-topics.sh --bootstrap-s"), ["--bootstrap-server"]);
         assert_eq!(words("kafka-configs --describe --entity-type client"), ["clients", "client-metrics"]);
         assert!(!words("kafka-topics --list ").contains(&"--list".to_owned()));

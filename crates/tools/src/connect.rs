@@ -124,7 +124,6 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::args::usage::Usage;
 
     #[test]
     fn the_login_can_be_in_a_jaas_file() {
@@ -144,8 +143,7 @@ mod tests {
     #[tokio::test]
     async fn a_tool_for_groups_waits_as_long_as_it_is_told() {
         let words = ["--bootstrap-server", "a:1", "--timeout", "2000"].map(str::to_owned);
-        let options =
-            Options::parse(Usage::new(include_str!("../usage/kafka-consumer-groups.txt")).options(), &words);
+        let options = Options::read(crate::group_admin::consumer_groups::USAGE, &words);
         assert_eq!(
             to_groups(&options.unwrap()).unwrap().client().config().default_api_timeout,
             Duration::from_secs(2)

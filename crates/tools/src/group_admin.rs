@@ -2,6 +2,7 @@
 
 mod common;
 pub(crate) mod consumer_groups;
+mod group_options;
 pub(crate) mod group_type;
 pub(crate) mod groups;
 mod leaders;

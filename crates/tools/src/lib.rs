@@ -1,9 +1,8 @@
 //! Kafka's command-line tools, without a JVM: the same names, options, output and exit codes as those of Apache Kafka 4.1.
-//! They also take the options of Apache Kafka 4.2 to 4.4 (`args::newer_options`), and those of 2 and 3
-//! (`args::older_options`, `znodes`).
+//! They also take the options of Apache Kafka 4.2 to 4.4, and those of 2 and 3 (`args::older_options`, `znodes`).
 //!
-//! Each tool has a module. It reads its options from the usage text that it prints (`crates/tools/usage/`), asks the cluster
-//! through the `client` library, and renders the response with pure functions.
+//! Each tool has a module. It declares its options in a table (`USAGE` or `COMMANDS`), queries the cluster through the
+//! `client` library, and renders the response with pure functions.
 //!
 //! | modules | purpose |
 //! |---|---|
@@ -54,9 +53,13 @@ macro_rules! tools {
 
         /// Runs a tool to its end. `None`: no tool has this name.
         pub fn run(name: &str, arguments: impl IntoIterator<Item = String>) -> Option<ExitCode> {
-            let arguments: Vec<String> = arguments.into_iter().collect();
+            run_tool(name, arguments.into_iter().collect())
+        }
+
+        /// The body of [`run`]. It is not generic, so that the tools are compiled in this crate instead of the caller's.
+        fn run_tool(name: &str, arguments: Vec<String>) -> Option<ExitCode> {
             let syntax = syntax(name)?;
-            let arguments = args::older_options::rewrite(without_ending(name), syntax, &arguments);
+            let arguments = args::older_options::rewrite(syntax, &arguments);
             if arguments.iter().any(|word| word == output::listing::JSON_OPTION) {
                 output::screen::expect_json();
             }

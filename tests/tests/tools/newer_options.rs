@@ -54,8 +54,7 @@ fn a_cluster_is_upgraded_and_its_share_groups_are_moved() {
 }
 
 #[test]
-fn only_the_help_lists_the_new_options() {
-    prints("kafka-leader-election --help", 1, "The same as --admin.config.");
+fn help_lists_the_newer_options() {
+    prints("kafka-leader-election --help", 1, "--command-config FILE");
     prints("kafka-features describe --help", 0, "--node-id ID");
-    assert!(!run_ours("kafka-leader-election", &["--topic", "t"], "").text.contains("--command-config"));
 }

@@ -16,19 +16,103 @@ use protocol::messages::delete_acls_request::DeleteAclsFilter;
 use protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 
 use self::chosen::{Chosen, Entry, Resource};
-use crate::args::jopt::{Exit, Options, usage_error};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, usage_error};
+use crate::args::option::{Arity, Opt, Values};
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON, Listing};
 use crate::output::{advice, screen};
 use crate::znodes::Znodes;
 
-pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-acls.txt")).with_older(&[
-    "--authorizer <String>",
-    "--authorizer-properties <String>",
-    "--zk-tls-config-file <String>",
-]);
+pub(crate) const USAGE: Usage = Usage {
+    about: "Lists, adds and removes ACLs. Choose one of --list, --add and --remove. The options for \
+            resources, principals, hosts and operations can be repeated.",
+    options: &[
+        Opt::flag("list", "Print the ACLs of the given resources, or of all resources."),
+        Opt::flag("add", "Create ACLs for the given resources and principals."),
+        Opt::flag("remove", "Delete the given ACLs. Without a principal, delete every ACL of the resources."),
+        Opt::text("topic", "NAME", "A topic, or '*' for every topic.").values(Values::Topics),
+        Opt::text("group", "ID", "A group, or '*' for every group.").values(Values::Groups),
+        Opt::flag("cluster", "The cluster itself."),
+        Opt::text("transactional-id", "ID", "A transactional ID, or '*' for every one."),
+        Opt::text("delegation-token", "ID", "A delegation token, or '*' for every one."),
+        Opt::text(
+            "user-principal",
+            "PRINCIPAL",
+            "A user as the resource, for the operations CreateTokens and DescribeTokens.",
+        ),
+        Opt::text(
+            "resource-pattern-type",
+            "TYPE",
+            "How resource names are compared. --add accepts only literal and prefixed. Use match to \
+             find every ACL that applies to a name, including wildcards and prefixes.",
+        )
+        .default("LITERAL")
+        .values(Values::Choices(&["literal", "prefixed", "any", "match"])),
+        Opt::text(
+            "allow-principal",
+            "PRINCIPAL",
+            "Who is allowed, such as User:alice, or User:* for everyone.",
+        ),
+        Opt::text("allow-host", "ADDRESS", "Limit --allow-principal to clients with this IP address."),
+        Opt::text("deny-principal", "PRINCIPAL", "Who is denied. A denial overrides every ACL that allows."),
+        Opt::text("deny-host", "ADDRESS", "Limit --deny-principal to clients with this IP address."),
+        Opt::text("operation", "NAME", "What is allowed or denied.")
+            .default("All")
+            .values(Values::Choices(OPERATIONS)),
+        Opt::flag(
+            "producer",
+            "Instead of --operation: Write, Describe and Create on the topics, and Write and Describe \
+             on the transactional IDs.",
+        ),
+        Opt::flag("idempotent", "With --producer: also IdempotentWrite on the cluster."),
+        Opt::flag(
+            "consumer",
+            "Instead of --operation: Read and Describe on the topics, and Read on the groups.",
+        ),
+        Opt::text("principal", "PRINCIPAL", "With --list: show only the ACLs of this principal.")
+            .arity(Arity::ZeroOrOne),
+        Opt::flag("force", "With --remove: do not ask for confirmation."),
+        Opt::BOOTSTRAP_SERVER,
+        Opt::BOOTSTRAP_CONTROLLER,
+        Opt::COMMAND_CONFIG.arity(Arity::ZeroOrOne),
+        Opt::JSON,
+        Opt::HELP,
+        Opt::VERSION,
+        Opt::text("authorizer", "CLASS", "The ZooKeeper authorizer that reads the ACLs.").older(),
+        Opt::text(
+            "authorizer-properties",
+            "KEY=VALUE",
+            "Set zookeeper.connect to change ACLs without a broker.",
+        )
+        .older(),
+        Opt::text("zk-tls-config-file", "FILE", "Not supported: the tool fails.").older(),
+    ],
+    examples: &[
+        "kafka-acls --bootstrap-server localhost:9092 --add --allow-principal User:alice --producer \
+         --topic orders",
+        "kafka-acls --bootstrap-server localhost:9092 --list --topic orders --resource-pattern-type \
+         match",
+    ],
+};
+
+const OPERATIONS: &[&str] = &[
+    "All",
+    "Alter",
+    "AlterConfigs",
+    "ClusterAction",
+    "Create",
+    "CreateTokens",
+    "Delete",
+    "Describe",
+    "DescribeConfigs",
+    "DescribeTokens",
+    "IdempotentWrite",
+    "Read",
+    "TwoPhaseCommit",
+    "Write",
+];
+
 const ACTIONS: [&str; 3] = ["add", "remove", "list"];
 
 /// Runs the tool.

@@ -7,14 +7,20 @@ use messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
 use protocol::versions::{APIS, Listener, range};
 use serde_json::{Value, json};
 
-use crate::args::jopt::{Exit, Options};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage};
+use crate::args::option::Opt;
 use crate::connect;
 use crate::java::exception::Exception;
 use crate::output::advice;
 use crate::output::listing::{JSON, Listing};
 
-pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-broker-api-versions.txt"));
+pub(crate) const USAGE: Usage = Usage {
+    about: "Prints the API versions that each broker supports. It gives up after two seconds, so it \
+            can serve as a health check.",
+    options: &[Opt::BOOTSTRAP_SERVER.required(), Opt::COMMAND_CONFIG, Opt::JSON, Opt::HELP, Opt::VERSION],
+    examples: &["kafka-broker-api-versions --bootstrap-server localhost:9092"],
+};
+
 /// How long the tool waits for the first answer.
 const RESPONSE_TIMEOUT_MS: &str = "2000";
 

@@ -6,15 +6,45 @@ use protocol::base64_id;
 use serde_json::{Map, Value, json};
 
 use super::configs::resources::resource_names;
-use crate::args::jopt::{Exit, Options, usage_error};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, usage_error};
+use crate::args::option::Opt;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::java::hash_order;
 use crate::output::listing::{JSON, Listing};
 use crate::output::{advice, screen};
 
-pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-client-metrics.txt"));
+pub(crate) const USAGE: Usage = Usage {
+    about: "Manages the subscriptions that tell clients which metrics to push (KIP-714). Choose one of \
+            --list, --describe, --alter and --delete.",
+    options: &[
+        Opt::flag("list", "Print the names of the subscriptions."),
+        Opt::flag("describe", "Print the settings of one subscription, or of all."),
+        Opt::flag("alter", "Create or change a subscription. An empty value removes a setting."),
+        Opt::flag("delete", "Remove the subscription that --name gives."),
+        Opt::text("name", "NAME", "The subscription."),
+        Opt::flag("generate-name", "With --alter: choose a random name instead of --name."),
+        Opt::text("metrics", "PREFIX,...", "Request the metrics whose names start with these prefixes."),
+        Opt::text("interval", "MS", "How often clients push their metrics."),
+        Opt::text(
+            "match",
+            "KEY=REGEX,...",
+            "Select clients by client_id, client_instance_id, client_software_name, \
+             client_software_version, client_source_address or client_source_port.",
+        ),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG,
+        Opt::JSON,
+        Opt::HELP,
+        Opt::VERSION,
+    ],
+    examples: &[
+        "kafka-client-metrics --bootstrap-server localhost:9092 --alter --name producers --metrics \
+         org.apache.kafka.producer. --interval 60000",
+        "kafka-client-metrics --bootstrap-server localhost:9092 --describe",
+    ],
+};
+
 const CLASS: &str = "org.apache.kafka.tools.ClientMetricsCommand";
 const ACTIONS: [&str; 4] = ["alter", "delete", "describe", "list"];
 /// The options that change a subscription, with their keys.

@@ -6,17 +6,73 @@ use protocol::versions::Listener;
 use serde_json::json;
 
 use crate::admin::broker_api_versions;
-use crate::args::argparse::{Commands, Given};
+use crate::args::argparse::{Command, Commands, Given};
 use crate::args::jopt::Exit;
-use crate::args::newer_options;
+use crate::args::option::Opt;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON_OPTION, Listing};
 use crate::output::screen;
 use crate::output::table::{Shown, Table};
 
-pub(crate) const COMMANDS: Commands =
-    Commands::with_json(include_str!("../../usage/kafka-cluster.txt")).with_newer(newer_options::CLUSTER);
+pub(crate) const COMMANDS: Commands = Commands {
+    program: "kafka-cluster",
+    about: "Shows the ID and the nodes of a cluster, and unregisters nodes that are gone for good.",
+    options: &[Opt::HELP.short("-h"), Opt::COMMAND_CONFIG.newer_name_of("config"), Opt::JSON],
+    commands: &[
+        Command {
+            name: "cluster-id",
+            about: "Print the cluster ID.",
+            options: &[SERVER, CONTROLLER, CONFIG],
+        },
+        Command {
+            name: "unregister",
+            about: "Remove a broker's registration from the cluster metadata.",
+            options: &[
+                Opt::text("id", "ID", "The broker.").short("-i").required(),
+                SERVER,
+                CONTROLLER,
+                CONFIG,
+            ],
+        },
+        Command {
+            name: "list-endpoints",
+            about: "Print the address and the rack of each broker or controller.",
+            options: &[
+                Opt::flag("include-fenced-brokers", "Also list fenced brokers. Needs --bootstrap-server."),
+                SERVER,
+                CONTROLLER,
+                CONFIG,
+            ],
+        },
+        Command {
+            name: "api-versions",
+            about: "Print the API versions that each node supports.",
+            options: &[SERVER, CONTROLLER, CONFIG],
+        },
+        Command {
+            name: "unregister-controller",
+            about: "Remove a controller's registration from the cluster metadata.",
+            options: &[
+                Opt::text("id", "ID", "The controller, which must not be a voter.").short("-i").required(),
+                SERVER,
+                CONTROLLER,
+                CONFIG,
+            ],
+        },
+    ],
+    positional: None,
+    examples: &[
+        "kafka-cluster cluster-id --bootstrap-server localhost:9092",
+        "kafka-cluster unregister --bootstrap-server localhost:9092 --id 3",
+    ],
+};
+
+// As in Apache Kafka, these options belong to each subcommand, so they cannot precede it.
+const SERVER: Opt = Opt::BOOTSTRAP_SERVER.short("-b").alternative();
+const CONTROLLER: Opt = Opt::BOOTSTRAP_CONTROLLER.short("-C").alternative();
+const CONFIG: Opt = Opt::text("config", "FILE", "The name of --command-config before Kafka 4.2.").short("-c");
+
 /// An option of `list-endpoints`.
 const FENCED: &str = "--include-fenced-brokers";
 const CLIENT: &str = "org.apache.kafka.clients.admin.KafkaAdminClient";

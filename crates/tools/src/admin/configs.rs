@@ -10,15 +10,73 @@ mod scram;
 use client::Admin;
 
 use self::entities::{Entities, Kind};
-use crate::args::jopt::{Exit, Options};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage};
+use crate::args::option::{Arity, Opt, Rewrite, Values};
 use crate::connect::{self, Properties};
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON, Listing};
 use crate::output::{advice, screen};
 
-pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-configs.txt"))
-    .with_older(&["--zookeeper <String>", "--zk-tls-config-file <String>"]);
+pub(crate) const USAGE: Usage = Usage {
+    about: "Shows and changes dynamic configuration, quotas and SCRAM credentials. Choose --describe \
+            or --alter. Name the entity either with --entity-type and --entity-name, or with a \
+            shortcut such as --topic. Only a user and a client can be combined.",
+    options: &[
+        Opt::flag("describe", "Print what is set for the entity, or for every entity of the type."),
+        Opt::flag("all", "With --describe: include static and default values."),
+        Opt::flag("alter", "Apply --add-config, --add-config-file and --delete-config."),
+        Opt::text(
+            "add-config",
+            "KEY=VALUE,...",
+            "Properties to set. Put brackets around a value with commas. Users and clients take quotas, \
+             such as producer_byte_rate; users also SCRAM-SHA-256=[password=...] and SCRAM-SHA-512; IPs \
+             connection_creation_rate; and loggers a level.",
+        ),
+        Opt::text("add-config-file", "FILE", "Like --add-config, but read from a properties file."),
+        Opt::text("delete-config", "KEY,...", "Properties to unset."),
+        Opt::text("entity-type", "TYPE", "The type of the entity.").values(Values::Choices(ENTITY_TYPES)),
+        Opt::text(
+            "entity-name",
+            "NAME",
+            "The name or ID of the entity. Give one for each --entity-type, in the same order.",
+        ),
+        Opt::flag(
+            "entity-default",
+            "Instead of --entity-name: the default for all brokers, users, clients or IPs.",
+        ),
+        Opt::text("topic", "NAME", "Shortcut for a topic.").values(Values::Topics),
+        Opt::text("group", "ID", "Shortcut for a group.").values(Values::Groups),
+        Opt::text("broker", "ID", "Shortcut for a broker."),
+        Opt::flag("broker-defaults", "Shortcut for the default of all brokers."),
+        Opt::text("broker-logger", "ID", "Shortcut for the log levels of a broker."),
+        Opt::text("user", "NAME", "Shortcut for a user."),
+        Opt::flag("user-defaults", "Shortcut for the default of all users."),
+        Opt::text("client", "ID", "Shortcut for a client ID."),
+        Opt::flag("client-defaults", "Shortcut for the default of all client IDs."),
+        Opt::text("ip", "ADDRESS", "Shortcut for an IP address."),
+        Opt::flag("ip-defaults", "Shortcut for the default of all IP addresses."),
+        Opt::text("client-metrics", "NAME", "Shortcut for a client metrics subscription."),
+        Opt::BOOTSTRAP_SERVER,
+        Opt::BOOTSTRAP_CONTROLLER,
+        Opt::COMMAND_CONFIG,
+        Opt::JSON,
+        Opt::HELP,
+        Opt::VERSION,
+        Opt::text("zookeeper", "HOST:PORT", "Read and write the znodes directly, without a broker.").older(),
+        Opt::text("zk-tls-config-file", "FILE", "Not supported: the tool fails.").older(),
+        Opt::rewritten("force", Arity::Zero, Rewrite::Nothing),
+    ],
+    examples: &[
+        "kafka-configs --bootstrap-server localhost:9092 --alter --topic orders --add-config \
+         'retention.ms=3600000,cleanup.policy=[compact,delete]'",
+        "kafka-configs --bootstrap-server localhost:9092 --describe --entity-type brokers \
+         --entity-name 1 --all",
+    ],
+};
+
+const ENTITY_TYPES: &[&str] =
+    &["topics", "clients", "users", "brokers", "broker-loggers", "ips", "client-metrics", "groups"];
+
 const NO_PAIRS: &str = "requirement failed: Invalid entity config: all configs to be added must be in the format \
                         \"key=val\" or  \"key=[val1,val2]\" to group values which contain commas.";
 

@@ -7,14 +7,66 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::json;
 
-use crate::args::jopt::{Exit, Options, usage_error};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, usage_error};
+use crate::args::option::{Arity, Opt};
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON, Listing};
 use crate::output::screen;
 
-pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-delegation-tokens.txt"));
+pub(crate) const USAGE: Usage = Usage {
+    about: "Manages delegation tokens. Choose one of --create, --renew, --expire and --describe. The \
+            client must be authenticated, and not with a token.",
+    options: &[
+        Opt::flag("create", "Issue a token and print it. Needs --max-life-time-period."),
+        Opt::flag("renew", "Extend a token. Needs --hmac and --renew-time-period."),
+        Opt::flag("expire", "Set when a token expires. Needs --hmac and --expiry-time-period."),
+        Opt::flag("describe", "Print the tokens that you are allowed to see."),
+        Opt::text(
+            "owner-principal",
+            "PRINCIPAL",
+            "With --create: who owns the token, if not you. With --describe: whose tokens to show.",
+        )
+        .arity(Arity::ZeroOrOne),
+        Opt::text(
+            "renewer-principal",
+            "PRINCIPAL",
+            "Who else may renew the new token, such as User:bob. Can be repeated.",
+        )
+        .arity(Arity::ZeroOrOne),
+        Opt::text("hmac", "BASE64", "The token's secret, as --create printed it.").arity(Arity::ZeroOrOne),
+        Opt::long(
+            "max-life-time-period",
+            "MS",
+            "How long the token can be kept alive by renewals. -1 means the broker's limit.",
+        )
+        .arity(Arity::ZeroOrOne),
+        Opt::long(
+            "renew-time-period",
+            "MS",
+            "How long from now the token stays valid. -1 means the broker's default.",
+        )
+        .arity(Arity::ZeroOrOne),
+        Opt::long(
+            "expiry-time-period",
+            "MS",
+            "How long from now the token expires. -1 expires it immediately.",
+        )
+        .arity(Arity::ZeroOrOne),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG.required(),
+        Opt::JSON,
+        Opt::HELP,
+        Opt::VERSION,
+    ],
+    examples: &[
+        "kafka-delegation-tokens --bootstrap-server localhost:9092 --command-config \
+         client.properties --create --max-life-time-period -1 --renewer-principal User:bob",
+        "kafka-delegation-tokens --bootstrap-server localhost:9092 --command-config \
+         client.properties --describe",
+    ],
+};
+
 /// Actions with the options that they need, and with those that they cannot have.
 const ACTIONS: [(&str, &[&str], &[&str]); 4] = [
     ("create", &["max-life-time-period"], &["hmac", "renew-time-period", "expiry-time-period"]),

@@ -5,14 +5,31 @@ use std::collections::BTreeMap;
 use client::{Admin, TopicPartition};
 use serde::Deserialize;
 
-use crate::args::jopt::{Exit, Options};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage};
+use crate::args::option::Opt;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::java::hash_order;
 use crate::output::{json, screen};
 
-pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-delete-records.txt"));
+pub(crate) const USAGE: Usage = Usage {
+    about: "Advances the log start offset of partitions, which deletes the records before it.",
+    options: &[
+        Opt::text(
+            "offset-json-file",
+            "FILE",
+            "The first offset to keep in each partition, or -1 to keep nothing: {\"partitions\": \
+             [{\"topic\": \"orders\", \"partition\": 0, \"offset\": 42}]}",
+        )
+        .required(),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG,
+        Opt::HELP,
+        Opt::VERSION,
+    ],
+    examples: &["kafka-delete-records --bootstrap-server localhost:9092 --offset-json-file offsets.json"],
+};
+
 const HANDLER: &str = "org.apache.kafka.clients.admin.internals.DeleteRecordsHandler";
 
 /// The file that `--offset-json-file` names.

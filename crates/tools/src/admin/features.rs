@@ -12,17 +12,109 @@ use protocol::features::{
 };
 use serde_json::json;
 
-use crate::args::argparse::{Commands, Given};
+use crate::args::argparse::{Command, Commands, Given};
 use crate::args::jopt::Exit;
-use crate::args::newer_options;
+use crate::args::option::{Arity, Opt, Rewrite};
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON_OPTION, Listing};
 use crate::output::table::Cell;
 use crate::output::{advice, screen};
 
-pub(crate) const COMMANDS: Commands =
-    Commands::with_json(include_str!("../../usage/kafka-features.txt")).with_newer(newer_options::FEATURES);
+pub(crate) const COMMANDS: Commands = Commands {
+    program: "kafka-features",
+    about: "Shows and changes the feature levels of a cluster, such as metadata.version. The commands \
+            that contact the cluster need --bootstrap-server or --bootstrap-controller.",
+    options: &[
+        Opt::HELP.short("-h"),
+        Opt::BOOTSTRAP_SERVER,
+        Opt::BOOTSTRAP_CONTROLLER,
+        Opt::COMMAND_CONFIG,
+        Opt::JSON,
+        Opt::rewritten("describe", Arity::Zero, Rewrite::Command("describe")),
+    ],
+    commands: &[
+        Command {
+            name: "describe",
+            about: "Print the supported range and the finalized level of each feature.",
+            options: &[Opt::text("node-id", "ID", "Ask this node instead of an arbitrary one.").newer()],
+        },
+        Command {
+            name: "upgrade",
+            about: "Raise feature levels.",
+            options: &[
+                Opt::text("metadata", "VERSION", "Deprecated. Set only metadata.version, such as 4.1-IV1."),
+                Opt::text(
+                    "release-version",
+                    "VERSION",
+                    "Set every feature to its default level in this release, such as 4.1.",
+                ),
+                Opt::text(
+                    "feature",
+                    "NAME=LEVEL",
+                    "Set one feature, such as group.version=1. Can be repeated.",
+                ),
+                Opt::flag("dry-run", "Only ask the controller whether it would accept the change."),
+            ],
+        },
+        Command {
+            name: "downgrade",
+            about: "Lower feature levels.",
+            options: &[
+                Opt::text("metadata", "VERSION", "Deprecated. Set only metadata.version, such as 4.1-IV1."),
+                Opt::text(
+                    "release-version",
+                    "VERSION",
+                    "Set every feature to its default level in this release, such as 4.1.",
+                ),
+                Opt::text(
+                    "feature",
+                    "NAME=LEVEL",
+                    "Set one feature, such as group.version=0. Can be repeated.",
+                ),
+                Opt::flag(
+                    "unsafe",
+                    "Request the change even if it loses metadata. The controller may still refuse.",
+                ),
+                Opt::flag("dry-run", "Only ask the controller whether it would accept the change."),
+            ],
+        },
+        Command {
+            name: "disable",
+            about: "Set features to level 0.",
+            options: &[
+                Opt::text("feature", "NAME", "The feature. Can be repeated."),
+                Opt::flag(
+                    "unsafe",
+                    "Request the change even if it loses metadata. The controller may still refuse.",
+                ),
+                Opt::flag("dry-run", "Only ask the controller whether it would accept the change."),
+            ],
+        },
+        Command {
+            name: "version-mapping",
+            about: "Print the default feature levels of a release. Needs no cluster.",
+            options: &[Opt::text(
+                "release-version",
+                "VERSION",
+                "The release, such as 4.1. The default is the newest one.",
+            )],
+        },
+        Command {
+            name: "feature-dependencies",
+            about: "Print which metadata.version a feature level requires. Needs no cluster.",
+            options: &[
+                Opt::text("feature", "NAME=LEVEL", "The feature and its level. Can be repeated.").required()
+            ],
+        },
+    ],
+    positional: None,
+    examples: &[
+        "kafka-features --bootstrap-server localhost:9092 describe",
+        "kafka-features --bootstrap-server localhost:9092 upgrade --release-version 4.4 --dry-run",
+    ],
+};
+
 /// The features that follow metadata.version, in the order of Apache Kafka.
 const FEATURES: [&str; 6] =
     [KRAFT_VERSION, TRANSACTION_VERSION, GROUP_VERSION, ELR_VERSION, SHARE_VERSION, STREAMS_VERSION];

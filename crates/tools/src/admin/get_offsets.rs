@@ -3,15 +3,57 @@
 use client::{OffsetAt, TopicPartition};
 use serde_json::json;
 
-use crate::args::jopt::{Exit, Options, parts};
+use crate::args::jopt::{Exit, Options, Usage, parts};
+use crate::args::option::{Arity, Opt, Rewrite, Values};
 use crate::args::topic_filter::{TopicFilter, is_internal};
-use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON, Listing};
 use crate::output::{advice, screen};
 
-pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-get-offsets.txt"));
+pub(crate) const USAGE: Usage = Usage {
+    about: "Prints TOPIC:PARTITION:OFFSET for each selected partition. By default, that is the end \
+            offset of every partition.",
+    options: &[
+        Opt::text("topic", "REGEX", "Only the topics whose names match.").values(Values::Topics),
+        Opt::text("partitions", "N,...", "Only these partitions."),
+        Opt::text(
+            "topic-partitions",
+            "REGEX[:RANGE],...",
+            "Instead of --topic and --partitions: a list of topic patterns, each with an optional \
+             partition, such as 3, or a range that excludes its end, such as 0-3, 2- or -3.",
+        ),
+        Opt::flag("exclude-internal-topics", "Skip Kafka's own topics, such as __consumer_offsets."),
+        Opt::text(
+            "time",
+            "TIME",
+            "Which offset to print: latest (-1), earliest (-2), max-timestamp (-3), earliest-local \
+             (-4), latest-tiered (-5), or the first at or after a Unix time in milliseconds. Partitions \
+             without such an offset are omitted.",
+        )
+        .default("latest")
+        .values(Values::Suggestions(&[
+            "earliest",
+            "latest",
+            "max-timestamp",
+            "earliest-local",
+            "latest-tiered",
+        ])),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG,
+        Opt::JSON,
+        Opt::HELP,
+        Opt::VERSION,
+        Opt::rewritten("broker-list", Arity::One, Rewrite::Option("bootstrap-server")),
+        Opt::rewritten("max-wait-ms", Arity::One, Rewrite::Nothing),
+        Opt::rewritten("offsets", Arity::One, Rewrite::Nothing),
+    ],
+    examples: &[
+        "kafka-get-offsets --bootstrap-server localhost:9092 --topic orders --time earliest",
+        "kafka-get-offsets --bootstrap-server localhost:9092 --topic-partitions orders:0-2,payments",
+    ],
+};
+
 const NO_TIME: &str = "Please use -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or earliest-local / -5 or \
                        latest-tiered, or a specified long format timestamp";
 

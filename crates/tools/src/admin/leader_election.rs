@@ -3,16 +3,47 @@
 use client::{Admin, Election, ErrorCode, TopicPartition};
 use serde::Deserialize;
 
-use crate::args::jopt::{Exit, Options};
-use crate::args::newer_options;
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage};
+use crate::args::option::{Opt, Values};
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::java::hash_order;
 use crate::output::{json, screen};
 
-pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-leader-election.txt"))
-    .with_newer(newer_options::LEADER_ELECTION);
+pub(crate) const USAGE: Usage = Usage {
+    about: "Asks the controller to elect partition leaders. Select the partitions with one of --topic, \
+            --all-topic-partitions and --path-to-json-file.",
+    options: &[
+        Opt::text(
+            "election-type",
+            "TYPE",
+            "A preferred election makes the first replica the leader if it is in sync. An unclean one \
+             gives a leaderless partition any live replica, and can lose records.",
+        )
+        .required()
+        .values(Values::Choices(&["PREFERRED", "UNCLEAN"])),
+        Opt::text("topic", "NAME", "The topic of --partition.").values(Values::Topics),
+        Opt::int("partition", "N", "One partition of --topic."),
+        Opt::flag("all-topic-partitions", "Every partition that needs this election."),
+        Opt::text(
+            "path-to-json-file",
+            "FILE",
+            "The partitions in a file: {\"partitions\": [{\"topic\": \"orders\", \"partition\": 0}]}",
+        ),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG.newer_name_of("admin.config"),
+        Opt::text("admin.config", "FILE", "The name of --command-config before Kafka 4.2."),
+        Opt::HELP,
+        Opt::VERSION,
+    ],
+    examples: &[
+        "kafka-leader-election --bootstrap-server localhost:9092 --election-type preferred \
+         --all-topic-partitions",
+        "kafka-leader-election --bootstrap-server localhost:9092 --election-type unclean --topic \
+         orders --partition 0",
+    ],
+};
+
 /// How long the tool waits, unless a properties file says otherwise.
 const ELECTION_TIMEOUT_MS: &str = "30000";
 

@@ -2,8 +2,8 @@
 
 use client::{LogDir, Result as Answered};
 
-use crate::args::jopt::{Exit, Options};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage};
+use crate::args::option::Opt;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::java::hash_order;
@@ -11,7 +11,20 @@ use crate::java::numbers::id_list;
 use crate::output::listing::{JSON, Listing};
 use crate::output::{json, screen};
 
-pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-log-dirs.txt"));
+pub(crate) const USAGE: Usage = Usage {
+    about: "Prints the log directories of brokers as JSON, with the size of each replica.",
+    options: &[
+        Opt::flag("describe", "Print the directories.").required(),
+        Opt::text("broker-list", "ID,...", "Only these brokers."),
+        Opt::text("topic-list", "NAME,...", "Only the replicas of these topics."),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG,
+        Opt::JSON,
+        Opt::HELP,
+        Opt::VERSION,
+    ],
+    examples: &["kafka-log-dirs --bootstrap-server localhost:9092 --describe --topic-list orders"],
+};
 
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {

@@ -8,18 +8,65 @@ use protocol::{base64_id, parse_base64_id};
 use serde_json::Value;
 
 use crate::admin::cluster;
-use crate::args::argparse::{Commands, Given};
+use crate::args::argparse::{Command, Commands, Given};
 use crate::args::jopt::Exit;
-use crate::args::newer_options;
+use crate::args::option::Opt;
 use crate::connect::{self, Properties};
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON_OPTION, Listing};
 use crate::output::screen;
 use crate::output::table::{Shown, Table};
 
-pub(crate) const COMMANDS: Commands =
-    Commands::with_json(include_str!("../../usage/kafka-metadata-quorum.txt"))
-        .with_newer(newer_options::QUORUM);
+pub(crate) const COMMANDS: Commands = Commands {
+    program: "kafka-metadata-quorum",
+    about: "Shows the state of the KRaft quorum, and changes its voters.",
+    options: &[
+        Opt::HELP.short("-h"),
+        Opt::BOOTSTRAP_SERVER.alternative(),
+        Opt::BOOTSTRAP_CONTROLLER.alternative(),
+        Opt::COMMAND_CONFIG,
+        Opt::JSON,
+    ],
+    commands: &[
+        Command {
+            name: "describe",
+            about: "Print the state of the quorum. Needs --status or --replication.",
+            options: &[
+                Opt::flag("status", "Print the leader, the high watermark, the voters and the observers."),
+                Opt::flag("replication", "Print the log end offset and the lag of each node."),
+                Opt::flag("human-readable", "With --replication: print how long ago each time was."),
+            ],
+        },
+        Command {
+            name: "add-controller",
+            about: "Make a running controller a voter. Pass that controller's own properties file as \
+                    --command-config.",
+            options: &[Opt::flag("dry-run", "Print the change without making it.")],
+        },
+        Command {
+            name: "remove-controller",
+            about: "Remove a controller from the voters.",
+            options: &[
+                Opt::text("controller-id", "ID", "Its node ID.").short("-i").required(),
+                Opt::text(
+                    "controller-directory-id",
+                    "ID",
+                    "Its directory ID, which describe --replication shows.",
+                )
+                .short("-d")
+                .required(),
+                Opt::flag("dry-run", "Print the change without making it."),
+                Opt::flag("unregister", "Also remove its registration from the cluster metadata.").newer(),
+            ],
+        },
+    ],
+    positional: None,
+    examples: &[
+        "kafka-metadata-quorum --bootstrap-server localhost:9092 describe --status",
+        "kafka-metadata-quorum --bootstrap-server localhost:9092 --command-config \
+         controller.properties add-controller",
+    ],
+};
 
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {

@@ -1,11 +1,31 @@
 //! `kafka-preferred-replica-election`: the tool of Apache Kafka 2, as a call of `kafka-leader-election`.
 
 use crate::admin::leader_election;
-use crate::args::jopt::{Exit, Options, exit_with, usage_error};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, exit_with, usage_error};
+use crate::args::option::Opt;
 use crate::znodes::Znodes;
 
-pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-preferred-replica-election.txt"));
+pub(crate) const USAGE: Usage = Usage {
+    about: "Moves partition leadership back to the preferred replicas. This Kafka 2 tool was replaced \
+            by kafka-leader-election.",
+    options: &[
+        Opt::text(
+            "path-to-json-file",
+            "FILE",
+            "Only the partitions in a file: {\"partitions\": [{\"topic\": \"orders\", \"partition\": 0}]}",
+        ),
+        Opt::BOOTSTRAP_SERVER,
+        Opt::text(
+            "zookeeper",
+            "HOST:PORT",
+            "Look up the brokers in ZooKeeper, instead of --bootstrap-server.",
+        ),
+        Opt::text("admin.config", "FILE", "Client properties, such as TLS and SASL settings."),
+        Opt::HELP,
+        Opt::VERSION,
+    ],
+    examples: &["kafka-preferred-replica-election --bootstrap-server localhost:9092"],
+};
 
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {

@@ -11,8 +11,8 @@ use client::Admin;
 use serde_json::json;
 
 use self::assignment::Assignment;
-use crate::args::jopt::{Exit, Options, usage_error};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, usage_error};
+use crate::args::option::{Arity, Opt};
 use crate::connect;
 use crate::java::exception::Thrown;
 use crate::java::numbers::id_list;
@@ -20,8 +20,68 @@ use crate::output::listing::{JSON, Listing};
 use crate::output::{advice, screen};
 use crate::znodes::Znodes;
 
-pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-reassign-partitions.txt"))
-    .with_older(&["--zookeeper <String>"]);
+pub(crate) const USAGE: Usage = Usage {
+    about: "Moves replicas between brokers and between log directories. The usual steps are \
+            --generate, --execute and --verify, one in each run.",
+    options: &[
+        Opt::flag("generate", "Print the current assignment and a proposed plan, without changing anything."),
+        Opt::flag("execute", "Start the moves in a plan."),
+        Opt::flag("verify", "Print the progress of a plan, and remove the throttles once it is complete."),
+        Opt::flag("cancel", "Stop the moves in a plan, and remove the throttles."),
+        Opt::flag("list", "Print the reassignments in progress."),
+        Opt::text(
+            "topics-to-move-json-file",
+            "FILE",
+            "With --generate: the topics to place: {\"version\": 1, \"topics\": [{\"topic\": \"orders\"}]}",
+        ),
+        Opt::text("broker-list", "ID,...", "With --generate: the brokers to place them on."),
+        Opt::flag("disable-rack-aware", "With --generate: ignore the racks of the brokers."),
+        Opt::text(
+            "reassignment-json-file",
+            "FILE",
+            "The plan, in which log_dirs is optional: {\"version\": 1, \"partitions\": [{\"topic\": \
+             \"orders\", \"partition\": 0, \"replicas\": [1, 2], \"log_dirs\": [\"any\", \"/data\"]}]}",
+        ),
+        Opt::flag("additional", "With --execute: proceed although another reassignment is in progress."),
+        Opt::flag(
+            "disallow-replication-factor-change",
+            "With --execute: fail if the plan changes the number of replicas of a partition.",
+        ),
+        Opt::long(
+            "throttle",
+            "BYTES",
+            "With --execute: limit copying between brokers to this many bytes per second. -1 sets no limit.",
+        )
+        .default("-1"),
+        Opt::long(
+            "replica-alter-log-dirs-throttle",
+            "BYTES",
+            "The same for copying between the directories of one broker.",
+        )
+        .default("-1"),
+        Opt::flag("preserve-throttles", "With --verify or --cancel: keep the throttles."),
+        Opt::long("timeout", "MS", "How long to keep trying to start the moves between directories.")
+            .default("10000"),
+        Opt::BOOTSTRAP_SERVER.arity(Arity::ZeroOrOne),
+        Opt::text(
+            "bootstrap-controller",
+            "HOST:PORT",
+            "With --list or --cancel: KRaft controllers to contact instead of brokers.",
+        )
+        .arity(Arity::ZeroOrOne),
+        Opt::COMMAND_CONFIG,
+        Opt::JSON,
+        Opt::HELP,
+        Opt::VERSION,
+        Opt::text("zookeeper", "HOST:PORT", "Look up the brokers in ZooKeeper.").older(),
+    ],
+    examples: &[
+        "kafka-reassign-partitions --bootstrap-server localhost:9092 --generate \
+         --topics-to-move-json-file topics.json --broker-list 1,2,3",
+        "kafka-reassign-partitions --bootstrap-server localhost:9092 --execute \
+         --reassignment-json-file plan.json --throttle 10000000",
+    ],
+};
 
 /// An action with the options that it needs, and with those that it can have.
 type Action = (&'static str, &'static [&'static str], &'static [&'static str]);

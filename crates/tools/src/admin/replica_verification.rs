@@ -10,15 +10,36 @@ use futures_util::future::join_all;
 use jiff::Timestamp;
 use protocol::batch;
 
-use crate::args::jopt::{Exit, Options, exit_with};
+use crate::args::jopt::{Exit, Options, Usage, exit_with};
+use crate::args::option::{Arity, Opt, Rewrite};
 use crate::args::topic_filter::TopicFilter;
-use crate::args::usage::Usage;
 use crate::java::exception::Thrown;
 use crate::java::time::log_time;
 use crate::output::screen;
 use crate::{connect, signals};
 
-pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-replica-verification.txt"));
+pub(crate) const USAGE: Usage = Usage {
+    about: "Fetches partitions from all their replicas until it is interrupted. It reports records \
+            that differ, and the largest lag.",
+    options: &[
+        Opt::text("broker-list", "HOST:PORT", "Brokers to contact first, separated by commas.").required(),
+        Opt::text("topics-include", "REGEX", "Only the topics whose names match.").default(".*"),
+        Opt::long(
+            "time",
+            "TIME",
+            "Where to start: -1 for the end, -2 for the beginning, or a Unix time in milliseconds.",
+        )
+        .default("-1"),
+        Opt::long("report-interval-ms", "MS", "How often to print the lag.").default("30000"),
+        Opt::int("fetch-size", "BYTES", "How much to fetch from a partition at once.").default("1048576"),
+        Opt::int("max-wait-ms", "MS", "How long to wait for new records in each round.").default("1000"),
+        Opt::HELP,
+        Opt::VERSION,
+        Opt::rewritten("topic-white-list", Arity::One, Rewrite::Option("topics-include")),
+    ],
+    examples: &["kafka-replica-verification --broker-list localhost:9092 --topics-include orders --time -2"],
+};
+
 const CLASS: &str = "org.apache.kafka.tools.ReplicaVerificationTool";
 
 /// Runs the tool.

@@ -10,16 +10,88 @@ use protocol::parse_base64_id;
 use uuid::Uuid;
 
 use super::reassign_partitions::assignment::repeated;
-use crate::args::jopt::{Exit, Options, key_and_value, parts, usage_error};
+use crate::args::jopt::{Exit, Options, Usage, key_and_value, parts, usage_error};
+use crate::args::option::{Arity, Opt, Rewrite, Values};
 use crate::args::topic_filter::{TopicFilter, is_internal};
-use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON, Listing};
 use crate::output::{advice, screen};
 
-pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-topics.txt"))
-    .with_older(&["--zookeeper <String>", "--disable-rack-aware"]);
+pub(crate) const USAGE: Usage = Usage {
+    about: "Manages topics. Choose one of --list, --describe, --create, --alter and --delete.",
+    options: &[
+        Opt::flag("list", "Print the names of the topics."),
+        Opt::flag("describe", "Print the leader, the replicas and the ISR of each partition."),
+        Opt::flag("create", "Create the topic that --topic names."),
+        Opt::flag("alter", "Add partitions to topics. Use kafka-configs to change their configuration."),
+        Opt::flag("delete", "Delete topics with all their records."),
+        Opt::text("topic", "NAME", "The topic. Except with --create, this is a regular expression.")
+            .values(Values::Topics),
+        Opt::text("topic-id", "ID", "With --describe: select a topic by its ID."),
+        Opt::int(
+            "partitions",
+            "N",
+            "The total number of partitions. --create uses the cluster's num.partitions if it is omitted.",
+        ),
+        Opt::int(
+            "replication-factor",
+            "N",
+            "With --create: replicas per partition, instead of the cluster's default.replication.factor.",
+        ),
+        Opt::text(
+            "replica-assignment",
+            "LIST",
+            "The brokers of each partition. For example, 1:2,2:3 puts partition 0 on brokers 1 and 2, \
+             and partition 1 on 2 and 3.",
+        ),
+        Opt::text("config", "KEY=VALUE", "With --create: set a topic property. Can be repeated."),
+        Opt::flag("if-not-exists", "With --create: succeed if the topic already exists."),
+        Opt::flag("if-exists", "With --alter, --delete or --describe: succeed if no topic matches."),
+        Opt::flag(
+            "exclude-internal",
+            "With --list or --describe: skip Kafka's own topics, such as __consumer_offsets.",
+        ),
+        Opt::flag("unavailable-partitions", "Describe only partitions without a live leader."),
+        Opt::flag("under-replicated-partitions", "Describe only partitions with a replica outside the ISR."),
+        Opt::flag(
+            "under-min-isr-partitions",
+            "Describe only partitions whose ISR is smaller than min.insync.replicas.",
+        ),
+        Opt::flag(
+            "at-min-isr-partitions",
+            "Describe only partitions whose ISR has exactly min.insync.replicas members.",
+        ),
+        Opt::flag(
+            "topics-with-overrides",
+            "Describe only topics with non-default configuration, without their partitions.",
+        ),
+        Opt::int(
+            "partition-size-limit-per-response",
+            "N",
+            "How many partitions --describe requests at once, instead of 2000.",
+        ),
+        Opt::text(
+            "delete-config",
+            "KEY",
+            "Ignored with --bootstrap-server, apart from a warning. Use kafka-configs.",
+        ),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG,
+        Opt::JSON,
+        Opt::HELP,
+        Opt::VERSION,
+        Opt::text("zookeeper", "HOST:PORT", "Read and write the znodes directly, without a broker.").older(),
+        Opt::flag("disable-rack-aware", "With --zookeeper: ignore racks when placing replicas.").older(),
+        Opt::rewritten("force", Arity::Zero, Rewrite::Nothing),
+    ],
+    examples: &[
+        "kafka-topics --bootstrap-server localhost:9092 --create --topic orders --partitions 3 \
+         --config retention.ms=3600000",
+        "kafka-topics --bootstrap-server localhost:9092 --describe --under-replicated-partitions",
+    ],
+};
+
 const CLASS: &str = "org.apache.kafka.tools.TopicCommand";
 const SEE_CONFIGS: &str = "(To alter topic configurations, the kafka-configs tool can be used.)";
 const COLLISION: &str = "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') \

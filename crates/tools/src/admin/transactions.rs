@@ -19,15 +19,101 @@ use jiff::Timestamp;
 use protocol::StrBytes;
 use serde_json::Value;
 
-use crate::args::argparse::{Commands, Given};
+use crate::args::argparse::{Command, Commands, Given};
 use crate::args::jopt::Exit;
+use crate::args::option::{Opt, Values};
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::advice;
 use crate::output::listing::{JSON_OPTION, Listing};
 use crate::output::table::{Shown, Table};
 
-pub(crate) const COMMANDS: Commands = Commands::with_json(include_str!("../../usage/kafka-transactions.txt"));
+pub(crate) const COMMANDS: Commands = Commands {
+    program: "kafka-transactions.sh",
+    about: "Inspects transactions and producers. It can also find and abort a hanging transaction: one \
+            that is open in a partition although its coordinator will never end it, which blocks \
+            read_committed consumers.",
+    options: &[
+        Opt::HELP.short("-h"),
+        Opt::VERSION.short("-v"),
+        Opt::COMMAND_CONFIG,
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::JSON,
+    ],
+    commands: &[
+        Command {
+            name: "list",
+            about: "Print every transactional ID with its state.",
+            options: &[
+                Opt::text(
+                    "duration-filter",
+                    "MS",
+                    "Only transactions that have been running for longer than this.",
+                ),
+                Opt::text("transactional-id-pattern", "REGEX", "Only the IDs that match."),
+            ],
+        },
+        Command {
+            name: "describe",
+            about: "Print what the coordinator knows about one transactional ID.",
+            options: &[Opt::text("transactional-id", "ID", "The transactional ID.").required()],
+        },
+        Command {
+            name: "describe-producers",
+            about: "Print the idempotent and transactional producers that a partition knows.",
+            options: &[
+                Opt::text("broker-id", "ID", "Ask this replica instead of the leader."),
+                Opt::text("topic", "NAME", "The topic.").required().values(Values::Topics),
+                Opt::text("partition", "N", "The partition.").required(),
+            ],
+        },
+        Command {
+            name: "abort",
+            about: "Write an abort marker to one partition. Identify the transaction by --start-offset, or by \
+                    the producer ID and both epochs.",
+            options: &[
+                Opt::text("topic", "NAME", "The topic.").required().values(Values::Topics),
+                Opt::text("partition", "N", "The partition.").required(),
+                Opt::text(
+                    "start-offset",
+                    "OFFSET",
+                    "The first offset of the transaction, which find-hanging prints.",
+                ),
+                Opt::text(
+                    "producer-id",
+                    "ID",
+                    "The producer, for brokers before Kafka 3.0, which cannot look up --start-offset.",
+                ),
+                Opt::text("producer-epoch", "EPOCH", "With --producer-id: the epoch of the producer."),
+                Opt::text("coordinator-epoch", "EPOCH", "With --producer-id: the epoch of its coordinator."),
+            ],
+        },
+        Command {
+            name: "find-hanging",
+            about: "Search for hanging transactions. Needs --topic or --broker-id.",
+            options: &[
+                Opt::text("broker-id", "ID", "Search the replicas on this broker."),
+                Opt::text(
+                    "max-transaction-timeout",
+                    "MINUTES",
+                    "Ignore producers that have written within this time. The default is 15.",
+                ),
+                Opt::text("topic", "NAME", "Search this topic.").values(Values::Topics),
+                Opt::text("partition", "N", "Search only this partition of --topic."),
+            ],
+        },
+        Command {
+            name: "forceTerminateTransaction",
+            about: "Fence the producer of a transactional ID, which aborts its open transaction.",
+            options: &[Opt::text("transactionalId", "ID", "The transactional ID.").required()],
+        },
+    ],
+    positional: None,
+    examples: &[
+        "kafka-transactions --bootstrap-server localhost:9092 list",
+        "kafka-transactions --bootstrap-server localhost:9092 find-hanging --topic orders",
+    ],
+};
 
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {

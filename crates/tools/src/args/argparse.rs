@@ -1,91 +1,82 @@
 //! The arguments of tools that have commands of their own, such as `kafka-cluster unregister --id 1`, with the messages of
 //! argparse4j, which these tools of Apache Kafka use.
 //!
-//! The files in `usage/` have what the tool and each of its commands print with `--help`. The options are read from there.
-//! An option of the tool itself can also follow the command.
+//! An option of the tool itself can also follow the subcommand, and a long option can be abbreviated to a unique prefix.
 
 use std::str::FromStr;
 
+use crate::args::help;
 use crate::args::jopt::Exit;
-use crate::args::newer_options::{self, Newer};
+use crate::args::option::{Arity, Opt, Origin, Presence};
 use crate::output::advice;
 
-/// The usage texts of a tool, one after the other. The first one is that of the tool itself.
+/// The command line of a tool that has options, and possibly subcommands or positional arguments.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Commands {
-    pub(crate) texts: &'static str,
-    /// Whether there is `--json`, which Apache Kafka's tool does not have.
-    has_json: bool,
-    /// Options that only `--help` shows, below the texts.
-    pub(crate) newer: &'static [Newer],
+    /// The name that Apache Kafka's tool uses in its error messages. It can differ from the name of the script.
+    pub(crate) program: &'static str,
+    /// What the tool does.
+    pub(crate) about: &'static str,
+    /// The options of the tool itself, which every subcommand accepts too.
+    pub(crate) options: &'static [Opt],
+    /// The subcommands. If there are any, one must be given.
+    pub(crate) commands: &'static [Command],
+    /// The placeholder for the positional arguments, if the tool takes any.
+    pub(crate) positional: Option<&'static str>,
+    /// Complete command lines for the help.
+    pub(crate) examples: &'static [&'static str],
 }
 
-/// What a tool was given.
+/// A subcommand.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Command {
+    pub(crate) name: &'static str,
+    pub(crate) about: &'static str,
+    pub(crate) options: &'static [Opt],
+}
+
+/// The parsed arguments of a tool.
 #[derive(Debug)]
 pub(crate) struct Given {
-    tool: &'static str,
-    usage: &'static str,
-    /// The name of the command.
+    tool: Commands,
+    /// The name of the subcommand, or empty if there is none.
     pub(crate) command: &'static str,
-    known: Vec<Known>,
-    values: Vec<(usize, Option<String>)>,
-    /// What stands alone, if the tool takes words.
+    /// The options of the tool and of the subcommand.
+    known: Vec<&'static Opt>,
+    values: Vec<(&'static Opt, Option<String>)>,
+    /// The positional arguments.
     pub(crate) words: Vec<String>,
 }
 
-/// An option.
-#[derive(Debug)]
-pub(crate) struct Known {
-    /// All forms, such as `--id/-i`.
-    forms: String,
-    /// Whether a value follows.
-    pub(crate) has_value: bool,
-    /// Whether several values can follow.
-    has_list: bool,
-    /// The beginning of what it does.
-    pub(crate) about: &'static str,
-    /// Its row, if the usage text does not have it.
-    newer: Option<&'static Newer>,
-}
-
-impl Known {
-    /// Reads forms such as `--id ID, -i ID`.
-    fn new(row: &str, about: &'static str) -> Self {
-        let forms: Vec<&str> = row.split(", ").collect();
-        let names: Vec<&str> = forms.iter().map(|form| form.split(' ').next().unwrap_or(form)).collect();
-        Self {
-            forms: names.join("/"),
-            has_value: forms.iter().all(|form| form.contains(' ')),
-            has_list: row.ends_with(" ...]"),
-            about,
-            newer: None,
-        }
-    }
-
-    /// Whether it is this option, or a new name for it.
-    fn means(&self, option: &str) -> bool {
-        self.is(option) || self.newer.is_some_and(|newer| newer.old == Some(option))
-    }
-
-    fn is(&self, form: &str) -> bool {
-        self.forms().any(|known| known == form)
-    }
-
-    /// How it can be typed.
-    pub(crate) fn forms(&self) -> impl Iterator<Item = &str> {
-        self.forms.split('/')
+/// An option as error messages name it, such as `--id/-i`. Kafka's tools put the short form of a flag first.
+fn label(option: &Opt) -> String {
+    match option.short {
+        None => option.long_form(),
+        Some(short) if option.arity == Arity::Zero => format!("{short}/--{}", option.name),
+        Some(short) => format!("--{}/{short}", option.name),
     }
 }
 
-/// The options in a usage text.
-fn options(usage: &'static str) -> impl Iterator<Item = Known> {
-    let rows = usage.split_once("\n\n").map_or("", |(_, rest)| rest).lines();
-    let next = rows.clone().skip(1).chain([""]);
-    rows.zip(next).filter(|(row, _)| row.starts_with("  -")).map(|(row, next)| {
-        // Two spaces stand before the description. After a long option, it begins in the next row.
-        let (forms, about) = row.trim_start().split_once("  ").unwrap_or((row.trim_start(), next));
-        Known::new(forms, about.trim_start())
-    })
+/// Whether `option` has the form `wanted`, or is a newer name for the option that does.
+fn means(option: &Opt, wanted: &str) -> bool {
+    match option.origin {
+        Origin::NewerNameOf(old) if wanted.strip_prefix("--") == Some(old) => true,
+        _ => option.is(wanted),
+    }
+}
+
+/// The parts of a synopsis for the options that cannot be omitted.
+fn mandatory(options: &[Opt]) -> Vec<String> {
+    let with_presence = |presence| -> Vec<String> {
+        options.iter().filter(|option| option.presence == presence).map(help::with_value).collect()
+    };
+
+    let mut parts = with_presence(Presence::Required);
+    let alternatives = with_presence(Presence::Alternative);
+    if !alternatives.is_empty() {
+        parts.push(format!("({})", alternatives.join(" | ")));
+    }
+    parts
 }
 
 /// Whether a word is meant as an option. It is never the value of another one, even if that has none.
@@ -93,190 +84,176 @@ fn is_option(word: &str) -> bool {
     word.len() > 1 && word.starts_with('-') && word.parse::<f64>().is_err()
 }
 
-/// Whether words without an option have a meaning.
-fn takes_words(usage: &str) -> bool {
-    usage.contains("\npositional arguments:")
-}
-
 impl Commands {
-    /// The texts of a tool with exactly the options of Apache Kafka's.
-    pub(crate) const fn new(texts: &'static str) -> Self {
-        Self { texts, has_json: false, newer: &[] }
+    /// The subcommand with this name.
+    pub(crate) fn command(self, name: &str) -> Option<&'static Command> {
+        self.commands.iter().find(|command| command.name == name)
     }
 
-    /// The texts of a tool that has `--json` too.
-    pub(crate) const fn with_json(texts: &'static str) -> Self {
-        Self { texts, has_json: true, newer: &[] }
+    /// What `--help` prints before a subcommand is named.
+    pub(crate) fn help(self) -> String {
+        let mut parts = vec![self.synopsis(None), help::paragraph(self.about)];
+        if !self.commands.is_empty() {
+            let mut rows = vec![help::row("Command", "Description"), help::row("-------", "-----------")];
+            rows.extend(self.commands.iter().map(|command| help::row(command.name, command.about)));
+            parts.push(rows.join("\n"));
+            parts.push("Add --help after a command to see its options.".to_owned());
+        }
+        parts.push(help::options(self.options));
+        parts.push(help::examples(self.examples));
+        parts.join("\n\n")
     }
 
-    /// Adds options of Apache Kafka 4.2 and later.
-    pub(crate) const fn with_newer(self, newer: &'static [Newer]) -> Self {
-        Self { newer, ..self }
+    /// What `--help` prints after a subcommand.
+    fn command_help(self, command: &Command) -> String {
+        let options = help::options(command.options.iter().chain(self.options));
+        [self.synopsis(Some(command)), help::paragraph(command.about), options].join("\n\n")
     }
 
-    /// The newer options of exactly this command, or without one those of the tool itself.
-    fn newer_options(self, command: &str) -> impl Iterator<Item = Known> {
-        let own = self.newer.iter().filter(move |option| option.command == command);
-        own.map(|option| Known { newer: Some(option), ..Known::new(option.form, option.about) })
+    /// The `usage:` line of the tool, or of one of its subcommands.
+    fn synopsis(self, command: Option<&Command>) -> String {
+        let mut parts = vec![self.program.to_owned()];
+        parts.extend(mandatory(self.options));
+        if let Some(command) = command {
+            parts.push(command.name.to_owned());
+            parts.extend(mandatory(command.options));
+        } else if !self.commands.is_empty() {
+            parts.push("COMMAND".to_owned());
+        }
+        parts.push("[OPTIONS]".to_owned());
+        parts.extend(self.positional.map(str::to_owned));
+        help::synopsis(&parts)
     }
 
-    /// The usage text of the tool itself.
-    pub(crate) fn usage(self) -> &'static str {
-        self.texts().next().map_or("", |(_, usage)| usage)
-    }
-
-    /// The names of the commands.
-    pub(crate) fn names(self) -> impl Iterator<Item = &'static str> {
-        self.texts().skip(1).map(|(name, _)| name)
-    }
-
-    /// What a command does.
-    pub(crate) fn about(self, command: &str) -> &'static str {
-        let (_, usage) = self.texts().next().unwrap_or_default();
-        let mut rows = usage.lines().filter_map(|row| row.strip_prefix("    ")?.split_once("  "));
-        rows.find(|(name, _)| *name == command).map_or("", |(_, about)| about.trim())
-    }
-
-    /// The options of the tool itself, and of this command.
-    pub(crate) fn known(self, command: &str) -> Vec<Known> {
-        let general = self.texts().next().map(|(_, usage)| usage);
-        let own = self.texts().skip(1).find(|(name, _)| *name == command).map(|(_, usage)| usage);
-        let json = Known::new("--json", crate::args::usage::JSON);
-        let known = general.into_iter().chain(own).flat_map(options);
-        let newer = self.newer_options("").chain(self.newer_options(command).filter(|_| own.is_some()));
-        known.chain(Some(json).filter(|_| self.has_json)).chain(newer).collect()
-    }
-
-    /// The usage texts with the names of the tool and of the commands.
-    fn texts(self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        const BEGINNING: &str = "usage: ";
-        let starts = self.texts.match_indices(BEGINNING).map(|(at, _)| at);
-        let ends = self.texts.match_indices(BEGINNING).map(|(at, _)| at).skip(1).chain([self.texts.len()]);
-        starts.zip(ends).map(|(start, end)| {
-            let text = self.texts[start..end].trim_end();
-            // The name of a command can follow options of the tool.
-            let before = text[BEGINNING.len()..].split("[-h]").next().unwrap_or_default();
-            (before.split_whitespace().last().unwrap_or_default(), text)
-        })
-    }
-
-    /// Reads the arguments of a tool. Answers `--help`.
+    /// Parses the arguments of a tool, and handles `--help`.
     pub(crate) fn read(self, arguments: &[String]) -> Result<Given, Exit> {
-        let mut texts = self.texts();
-        let (tool, usage) = texts.next().unwrap_or_default();
-        let (values, words) = (Vec::new(), Vec::new());
-        let mut given = Given { tool, usage, command: "", known: self.known(""), values, words };
-        let has_commands = self.texts().count() > 1;
+        let known = self.options.iter().filter(|option| option.is_parsed()).collect();
+        let mut given = Given { tool: self, command: "", known, values: Vec::new(), words: Vec::new() };
+
         let mut arguments = arguments.iter().peekable();
         while let Some(argument) = arguments.next() {
-            let (form, value) = argument.split_once('=').map_or((&**argument, None), |(f, v)| (f, Some(v)));
-            if !argument.starts_with('-') && given.command.is_empty() && has_commands {
-                let Some((command, usage)) = self.texts().skip(1).find(|(command, _)| command == argument)
-                else {
-                    advice::did_you_mean(argument, self.names());
-                    let commands = texts.map(|(name, _)| format!("'{name}'")).collect::<Vec<_>>().join(", ");
-                    return Err(
-                        given.refuse(&format!("invalid choice: '{argument}' (choose from {commands})"))
-                    );
-                };
-                (given.command, given.usage) = (command, usage);
-                given.known.extend(options(usage).chain(self.newer_options(command)));
+            // The first word without a dash is the subcommand.
+            if !argument.starts_with('-') && given.lacks_command() {
+                given.choose_command(argument)?;
                 continue;
             }
-            if !argument.starts_with('-') && takes_words(given.usage) {
+            if !argument.starts_with('-') && self.positional.is_some() {
                 given.words.push(argument.clone());
                 continue;
             }
-            let at = given.find(form, argument)?;
-            let known = &given.known[at];
-            if known.is("--help") {
-                let newer = newer_options::help(given.known.iter().filter_map(|known| known.newer));
-                return Err(Exit::Answer(format!("{}{newer}", given.usage)));
+
+            let (form, value) = argument.split_once('=').map_or((&**argument, None), |(f, v)| (f, Some(v)));
+            let option = given.find(form, argument)?;
+            if option.name == Opt::HELP.name {
+                let command = self.command(given.command);
+                return Err(Exit::Answer(
+                    command.map_or_else(|| self.help(), |command| self.command_help(command)),
+                ));
             }
+
+            // The value follows an equals sign, or is the next word.
+            let has_value = option.arity != Arity::Zero;
             let value = match value {
-                None if known.has_value => arguments.next_if(|next| !is_option(next)).cloned(),
-                Some(value) if !known.has_value => {
-                    let message = format!("argument {}: ignore implicit argument '{value}'", known.forms);
+                None if has_value => arguments.next_if(|next| !is_option(next)).cloned(),
+                Some(value) if !has_value => {
+                    let message = format!("argument {}: ignore implicit argument '{value}'", label(option));
                     return Err(given.refuse(&message));
                 }
                 value => value.map(str::to_owned),
             };
-            if known.has_value && value.is_none() {
-                return Err(given.refuse(&format!("argument {}: expected one argument", known.forms)));
+            if has_value && value.is_none() {
+                return Err(given.refuse(&format!("argument {}: expected one argument", label(option))));
             }
-            given.values.push((at, value));
-            while given.known[at].has_list
+            given.values.push((option, value));
+
+            while option.arity == Arity::OneOrMore
                 && let Some(next) = arguments.next_if(|next| !next.starts_with('-'))
             {
-                given.values.push((at, Some(next.clone())));
+                given.values.push((option, Some(next.clone())));
             }
         }
-        if given.command.is_empty() && has_commands {
-            Err(given.refuse("too few arguments"))
-        } else {
-            Ok(given)
+
+        if given.lacks_command() {
+            return Err(given.refuse("too few arguments"));
         }
+        Ok(given)
     }
 }
 
 impl Given {
-    /// Finds an option by one of its forms, or by a beginning that only one option has.
-    fn find(&self, form: &str, argument: &str) -> Result<usize, Exit> {
-        if let Some(at) = self.known.iter().position(|known| known.is(form)) {
-            return Ok(at);
+    /// Whether the tool needs a subcommand, and none has been read yet.
+    fn lacks_command(&self) -> bool {
+        self.command.is_empty() && !self.tool.commands.is_empty()
+    }
+
+    /// Selects a subcommand, whose options are accepted from here on.
+    fn choose_command(&mut self, name: &str) -> Result<(), Exit> {
+        let Some(command) = self.tool.command(name) else {
+            let names = self.tool.commands.iter().map(|command| command.name);
+            advice::did_you_mean(name, names.clone());
+            let choices = names.map(|name| format!("'{name}'")).collect::<Vec<_>>().join(", ");
+            return Err(self.refuse(&format!("invalid choice: '{name}' (choose from {choices})")));
+        };
+
+        self.command = command.name;
+        self.known.extend(command.options);
+        Ok(())
+    }
+
+    /// Finds an option by its long or short form, or by a unique prefix of its long form.
+    fn find(&self, form: &str, argument: &str) -> Result<&'static Opt, Exit> {
+        if let Some(option) = self.known.iter().find(|known| known.is(form)) {
+            return Ok(option);
         }
-        let all =
-            self.known.iter().enumerate().flat_map(|(at, known)| known.forms().map(move |long| (at, long)));
-        let mut longer: Vec<(usize, &str)> =
-            all.filter(|(_, long)| form.len() > 2 && long.starts_with(form)).collect();
-        // A newer option must not make a beginning ambiguous that scripts use.
-        let is_old = |(at, _): &(usize, &str)| self.known[*at].newer.is_none();
-        if longer.iter().any(is_old) {
-            longer.retain(is_old);
+
+        let mut matches = self.known.clone();
+        matches.retain(|known| form.len() > 2 && known.long_form().starts_with(form));
+        // A newer option must not make an abbreviation ambiguous that existing scripts use.
+        if matches.iter().any(|known| !known.is_newer()) {
+            matches.retain(|known| !known.is_newer());
         }
-        match longer.first() {
-            // The tool and its command both have `--help`.
-            Some((at, first)) if longer.iter().all(|(_, other)| other == first) => Ok(*at),
-            Some(_) => {
-                let names = longer.iter().map(|(_, long)| *long).collect::<Vec<_>>().join(", ");
-                Err(self.refuse(&format!("ambiguous option: {form} could match {names}")))
-            }
-            None => {
-                advice::did_you_mean(form, self.known.iter().flat_map(Known::forms));
+
+        match matches[..] {
+            [option] => Ok(option),
+            [] => {
+                let long_forms: Vec<String> = self.known.iter().map(|known| known.long_form()).collect();
+                let short_forms = self.known.iter().filter_map(|known| known.short);
+                advice::did_you_mean(form, long_forms.iter().map(String::as_str).chain(short_forms));
                 Err(self.refuse(&format!("unrecognized arguments: '{argument}'")))
+            }
+            _ => {
+                let names = matches.iter().map(|known| known.long_form()).collect::<Vec<_>>().join(", ");
+                Err(self.refuse(&format!("ambiguous option: {form} could match {names}")))
             }
         }
     }
 
-    /// Says what is wrong, after the first lines of the usage text.
+    /// An error that prints the `usage:` line, and then this message.
     pub(crate) fn refuse(&self, message: &str) -> Exit {
-        let usage = self.usage.split_once("\n\n").map_or(self.usage, |(usage, _)| usage);
-        Exit::Terse(format!("{usage}\n{}: error: {message}", self.tool))
+        let synopsis = self.tool.synopsis(self.tool.command(self.command));
+        Exit::Terse(format!("{synopsis}\n{}: error: {message}", self.tool.program))
     }
 
     /// Every value of an option.
     pub(crate) fn values(&self, option: &str) -> Vec<&str> {
-        debug_assert!(
-            self.known.iter().any(|known| known.is(option)),
-            "the usage text has no option {option}"
-        );
-        let values = self.values.iter().filter(|(at, _)| self.known[*at].means(option));
+        debug_assert!(self.known.iter().any(|known| known.is(option)), "the tool does not declare {option}");
+        let values = self.values.iter().filter(|(given, _)| means(given, option));
         values.filter_map(|(_, value)| value.as_deref()).collect()
     }
 
-    /// The value of an option. The last one counts.
+    /// The value of an option. If it is repeated, the last value wins.
     pub(crate) fn value(&self, option: &str) -> Option<&str> {
         self.values(option).pop()
     }
 
     /// Whether an option was given.
     pub(crate) fn has(&self, option: &str) -> bool {
-        self.values.iter().any(|(at, _)| self.known[*at].means(option))
+        self.values.iter().any(|(given, _)| means(given, option))
     }
 
     /// The value of an option that cannot be left out.
     pub(crate) fn required(&self, option: &str) -> Result<&str, Exit> {
-        self.value(option).ok_or_else(|| self.refuse(&format!("argument {} is required", self.forms(option))))
+        self.value(option).ok_or_else(|| self.refuse(&format!("argument {} is required", self.label(option))))
     }
 
     /// The same for a number.
@@ -287,7 +264,7 @@ impl Given {
                 4 => "Integer (32 bit)",
                 _ => "Long (64 bit)",
             };
-            self.refuse(&format!("argument {}: could not convert '{value}' to {kind}", self.forms(option)))
+            self.refuse(&format!("argument {}: could not convert '{value}' to {kind}", self.label(option)))
         })
     }
 
@@ -298,12 +275,12 @@ impl Given {
 
     /// Refuses the arguments unless exactly one of these options was given.
     pub(crate) fn one_of(&self, options: &[&str]) -> Result<(), Exit> {
-        let given: Vec<&str> =
-            options.iter().filter(|option| self.has(option)).map(|option| self.forms(option)).collect();
-        match given[..] {
+        let given: Vec<String> =
+            options.iter().filter(|option| self.has(option)).map(|option| self.label(option)).collect();
+        match &given[..] {
             [_] => Ok(()),
             [] => {
-                let all: Vec<&str> = options.iter().map(|option| self.forms(option)).collect();
+                let all: Vec<String> = options.iter().map(|option| self.label(option)).collect();
                 Err(self.refuse(&format!("one of the arguments {} is required", all.join(" "))))
             }
             [first, second, ..] => {
@@ -312,8 +289,8 @@ impl Given {
         }
     }
 
-    fn forms(&self, option: &str) -> &str {
-        self.known.iter().find(|known| known.is(option)).map_or("", |known| &known.forms)
+    fn label(&self, option: &str) -> String {
+        self.known.iter().find(|known| known.is(option)).map(|known| label(known)).unwrap_or_default()
     }
 }
 
@@ -321,17 +298,24 @@ impl Given {
 mod tests {
     use super::*;
 
-    const COMMANDS: Commands = Commands::new(concat!(
-        "usage: tool [-h] [--config CONFIG] {list,remove} ...\n\nA tool.\n\nnamed arguments:\n",
-        "  -h, --help             show this help message and exit\n",
-        "  --config CONFIG        A file.\n",
-        "usage: tool list [-h]\n\nnamed arguments:\n",
-        "  -h, --help             show this help message and exit\n",
-        "usage: tool remove [-h] --id ID\n              [--dry-run]\n\nnamed arguments:\n",
-        "  -h, --help             show this help message and exit\n",
-        "  --id ID, -i ID         Which one.\n",
-        "  --dry-run              Only look.\n",
-    ));
+    const COMMANDS: Commands = Commands {
+        program: "tool",
+        about: "A tool.",
+        options: &[Opt::HELP.short("-h"), Opt::text("config", "FILE", "A file.")],
+        commands: &[
+            Command { name: "list", about: "List them.", options: &[] },
+            Command {
+                name: "remove",
+                about: "Remove one.",
+                options: &[
+                    Opt::int("id", "ID", "Which one.").short("-i").required(),
+                    Opt::flag("dry-run", "Only look."),
+                ],
+            },
+        ],
+        positional: None,
+        examples: &["tool list"],
+    };
 
     fn read(line: &str) -> Result<Given, String> {
         let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
@@ -346,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_has_options_of_its_own() {
+    fn subcommand_accepts_its_own_options_and_those_of_the_tool() {
         let given = read("--config=a remove -i 7 --dry-run --config b").unwrap();
         assert_eq!((given.command, given.value("--config")), ("remove", Some("b")));
         assert_eq!(given.required_number::<i32>("--id").map_err(last_line), Ok(7));
@@ -354,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_in_known_words() {
+    fn error_messages_match_argparse4j() {
         assert_eq!(read("").unwrap_err(), "tool: error: too few arguments");
         assert_eq!(read("list --id 1").unwrap_err(), "tool: error: unrecognized arguments: '--id'");
         assert_eq!(
@@ -367,11 +351,11 @@ mod tests {
             Err("tool: error: argument --id/-i is required".into())
         );
         assert_eq!(read("remove --id").unwrap_err(), "tool: error: argument --id/-i: expected one argument");
-        assert!(read("remove -h").unwrap_err().starts_with("Answer(\"usage: tool remove"));
+        assert!(read("remove -h").unwrap_err().starts_with("Answer(\"usage: tool remove --id ID [OPTIONS]"));
     }
 
     #[test]
-    fn an_option_is_no_value_and_a_switch_has_none() {
+    fn option_is_not_taken_as_a_value_and_a_flag_rejects_one() {
         let missing = "tool: error: argument --id/-i: expected one argument";
         assert_eq!(read("remove --id --dry-run").unwrap_err(), missing);
         assert_eq!(read("remove --id -1").unwrap().value("--id"), Some("-1"));
@@ -379,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_option_is_in_the_help_and_leaves_old_beginnings_alone() {
+    fn newer_options_work_without_making_old_abbreviations_ambiguous() {
         let read = |commands: Commands, line: &str| {
             commands.read(&line.split(' ').map(str::to_owned).collect::<Vec<_>>()).map_err(last_line)
         };
@@ -393,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn the_beginning_of_an_option_is_enough() {
+    fn option_can_be_abbreviated_to_a_unique_prefix() {
         let given = read("--conf a remove --dry").unwrap();
         assert!(given.has("--dry-run") && given.has("--config"));
         assert!(read("remove --he").unwrap_err().starts_with("Answer("));

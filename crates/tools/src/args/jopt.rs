@@ -7,15 +7,33 @@ use std::str::FromStr;
 
 use client::Principal;
 
-use crate::args::newer_options;
-use crate::args::usage::{Kind, Known, Usage, Value};
+use crate::args::help;
+use crate::args::option::{Arity, Kind, Opt, Origin, Presence};
 use crate::java::exception::{Exception, Thrown};
 use crate::output::{advice, screen};
+
+/// The command line of a tool that has only options.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Usage {
+    /// What the tool does.
+    pub(crate) about: &'static str,
+    /// The options, in the order in which the help lists them.
+    pub(crate) options: &'static [Opt],
+    /// Complete command lines for the help.
+    pub(crate) examples: &'static [&'static str],
+}
+
+impl Usage {
+    /// What `--help` prints.
+    fn help(self) -> String {
+        [help::paragraph(self.about), help::options(self.options), help::examples(self.examples)].join("\n\n")
+    }
+}
 
 /// Why a tool exits early or fails.
 #[derive(Debug)]
 pub(crate) enum Exit {
-    /// The options do not fit together. The tool prints this message and its usage.
+    /// The options do not fit together. The tool prints this message and its table of options.
     Usage(String),
     /// The tool prints this, and ends without an error.
     Answer(String),
@@ -86,10 +104,8 @@ impl Exit {
     pub(crate) fn print(self, usage: Usage) -> u8 {
         match self {
             Exit::Usage(message) => {
-                // The answer to `--help` begins with the sentence about the tool.
-                let newer = if message == usage.about() { usage.newer } else { &[] };
                 screen::err(message);
-                screen::err(usage.table() + &newer_options::help(newer));
+                screen::err(help::options(usage.options));
                 1
             }
             other => other.print_alone(),
@@ -122,16 +138,17 @@ impl Exit {
 /// The options that a tool was given.
 #[derive(Debug)]
 pub(crate) struct Options {
-    known: Vec<Known>,
+    known: Vec<&'static Opt>,
     given: Vec<(usize, Option<String>)>,
 }
 
 impl Options {
     /// Reads the arguments of a tool. Answers `--help` and `--version`.
     pub(crate) fn read(usage: Usage, arguments: &[String]) -> Result<Self, Exit> {
-        let options = Self::parse(usage.accepted(), arguments)?;
+        let options = Self::parse(usage, arguments)?;
         if arguments.is_empty() || options.has("help") {
-            return Err(Exit::Usage(usage.about().to_owned()));
+            // As in Apache Kafka, the help goes to standard error and the exit code is 1.
+            return Err(Exit::Terse(usage.help()));
         }
         if options.has("version") {
             return Err(Exit::Answer(crate::KAFKA_VERSION.to_owned()));
@@ -139,8 +156,9 @@ impl Options {
         Ok(options)
     }
 
-    /// Reads the arguments, without an answer to `--help`.
-    pub(crate) fn parse(known: Vec<Known>, arguments: &[String]) -> Result<Self, Exception> {
+    /// Parses the arguments, without handling `--help` or `--version`.
+    fn parse(usage: Usage, arguments: &[String]) -> Result<Self, Exception> {
+        let known = usage.options.iter().filter(|option| option.is_parsed()).collect();
         let mut options = Self { known, given: Vec::new() };
         let mut arguments = arguments.iter().peekable();
         while let Some(argument) = arguments.next() {
@@ -154,22 +172,23 @@ impl Options {
             // next word, which can be `--dry-run`.
             let (name, value) = option.split_once('=').map_or((option, None), |(n, v)| (n, Some(v)));
             let at = options.known.iter().position(|known| known.name == name).ok_or_else(|| {
-                advice::did_you_mean(&format!("--{name}"), forms(&options.known).iter().map(String::as_str));
+                let forms: Vec<String> = options.known.iter().map(|known| known.long_form()).collect();
+                advice::did_you_mean(&format!("--{name}"), forms.iter().map(String::as_str));
                 Exception::new(
                     "joptsimple.UnrecognizedOptionException",
                     format!("{name} is not a recognized option"),
                 )
             })?;
             let value = value.map(str::to_owned);
-            let value = match options.known[at].value {
-                Value::None => None,
-                Value::Optional => {
+            let value = match options.known[at].arity {
+                Arity::Zero => None,
+                Arity::ZeroOrOne => {
                     let is_number =
                         |next: &String| options.known[at].kind != Kind::Text && next.parse::<f64>().is_ok();
                     let is_value = |next: &&String| !looks_like_an_option(next) || is_number(next);
                     value.or_else(|| arguments.next_if(is_value).cloned())
                 }
-                Value::Required => {
+                Arity::One | Arity::OneOrMore => {
                     let missing = || {
                         let message = format!("Option {name} requires an argument");
                         Exception::new("joptsimple.OptionMissingRequiredArgumentException", message)
@@ -177,7 +196,12 @@ impl Options {
                     Some(value.or_else(|| arguments.next().cloned()).ok_or_else(missing)?)
                 }
             };
-            let old = options.known[at].old.and_then(|old| options.known(old));
+
+            // A renamed option is stored under its old name, which is the one that the tool asks for.
+            let old = match options.known[at].origin {
+                Origin::NewerNameOf(old) => options.known(old),
+                _ => None,
+            };
             options.given.push((old.map_or(at, |(old, _)| old), value));
         }
         options.required()?;
@@ -185,11 +209,12 @@ impl Options {
     }
 
     fn required(&self) -> Result<(), Exception> {
-        let mut missing = self.known.iter().filter(|known| known.is_required && !self.has(&known.name));
+        let required = self.known.iter().filter(|known| known.presence == Presence::RequiredByParser);
+        let mut missing = required.filter(|known| !self.has(known.name));
         let is_help = ["help", "version"].iter().any(|name| self.has(name));
         match missing.next() {
             Some(first) if !is_help => {
-                let names = missing.fold(first.name.clone(), |names, next| names + ", " + &next.name);
+                let names = missing.fold(first.name.to_owned(), |names, next| names + ", " + next.name);
                 let message = format!("Missing required option(s) [{names}]");
                 Err(Exception::new("joptsimple.MissingRequiredOptionsException", message))
             }
@@ -197,9 +222,9 @@ impl Options {
         }
     }
 
-    fn known(&self, name: &str) -> Option<(usize, &Known)> {
-        let found = self.known.iter().enumerate().find(|(_, known)| known.name == name);
-        debug_assert!(found.is_some() || name == "version", "the usage text has no option {name}");
+    fn known(&self, name: &str) -> Option<(usize, &'static Opt)> {
+        let found = self.known.iter().copied().enumerate().find(|(_, known)| known.name == name);
+        debug_assert!(found.is_some() || name == "version", "the tool does not declare --{name}");
         found
     }
 
@@ -216,7 +241,7 @@ impl Options {
 
     /// The names of all options that were given.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
-        self.given.iter().map(|(at, _)| self.known[*at].name.as_str())
+        self.given.iter().map(|(at, _)| self.known[*at].name)
     }
 
     /// The names of these options in the order in which they were given.
@@ -229,7 +254,7 @@ impl Options {
         let Some((at, known)) = self.known(name) else { return Vec::new() };
         let given = self.given.iter().filter(|(given, _)| *given == at);
         let given: Vec<&str> = given.filter_map(|(_, value)| value.as_deref()).collect();
-        if given.is_empty() { known.default.as_deref().into_iter().collect() } else { given }
+        if given.is_empty() { known.default.into_iter().collect() } else { given }
     }
 
     /// The same for an option that takes lists, without their empty parts. A list of nothing else is one value.
@@ -269,7 +294,7 @@ impl Options {
         let Some(text) = self.value(name)? else { return Ok(None) };
         let kind = self.known(name).map_or(Kind::Text, |(_, known)| known.kind);
         let fits = |number: &N| match (kind, (*number).try_into()) {
-            (Kind::Integer, Ok(number)) => i32::try_from(number).is_ok(),
+            (Kind::Int, Ok(number)) => i32::try_from(number).is_ok(),
             _ => true,
         };
         text.parse().ok().filter(fits).map(Some).ok_or_else(|| Exception::conversion(name, text))
@@ -322,11 +347,6 @@ impl Options {
     }
 }
 
-/// The options as they are typed.
-fn forms(known: &[Known]) -> Vec<String> {
-    known.iter().map(|known| format!("--{}", known.name)).collect()
-}
-
 fn looks_like_an_option(argument: &str) -> bool {
     argument.len() > 1 && argument != "--" && argument.starts_with('-')
 }
@@ -351,16 +371,17 @@ pub(crate) fn owned_pair(pair: &str) -> (String, String) {
 mod tests {
     use super::*;
 
-    const USAGE: Usage = Usage::new(concat!(
-        "About.\n",
-        "Option              Description         \n",
-        "------              -----------         \n",
-        "--codec [String]    A codec.            \n",
-        "--help              Help.               \n",
-        "--list              A list.             \n",
-        "--size <Integer>    A size. (default: 7)\n",
-        "--topic <String>    A topic.            \n",
-    ));
+    const USAGE: Usage = Usage {
+        about: "About.",
+        options: &[
+            Opt::text("codec", "CODEC", "A codec.").arity(Arity::ZeroOrOne),
+            Opt::flag("list", "A list."),
+            Opt::int("size", "N", "A size.").default("7"),
+            Opt::text("topic", "NAME", "A topic."),
+            Opt::HELP,
+        ],
+        examples: &["tool --list"],
+    };
 
     fn read(line: &str) -> Result<Options, String> {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
@@ -372,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn values_follow_or_are_attached() {
+    fn value_is_the_next_word_or_follows_an_equals_sign() {
         let options = read("--topic=a=b --codec --list").unwrap();
         assert_eq!(options.value("topic").unwrap(), Some("a=b"));
         assert!(options.has("codec") && options.has("list"));
@@ -384,16 +405,22 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_in_known_words() {
+    fn error_messages_match_joptsimple() {
         assert_eq!(read("--lis").unwrap_err(), "lis is not a recognized option");
         assert_eq!(read("--list --topic").unwrap_err(), "Option topic requires an argument");
-        assert_eq!(read("--help").unwrap_err(), "About.");
         let twice = read("--topic a --topic b").unwrap();
         assert_eq!(twice.values("topic"), ["a", "b"]);
         let expected = "Found multiple arguments for option topic, but you asked for only one";
         assert_eq!(twice.value("topic").unwrap_err().message(), expected);
         let wrong = read("--size many").unwrap().number::<i32>("size").unwrap_err().message();
         assert_eq!(wrong, "Cannot parse argument 'many' of option size");
+    }
+
+    #[test]
+    fn help_has_the_description_the_options_and_the_examples() {
+        let help = read("--help").unwrap_err();
+        assert!(help.starts_with("About.\n\nOption "), "{help}");
+        assert!(help.contains("\n--topic NAME ") && help.ends_with("\n  tool --list"), "{help}");
     }
 
     #[test]
@@ -404,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_name_gives_its_values_to_the_old_one() {
+    fn values_of_a_renamed_option_are_returned_for_its_old_name() {
         let words =
             ["--reader-property", "a=1", "--property=b=2", "--command-config", "f"].map(str::to_owned);
         let options = Options::read(crate::clients::console_producer::USAGE, &words).unwrap();

@@ -1,91 +1,57 @@
-//! Turns the options of Apache Kafka 2 and 3 that Kafka 4 has renamed or dropped into those of today.
+//! Rewrites the options of Apache Kafka 2 and 3 that Kafka 4 has renamed or removed, before the parser sees them.
 //!
-//! The usage texts do not show them. Options that have no equal today, such as `--zookeeper`, are not here: their tools name them
-//! with [`Usage::with_older`](crate::args::usage::Usage::with_older).
+//! The tools declare them with [`Opt::rewritten`]. Options without a current equivalent, such as `--zookeeper`, are
+//! marked with [`Opt::older`] instead, and reach the tool unchanged.
 
 use super::Syntax;
-use crate::args::usage::Value;
+use crate::args::option::{Arity, Opt, Origin, Rewrite};
 
-/// What becomes of an option.
-#[derive(Clone, Copy)]
-enum Fate {
-    /// It has a value, and this name today. Where both are given, the new one counts.
-    Renamed(&'static str),
-    /// It is this command today.
-    Command(&'static str),
-    /// It had no effect, and neither had its value.
-    IgnoredWithValue,
-    /// It had no effect.
-    Ignored,
-}
-
-const SERVERS: Fate = Fate::Renamed("bootstrap-server");
-
-/// The tool, its old option, and what becomes of that.
-const OPTIONS: &[(&str, &str, Fate)] = &[
-    ("kafka-configs", "force", Fate::Ignored),
-    ("kafka-console-consumer", "whitelist", Fate::Renamed("include")),
-    ("kafka-console-producer", "broker-list", SERVERS),
-    ("kafka-consumer-perf-test", "broker-list", SERVERS),
-    ("kafka-consumer-perf-test", "num-fetch-threads", Fate::IgnoredWithValue),
-    ("kafka-consumer-perf-test", "threads", Fate::IgnoredWithValue),
-    ("kafka-features", "describe", Fate::Command("describe")),
-    ("kafka-get-offsets", "broker-list", SERVERS),
-    ("kafka-get-offsets", "max-wait-ms", Fate::IgnoredWithValue),
-    ("kafka-get-offsets", "offsets", Fate::IgnoredWithValue),
-    ("kafka-replica-verification", "topic-white-list", Fate::Renamed("topics-include")),
-    ("kafka-streams-application-reset", "bootstrap-servers", SERVERS),
-    ("kafka-streams-application-reset", "execute", Fate::Ignored),
-    ("kafka-streams-application-reset", "zookeeper", Fate::Ignored),
-    ("kafka-topics", "force", Fate::Ignored),
-    ("kafka-verifiable-consumer", "broker-list", SERVERS),
-    ("kafka-verifiable-producer", "broker-list", SERVERS),
-];
-
-/// An option with its value, or another word.
-struct Given<'a> {
+/// An option together with its value, or any other word.
+struct Argument<'a> {
+    /// The name of the option, without dashes.
     name: Option<&'a str>,
-    fate: Option<Fate>,
+    rewrite: Option<Rewrite>,
     words: &'a [String],
 }
 
-/// The arguments of a tool, as they are written today.
-pub(crate) fn rewrite(tool: &str, syntax: Syntax, arguments: &[String]) -> Vec<String> {
-    let all = divide(tool, syntax, arguments);
+/// Returns the arguments with the old options replaced by their current equivalents.
+pub(crate) fn rewrite(syntax: Syntax, arguments: &[String]) -> Vec<String> {
+    let all = split(syntax, arguments);
     let mut rewritten = Vec::new();
-    for Given { fate, words, .. } in &all {
-        match *fate {
+    for Argument { rewrite, words, .. } in &all {
+        match *rewrite {
             None => rewritten.extend_from_slice(words),
-            Some(Fate::Renamed(new)) if all.iter().all(|given| given.name != Some(new)) => {
+            Some(Rewrite::Option(new)) if all.iter().all(|argument| argument.name != Some(new)) => {
                 let value = words[0].find('=').map_or("", |at| &words[0][at..]);
                 rewritten.push(format!("--{new}{value}"));
                 rewritten.extend_from_slice(&words[1..]);
             }
-            Some(Fate::Command(command)) => rewritten.push(command.to_owned()),
-            Some(Fate::Renamed(_) | Fate::IgnoredWithValue | Fate::Ignored) => {}
+            Some(Rewrite::Command(command)) => rewritten.push(command.to_owned()),
+            Some(Rewrite::Option(_) | Rewrite::Nothing) => {}
         }
     }
     rewritten
 }
 
 /// Keeps each value with its option, since a value may look like an old option.
-fn divide<'a>(tool: &str, syntax: Syntax, mut rest: &'a [String]) -> Vec<Given<'a>> {
-    let known = match syntax {
-        Syntax::Options(usage) => usage.accepted(),
-        // There, a word that looks like an option is never a value.
-        Syntax::Commands(_) | Syntax::Words => Vec::new(),
-    };
+fn split<'a>(syntax: Syntax, mut rest: &'a [String]) -> Vec<Argument<'a>> {
     let mut all = Vec::new();
     while let Some(word) = rest.first() {
-        let option = word.strip_prefix("--").or(word.strip_prefix('-'));
-        let name = option.and_then(|option| option.split('=').next());
-        let fate =
-            OPTIONS.iter().find(|(of, old, _)| *of == tool && Some(*old) == name).map(|(.., fate)| *fate);
-        let has_value = matches!(fate, Some(Fate::Renamed(_) | Fate::IgnoredWithValue))
-            || known.iter().any(|known| Some(&*known.name) == name && known.value == Value::Required);
+        let without_dashes = word.strip_prefix("--").or(word.strip_prefix('-'));
+        let name = without_dashes.and_then(|option| option.split('=').next());
+        let option = syntax.options().iter().find(|option| Some(option.name) == name);
+        let rewrite = match option {
+            Some(Opt { origin: Origin::Rewritten(rewrite), .. }) => Some(*rewrite),
+            _ => None,
+        };
+
+        // Only joptsimple takes the next word as a value even if it looks like an option.
+        let takes_any_word = rewrite.is_some() || matches!(syntax, Syntax::Options(_));
+        let has_value = takes_any_word && option.is_some_and(|option| option.arity == Arity::One);
         let count = if word == "--" { rest.len() } else { 1 + usize::from(has_value && !word.contains('=')) };
+
         let (words, after) = rest.split_at(count.min(rest.len()));
-        all.push(Given { name, fate, words });
+        all.push(Argument { name, rewrite, words });
         rest = after;
     }
     all
@@ -97,11 +63,11 @@ mod tests {
 
     fn rewritten(tool: &str, line: &str) -> String {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        rewrite(tool, crate::syntax(tool).unwrap(), &words).join(" ")
+        rewrite(crate::syntax(tool).unwrap(), &words).join(" ")
     }
 
     #[test]
-    fn an_old_name_gives_way_to_the_new_one() {
+    fn old_options_are_replaced_by_their_current_equivalents() {
         let producer = |line| rewritten("kafka-console-producer", line);
         assert_eq!(producer("--broker-list a:1 --sync"), "--bootstrap-server a:1 --sync");
         assert_eq!(producer("-broker-list=a:1 --sync"), "--bootstrap-server=a:1 --sync");
@@ -115,21 +81,8 @@ mod tests {
     }
 
     #[test]
-    fn values_and_the_options_of_other_tools_stay() {
+    fn values_and_old_options_of_other_tools_are_not_rewritten() {
         assert_eq!(rewritten("kafka-topics", "--topic --force --force"), "--topic --force");
         assert_eq!(rewritten("kafka-log-dirs", "--broker-list 1"), "--broker-list 1");
-    }
-
-    #[test]
-    fn each_new_name_is_in_the_usage_of_its_tool_and_no_old_one() {
-        for (tool, old, fate) in OPTIONS {
-            let has = |name: &str| match crate::syntax(tool).unwrap() {
-                Syntax::Options(usage) => usage.accepted().iter().any(|known| known.name == name),
-                Syntax::Commands(commands) => commands.usage().contains(&format!("--{name} ")),
-                Syntax::Words => false,
-            };
-            assert!(!has(old), "{tool} {old}");
-            assert!(!matches!(fate, Fate::Renamed(new) if !has(new)), "{tool} {old}");
-        }
     }
 }

@@ -9,18 +9,73 @@ use client::{Client, Consumer, OffsetAt, Received, TopicPartition};
 use futures_util::FutureExt;
 
 use self::format::Formatter;
-use crate::args::jopt::{Exit, Options, exit_with, owned_pair, usage_error};
-use crate::args::newer_options;
+use crate::args::jopt::{Exit, Options, Usage, exit_with, owned_pair, usage_error};
+use crate::args::option::{Arity, Opt, Rewrite, Values};
 use crate::args::topic_filter::TopicFilter;
-use crate::args::usage::Usage;
 use crate::clients::config_file::{ConfigFile, State};
+use crate::clients::format_options;
 use crate::connect::{self, Properties};
 use crate::java::exception::{Exception, Thrown};
 use crate::output::screen;
 use crate::signals;
 
-pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-console-consumer.txt"))
-    .with_newer(newer_options::CONSOLE_CONSUMER);
+pub(crate) const USAGE: Usage = Usage {
+    about: "Prints records until it is interrupted. Choose the topics with --topic or --include.",
+    options: &[
+        Opt::text("topic", "NAME", "The topic to read.").values(Values::Topics),
+        Opt::text("include", "REGEX", "Read every topic whose name matches."),
+        Opt::text(
+            "group",
+            "ID",
+            "Join this group and commit its offsets. By default the tool uses a random group and \
+             commits nothing.",
+        )
+        .values(Values::Groups),
+        Opt::flag(
+            "from-beginning",
+            "Start at the oldest record instead of the end, unless the group has committed offsets.",
+        ),
+        Opt::int("partition", "N", "Read only this partition of --topic, without joining a group."),
+        Opt::text("offset", "OFFSET", "With --partition: where to start, as a number, earliest or latest.")
+            .default("latest")
+            .values(Values::Suggestions(&["earliest", "latest"])),
+        Opt::int("max-messages", "N", "Exit after this many records."),
+        Opt::long("timeout-ms", "MS", "Exit when no record has arrived for this long."),
+        Opt::text(
+            "isolation-level",
+            "LEVEL",
+            "Whether to hide the records of open and aborted transactions.",
+        )
+        .default("read_uncommitted")
+        .values(Values::Choices(&["read_committed", "read_uncommitted"])),
+        format_options::FORMATTER.default("org.apache.kafka.tools.consumer.DefaultMessageFormatter"),
+        format_options::FORMATTER_PROPERTY.newer_name_of("property"),
+        format_options::FORMATTER_CONFIG,
+        format_options::KEY_DESERIALIZER,
+        format_options::VALUE_DESERIALIZER,
+        Opt::flag(
+            "skip-message-on-error",
+            "Log a record that cannot be formatted and continue, instead of exiting.",
+        ),
+        Opt::flag("enable-systest-events", "Accepted and ignored."),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG.newer_name_of("consumer.config"),
+        Opt::COMMAND_PROPERTY.newer_name_of("consumer-property"),
+        Opt::text("consumer.config", "FILE", "The name of --command-config before Kafka 4.2."),
+        Opt::text("consumer-property", "KEY=VALUE", "The name of --command-property before Kafka 4.2."),
+        Opt::text("property", "KEY=VALUE", "The name of --formatter-property before Kafka 4.2."),
+        Opt::HELP,
+        Opt::VERSION,
+        Opt::rewritten("whitelist", Arity::One, Rewrite::Option("include")),
+    ],
+    examples: &[
+        "kafka-console-consumer --bootstrap-server localhost:9092 --topic orders --from-beginning \
+         --formatter-property print.key=true",
+        "kafka-console-consumer --bootstrap-server localhost:9092 --topic orders --partition 0 \
+         --offset 0 --max-messages 1",
+    ],
+};
+
 const CLASS: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 /// The output is written when it has so many bytes, or when no record is there.
 const OUTPUT_SIZE: usize = 64 * 1024;

@@ -11,16 +11,65 @@ use client::{Client, Delivery, ErrorCode, Producer, Record};
 
 use self::input::Piece;
 use self::lines::{Line, LineFormat};
-use crate::args::jopt::{Exit, Options, exit_with, owned_pair};
-use crate::args::newer_options;
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, exit_with, owned_pair};
+use crate::args::option::{Arity, Opt, Rewrite, Values};
 use crate::connect::{self, Properties};
 use crate::java::exception::{Exception, Thrown};
 use crate::output::{advice, screen};
 use crate::signals;
 
-pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-console-producer.txt"))
-    .with_newer(newer_options::CONSOLE_PRODUCER);
+pub(crate) const USAGE: Usage = Usage {
+    about: "Sends each line of standard input as one record. It exits with 1 if a line could not be \
+            written. An option that sets a producer property overrides the same property from \
+            --command-config and --command-property.",
+    options: &[
+        Opt::text("topic", "NAME", "The topic to write to.").required().values(Values::Topics),
+        Opt::text(
+            "reader-property",
+            "KEY=VALUE",
+            "Set how lines are split. parse.key=true expects a key and then key.separator (a tab). \
+             parse.headers=true expects headers such as a:1,b:2 first, and then headers.delimiter (a \
+             tab). There are also headers.separator, headers.key.separator, null.marker and \
+             ignore.error.",
+        )
+        .newer_name_of("property"),
+        Opt::text("reader-config", "FILE", "Like --reader-property, but read from a file."),
+        Opt::text("line-reader", "CLASS", "Only the default works, because minikafka loads no Java classes.")
+            .default("org.apache.kafka.tools.LineMessageReader"),
+        Opt::flag("sync", "Wait for each record to be acknowledged before sending the next."),
+        Opt::text("compression-codec", "CODEC", "Compress batches, with gzip if no codec is named.")
+            .arity(Arity::ZeroOrOne)
+            .values(Values::Choices(&["none", "gzip", "snappy", "lz4", "zstd"])),
+        Opt::text("request-required-acks", "ACKS", "Sets acks: 0, 1, or -1 for all in-sync replicas.")
+            .default("-1"),
+        Opt::long("timeout", "MS", "Sets linger.ms, the time to wait for a batch to fill.").default("1000"),
+        Opt::int("batch-size", "BYTES", "Sets batch.size.").default("16384"),
+        Opt::int("max-partition-memory-bytes", "BYTES", "Also sets batch.size, and overrides --batch-size.")
+            .default("16384"),
+        Opt::long("max-memory-bytes", "BYTES", "Sets buffer.memory.").default("33554432"),
+        Opt::long("max-block-ms", "MS", "Sets max.block.ms.").default("60000"),
+        Opt::int("request-timeout-ms", "MS", "Sets request.timeout.ms.").default("1500"),
+        Opt::int("message-send-max-retries", "N", "Sets retries."),
+        Opt::long("retry-backoff-ms", "MS", "Sets retry.backoff.ms.").default("100"),
+        Opt::long("metadata-expiry-ms", "MS", "Sets metadata.max.age.ms.").default("300000"),
+        Opt::int("socket-buffer-size", "BYTES", "Sets send.buffer.bytes."),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG.newer_name_of("producer.config"),
+        Opt::COMMAND_PROPERTY.newer_name_of("producer-property"),
+        Opt::text("producer.config", "FILE", "The name of --command-config before Kafka 4.2."),
+        Opt::text("producer-property", "KEY=VALUE", "The name of --command-property before Kafka 4.2."),
+        Opt::text("property", "KEY=VALUE", "The name of --reader-property before Kafka 4.2."),
+        Opt::HELP,
+        Opt::VERSION,
+        Opt::rewritten("broker-list", Arity::One, Rewrite::Option("bootstrap-server")),
+    ],
+    examples: &[
+        "kafka-console-producer --bootstrap-server localhost:9092 --topic orders",
+        "kafka-console-producer --bootstrap-server localhost:9092 --topic orders --reader-property \
+         parse.key=true --reader-property key.separator=:",
+    ],
+};
+
 const LOGGER: &str = "org.apache.kafka.clients.producer.internals.ErrorLoggingCallback";
 const LINE_READER: &str = "org.apache.kafka.tools.LineMessageReader";
 /// The same class before Kafka 4.
@@ -248,11 +297,11 @@ fn producer_properties(options: &Options) -> Thrown<Properties> {
             properties.insert(key.to_owned(), value.to_owned());
         }
     }
-    // These count only if they are given. Three retries, the default of Apache Kafka's tool, do not outlast an election.
+    // These options have no default. Apache Kafka's tool retries three times, which does not outlast an election.
     for (option, key) in
         [("message-send-max-retries", "retries"), ("socket-buffer-size", "send.buffer.bytes")]
     {
-        if let Some(value) = options.value(option)?.filter(|_| options.has(option)) {
+        if let Some(value) = options.value(option)? {
             properties.insert(key.to_owned(), value.to_owned());
         }
     }

@@ -4,19 +4,54 @@ use std::time::Duration;
 
 use client::{Acknowledge, ShareConsumer, SharedRecord};
 
-use crate::args::jopt::{Exit, Options, exit_with, owned_pair, usage_error};
-use crate::args::newer_options;
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, exit_with, owned_pair, usage_error};
+use crate::args::option::{Opt, Values};
 use crate::clients::config_file::{ConfigFile, State};
 use crate::clients::console_consumer::format::Formatter;
 use crate::clients::console_consumer::{formatter_properties, group, written};
+use crate::clients::format_options;
 use crate::connect::Properties;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::screen;
 use crate::signals;
 
-pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-console-share-consumer.txt"))
-    .with_newer(newer_options::CONSOLE_SHARE_CONSUMER);
+pub(crate) const USAGE: Usage = Usage {
+    about: "Joins a share group, prints the records that it is given, and accepts them. A new share \
+            group starts at the end of the topic.",
+    options: &[
+        Opt::text("topic", "NAME", "The topic to read.").required().values(Values::Topics),
+        Opt::text("group", "ID", "The share group, which is console-share-consumer if none is named.")
+            .values(Values::Groups),
+        Opt::flag("release", "Release each record for another delivery, instead of accepting it."),
+        Opt::flag("reject", "Reject each record, so that it is not delivered again."),
+        Opt::flag(
+            "reject-message-on-error",
+            "Reject a record that cannot be formatted and continue, instead of exiting.",
+        ),
+        Opt::int("max-messages", "N", "Exit after this many records."),
+        Opt::int("timeout-ms", "MS", "Exit when no record has arrived for this long."),
+        format_options::FORMATTER.default("org.apache.kafka.tools.consumer.DefaultMessageFormatter"),
+        format_options::FORMATTER_PROPERTY.newer_name_of("property"),
+        format_options::FORMATTER_CONFIG,
+        format_options::KEY_DESERIALIZER,
+        format_options::VALUE_DESERIALIZER,
+        Opt::flag("enable-systest-events", "Accepted and ignored."),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG.newer_name_of("consumer-config"),
+        Opt::COMMAND_PROPERTY.newer_name_of("consumer-property"),
+        Opt::text("consumer-config", "FILE", "The name of --command-config before Kafka 4.2."),
+        Opt::text("consumer-property", "KEY=VALUE", "The name of --command-property before Kafka 4.2."),
+        Opt::text("property", "KEY=VALUE", "The name of --formatter-property before Kafka 4.2."),
+        Opt::HELP,
+        Opt::VERSION,
+    ],
+    examples: &[
+        "kafka-console-share-consumer --bootstrap-server localhost:9092 --topic orders --group workers",
+        "kafka-console-share-consumer --bootstrap-server localhost:9092 --topic orders --release \
+         --formatter-property print.delivery=true",
+    ],
+};
+
 const CLASS: &str = "org.apache.kafka.tools.consumer.ConsoleShareConsumer";
 const GROUP: &str = "console-share-consumer";
 

@@ -6,18 +6,55 @@ use client::Consumer;
 use jiff::Timestamp;
 
 use super::console_consumer::subscribe_matching;
-use crate::args::jopt::{Exit, Options, owned_pair, usage_error};
-use crate::args::newer_options;
+use crate::args::jopt::{Exit, Options, Usage, owned_pair, usage_error};
+use crate::args::option::{Arity, Opt, Rewrite, Values};
 use crate::args::topic_filter::TopicFilter;
-use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::java::time;
 use crate::output::progress::Progress;
 use crate::output::screen;
 
-pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-consumer-perf-test.txt"))
-    .with_newer(newer_options::CONSUMER_PERF);
+pub(crate) const USAGE: Usage = Usage {
+    about: "Reads records as fast as possible, and prints the throughput as CSV. Choose the topics \
+            with --topic or --include.",
+    options: &[
+        Opt::text("topic", "NAME", "The topic to read.").values(Values::Topics),
+        Opt::text("include", "REGEX", "Read every topic whose name matches.").newer(),
+        Opt::long("num-records", "N", "Stop after this many records. Required, unless --messages is given.")
+            .newer_name_of("messages"),
+        Opt::text("group", "ID", "The consumer group. By default each run uses a random one.")
+            .values(Values::Groups),
+        Opt::flag(
+            "from-latest",
+            "Start at the end instead of the oldest record, unless the group has committed offsets.",
+        ),
+        Opt::long("timeout", "MS", "Give up when no record has arrived for this long.")
+            .arity(Arity::ZeroOrOne)
+            .default("10000"),
+        Opt::int("fetch-size", "BYTES", "Sets max.partition.fetch.bytes.").default("1048576"),
+        Opt::flag("show-detailed-stats", "Print a row for each reporting interval, instead of one summary."),
+        Opt::long("reporting-interval", "MS", "The time between two such rows.").default("5000"),
+        Opt::flag("hide-header", "Omit the row with the column names."),
+        Opt::int("socket-buffer-size", "BYTES", "Accepted and ignored."),
+        Opt::text("date-format", "FORMAT", "Not supported: the tool fails."),
+        Opt::flag("print-metrics", "Not supported: the tool fails."),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG.newer_name_of("consumer.config"),
+        Opt::COMMAND_PROPERTY.newer(),
+        Opt::text("consumer.config", "FILE", "The name of --command-config before Kafka 4.2."),
+        Opt::long("messages", "N", "The name of --num-records before Kafka 4.2."),
+        Opt::HELP,
+        Opt::VERSION,
+        Opt::rewritten("broker-list", Arity::One, Rewrite::Option("bootstrap-server")),
+        Opt::rewritten("num-fetch-threads", Arity::One, Rewrite::Nothing),
+        Opt::rewritten("threads", Arity::One, Rewrite::Nothing),
+    ],
+    examples: &[
+        "kafka-consumer-perf-test --bootstrap-server localhost:9092 --topic orders --num-records 100000",
+    ],
+};
+
 const COLUMNS: &str = "data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, fetch.time.ms, \
                        fetch.MB.sec, fetch.nMsg.sec";
 /// The metrics of a Java client, and formats of Java.
@@ -75,8 +112,7 @@ struct Task {
 async fn consumer(options: &Options) -> Thrown<Consumer> {
     let mut properties = connect::properties(options.value("consumer.config")?)?;
     properties.extend(options.values("command-property").into_iter().map(owned_pair));
-    // The usage text has the group of one run, and each run has its own.
-    let group = options.value("group")?.filter(|_| options.has("group")).map(str::to_owned);
+    let group = options.value("group")?.map(str::to_owned);
     let group = group.unwrap_or_else(|| format!("perf-consumer-{}", getrandom::u32().unwrap_or(0) % 100_000));
     let begin = if options.has("from-latest") { "latest" } else { "earliest" };
     let pairs = [

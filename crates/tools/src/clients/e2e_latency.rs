@@ -5,15 +5,40 @@ use std::time::{Duration, Instant};
 use client::{Admin, Client, Consumer, Each, NewTopic, OffsetAt, Producer, Record, TopicPartition};
 use jiff::Timestamp;
 
-use crate::args::jopt::{Exit, Options, usage_error};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, usage_error};
+use crate::args::option::{Opt, Values};
 use crate::connect::{self, Properties};
 use crate::java::exception::{Exception, Thrown};
 use crate::java::numbers::double;
 use crate::output::progress::Progress;
 use crate::output::screen;
 
-pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-e2e-latency.txt"));
+pub(crate) const USAGE: Usage = Usage {
+    about: "Sends one record at a time, and measures how long it takes to reach a consumer. Positional \
+            arguments are also accepted: SERVERS TOPIC COUNT ACKS BYTES [FILE]",
+    options: &[
+        Opt::text("topic", "NAME", "The topic, which is created if it is missing.")
+            .required()
+            .values(Values::Topics),
+        Opt::int("num-records", "N", "How many records to send.").required(),
+        Opt::text("producer-acks", "ACKS", "Which replicas must acknowledge a record.")
+            .required()
+            .values(Values::Choices(&["all", "1"])),
+        Opt::int("record-size", "BYTES", "The size of each value.").required(),
+        Opt::int("record-key-size", "BYTES", "The size of each key, or 0 for null.").default("0"),
+        Opt::int("num-headers", "N", "How many headers each record has.").default("0"),
+        Opt::int("record-header-key-size", "BYTES", "The size of each header key.").default("0"),
+        Opt::int("record-header-size", "BYTES", "The size of each header value, or -1 for null.")
+            .default("0"),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG,
+        Opt::HELP,
+        Opt::VERSION,
+    ],
+    examples: &["kafka-e2e-latency --bootstrap-server localhost:9092 --topic latency --num-records 1000 \
+                 --producer-acks all --record-size 100"],
+};
+
 /// The answer to too few or too many words.
 const WORDS: &str = "USAGE: java org.apache.kafka.tools.EndToEndLatency broker_list topic num_messages producer_acks \
                      message_size_bytes [optional] properties_file";

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 
 use crate::args::argparse::{Commands, Given};
 use crate::args::jopt::{Exit, owned_pair};
-use crate::args::newer_options;
+use crate::args::option::{Arity, Opt, Values};
 use crate::clients::config_file::{ConfigFile, State};
 use crate::connect::Properties;
 use crate::files;
@@ -18,8 +18,57 @@ use crate::java::exception::{Exception, Thrown};
 use crate::output::progress::Progress;
 use crate::output::screen;
 
-pub(crate) const COMMANDS: Commands = Commands::new(include_str!("../../usage/kafka-producer-perf-test.txt"))
-    .with_newer(newer_options::PRODUCER_PERF);
+pub(crate) const COMMANDS: Commands = Commands {
+    program: "producer-performance",
+    about: "Sends records as fast as possible or at a fixed rate, and prints the throughput and the \
+            latency. It uses transactions if it is given a transactional ID or a transaction duration.",
+    options: &[
+        Opt::HELP.short("-h"),
+        Opt::text("topic", "NAME", "The topic to write to.").required().values(Values::Topics),
+        Opt::text("num-records", "N", "How many records to send.").required(),
+        Opt::text("throughput", "N", "Records per second, or -1 for no limit.").required(),
+        Opt::text("record-size", "BYTES", "Send values of this many random letters.").alternative(),
+        Opt::text(
+            "payload-delimiter",
+            "TEXT",
+            "What separates the values in --payload-file, instead of a line break.",
+        ),
+        Opt::text(
+            "payload-file",
+            "FILE",
+            "Send values that are picked at random from the lines of this file.",
+        )
+        .alternative(),
+        Opt::flag("payload-monotonic", "Send the values 0, 1, 2 and so on.").alternative(),
+        Opt::text("key-distribution", "KIND", "Send no keys (the default), sequential keys or random keys.")
+            .values(Values::Choices(&["none", "range", "random"]))
+            .newer(),
+        Opt::text("record-key-range", "N", "Use the numbers from 0 to N - 1 as keys.").newer(),
+        Opt::text("random-seed", "N", "The seed for random keys and values. The default is 0.").newer(),
+        Opt::text("reporting-interval", "MS", "The time between progress reports. The default is 5000.")
+            .newer(),
+        Opt::text("warmup-records", "N", "Print a second summary that excludes this many initial records.")
+            .newer(),
+        Opt::BOOTSTRAP_SERVER.newer(),
+        Opt::COMMAND_CONFIG.newer_name_of("producer.config"),
+        Opt::COMMAND_PROPERTY.arity(Arity::OneOrMore).newer_name_of("producer-props"),
+        Opt::text("producer-props", "KEY=VALUE", "The name of --command-property before Kafka 4.2.")
+            .arity(Arity::OneOrMore),
+        Opt::text("producer.config", "FILE", "The name of --command-config before Kafka 4.2."),
+        Opt::flag("print-metrics", "Not supported: the tool fails after the measurement."),
+        Opt::text(
+            "transactional-id",
+            "ID",
+            "Sets transactional.id. If only a duration is given, the ID is random.",
+        ),
+        Opt::text("transaction-duration-ms", "MS", "How often to commit. The default is 3000."),
+    ],
+    commands: &[],
+    positional: None,
+    examples: &["kafka-producer-perf-test --bootstrap-server localhost:9092 --topic orders --num-records \
+                 100000 --record-size 100 --throughput -1 --command-property acks=1 linger.ms=5"],
+};
+
 /// The time between two reports if the arguments do not say it.
 const INTERVAL_MS: u64 = 5_000;
 /// The configuration key of a producer that writes transactions.

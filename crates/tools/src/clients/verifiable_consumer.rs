@@ -7,16 +7,58 @@ use client::{Consumer, Received, TopicPartition};
 
 use crate::args::argparse::{Commands, Given};
 use crate::args::jopt::{Exit, exit_with};
-use crate::args::newer_options;
+use crate::args::option::{Arity, Opt, Rewrite, Values};
 use crate::java::exception::{Exception, Thrown};
 use crate::output::events::{self, text_or_null};
 use crate::output::json::{array, text};
 use crate::output::screen;
 use crate::{connect, signals};
 
-pub(crate) const COMMANDS: Commands =
-    Commands::new(include_str!("../../usage/kafka-verifiable-consumer.txt"))
-        .with_newer(newer_options::VERIFIABLE_CONSUMER);
+pub(crate) const COMMANDS: Commands = Commands {
+    program: "verifiable-consumer",
+    about: "Reads a topic in a consumer group, for system tests. It prints one line of JSON for each \
+            assignment, batch of records and commit.",
+    options: &[
+        Opt::HELP.short("-h"),
+        Opt::text("topic", "NAME", "The topic to read.").required().values(Values::Topics),
+        Opt::text("group-protocol", "NAME", "The rebalance protocol, which is classic by default.")
+            .values(Values::Choices(&["classic", "consumer"])),
+        Opt::text(
+            "group-remote-assignor",
+            "NAME",
+            "With the consumer protocol: the assignor that the broker should use.",
+        ),
+        Opt::text("group-id", "ID", "The group to join.").required().values(Values::Groups),
+        Opt::text("group-instance-id", "ID", "Join as a static member with this ID."),
+        Opt::text("max-messages", "N", "Exit after this many records. By default, run until interrupted."),
+        Opt::text("session-timeout", "MS", "With the classic protocol: sets session.timeout.ms."),
+        Opt::flag("verbose", "Also print each record."),
+        Opt::flag("enable-autocommit", "Commit in the background, instead of after each poll."),
+        Opt::text("reset-policy", "POLICY", "Sets auto.offset.reset, which is earliest by default.")
+            .values(Values::Choices(&["earliest", "latest", "none"])),
+        Opt::text(
+            "assignment-strategy",
+            "CLASS",
+            "With the classic protocol: one of Kafka's built-in assignors. The default is \
+             org.apache.kafka.clients.consumer.RangeAssignor.",
+        ),
+        Opt::text(
+            "close-timeout",
+            "MS",
+            "How long to try to commit and leave the group on exit. The default is 30000.",
+        )
+        .newer(),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG.newer_name_of("consumer.config"),
+        Opt::text("consumer.config", "FILE", "The name of --command-config before Kafka 4.2."),
+        Opt::rewritten("broker-list", Arity::One, Rewrite::Option("bootstrap-server")),
+    ],
+    commands: &[],
+    positional: None,
+    examples: &["kafka-verifiable-consumer --bootstrap-server localhost:9092 --topic orders --group-id \
+                 checker --max-messages 10 --verbose"],
+};
+
 const CLASS: &str = "org.apache.kafka.tools.VerifiableConsumer";
 /// A change of the assignment is seen so soon, even without a record.
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
@@ -26,7 +68,7 @@ const CLOSE_MS: u32 = 30_000;
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if arguments.is_empty() {
-        return Err(Exit::Answer(COMMANDS.usage().to_owned()));
+        return Err(Exit::Answer(COMMANDS.help()));
     }
     let mut task = Task::new(arguments).map_err(Exit::failing_help)?;
     events::print("startup_complete", &[]);

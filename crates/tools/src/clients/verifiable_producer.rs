@@ -8,23 +8,55 @@ use tokio::sync::mpsc;
 
 use crate::args::argparse::Commands;
 use crate::args::jopt::{Exit, exit_with};
-use crate::args::newer_options;
+use crate::args::option::{Arity, Opt, Rewrite, Values};
 use crate::java::exception::Exception;
 use crate::java::numbers::double;
 use crate::output::events::{self, text_or_null};
 use crate::output::json::text;
 use crate::{connect, signals};
 
-pub(crate) const COMMANDS: Commands =
-    Commands::new(include_str!("../../usage/kafka-verifiable-producer.txt"))
-        .with_newer(newer_options::VERIFIABLE_PRODUCER);
+pub(crate) const COMMANDS: Commands = Commands {
+    program: "verifiable-producer",
+    about: "Sends the values 0, 1, 2 and so on, for system tests. It prints one line of JSON for each \
+            record that is acknowledged or fails. It does not retry, unless --command-config sets \
+            retries.",
+    options: &[
+        Opt::HELP.short("-h"),
+        Opt::text("topic", "NAME", "The topic to write to.").required().values(Values::Topics),
+        Opt::text("max-messages", "N", "Exit after this many records. By default, run until interrupted."),
+        Opt::text("throughput", "N", "Records per second. By default there is no limit."),
+        Opt::text("acks", "ACKS", "Sets acks. The default is -1, which waits for all in-sync replicas.")
+            .values(Values::Choices(&["-1", "0", "1"])),
+        Opt::text(
+            "message-create-time",
+            "MS",
+            "Let the timestamps of the records start at this Unix time, instead of now.",
+        ),
+        Opt::text("value-prefix", "N", "Put this integer and a dot before each value."),
+        Opt::text(
+            "repeating-keys",
+            "N",
+            "Cycle through the keys from 0 to N - 1, instead of sending null keys.",
+        ),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG.newer_name_of("producer.config"),
+        Opt::text("producer.config", "FILE", "The name of --command-config before Kafka 4.2."),
+        Opt::rewritten("broker-list", Arity::One, Rewrite::Option("bootstrap-server")),
+    ],
+    commands: &[],
+    positional: None,
+    examples: &[
+        "kafka-verifiable-producer --bootstrap-server localhost:9092 --topic orders --max-messages 10",
+    ],
+};
+
 /// Records whose results are not printed yet. Sending is faster than printing, and the tool only ends after the last one.
 const MAX_PENDING_RECORDS: usize = 10_000;
 
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if arguments.is_empty() {
-        return Err(Exit::Answer(COMMANDS.usage().to_owned()));
+        return Err(Exit::Answer(COMMANDS.help()));
     }
     let task = Task::new(arguments).map_err(Exit::failing_help)?;
     let start = Instant::now();

@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::{Admin, ErrorCode, GroupListing, TopicPartition};
 
 use super::group_type;
-use crate::args::jopt::{Exit, Options, exit_with, usage_error};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, exit_with, usage_error};
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON, Listing};
 use crate::output::table::Table;

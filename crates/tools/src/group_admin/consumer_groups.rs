@@ -10,9 +10,10 @@ use regex::Regex;
 
 use self::reset::{Kind, Movable};
 use super::common::{GroupTool, check_describe, error, quoted};
-use crate::args::jopt::{Exit, Options, parts, usage_error};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, parts, usage_error};
+use crate::args::option::{Arity, Opt, Values};
 use crate::connect;
+use crate::group_admin::group_options;
 use crate::group_admin::group_type;
 use crate::java::exception::{Exception, Thrown};
 use crate::java::hash_order;
@@ -20,7 +21,70 @@ use crate::output::listing::{JSON, Listing};
 use crate::output::screen;
 use crate::output::table::Table;
 
-pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-consumer-groups.txt"));
+pub(crate) const USAGE: Usage = Usage {
+    about: "Inspects and deletes consumer groups, and changes their committed offsets. Choose one of \
+            --list, --describe, --delete, --reset-offsets, --delete-offsets and --validate-regex.",
+    options: &[
+        Opt::flag("list", "Print the IDs of the groups."),
+        Opt::flag(
+            "describe",
+            "Print the offsets and the lag of groups, or what --members or --state selects.",
+        ),
+        Opt::flag("delete", "Delete groups that have no members, with their offsets."),
+        Opt::flag(
+            "reset-offsets",
+            "Move the offsets of groups that have no members. Without --execute, this is a dry run.",
+        ),
+        Opt::flag("delete-offsets", "Delete the offsets of one group for --topic."),
+        Opt::text(
+            "validate-regex",
+            "REGEX",
+            "Check the syntax of a subscription pattern. This needs no broker.",
+        ),
+        Opt::text("group", "ID", "A group. Can be repeated.").values(Values::Groups),
+        Opt::flag("all-groups", "Every consumer group, instead of --group."),
+        Opt::text(
+            "topic",
+            "NAME[:N,...]",
+            "A topic, or some of its partitions, such as orders:0,1. Can be repeated.",
+        )
+        .values(Values::Topics),
+        Opt::flag("all-topics", "With --reset-offsets: every partition for which the group has an offset."),
+        group_options::OFFSETS,
+        group_options::MEMBERS,
+        group_options::STATE.arity(Arity::ZeroOrOne),
+        Opt::text(
+            "type",
+            "TYPE,...",
+            "With --list: show each group's type, and filter by classic or consumer if given.",
+        )
+        .arity(Arity::ZeroOrOne),
+        group_options::VERBOSE,
+        group_options::TO_EARLIEST,
+        group_options::TO_LATEST,
+        group_options::TO_CURRENT,
+        group_options::TO_OFFSET,
+        group_options::SHIFT_BY,
+        group_options::TO_DATETIME,
+        group_options::BY_DURATION,
+        group_options::FROM_FILE,
+        group_options::DRY_RUN,
+        group_options::EXECUTE,
+        group_options::EXPORT,
+        Opt::BOOTSTRAP_SERVER,
+        Opt::COMMAND_CONFIG,
+        group_options::TIMEOUT.default("30000"),
+        Opt::JSON,
+        Opt::HELP,
+        Opt::VERSION,
+    ],
+    examples: &[
+        "kafka-consumer-groups --bootstrap-server localhost:9092 --describe --group billing",
+        "kafka-consumer-groups --bootstrap-server localhost:9092 --reset-offsets --group billing \
+         --topic orders --to-earliest --execute",
+    ],
+};
+
 const DRY_RUN: &str = "WARN: No action will be performed as the --execute option is missing. In a future major release, the \
                        default behavior of this command will be to prompt the user before executing the reset rather than \
                        doing a dry run. You should add the --dry-run option explicitly if you are scripting this command \

@@ -2,15 +2,33 @@
 
 use client::{Admin, GroupListing};
 
-use crate::args::jopt::{Exit, Options, usage_error};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, usage_error};
+use crate::args::option::{Opt, Values};
 use crate::connect;
 use crate::group_admin::group_type;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON, Listing};
 use crate::output::table::Table;
 
-pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-groups.txt"));
+pub(crate) const USAGE: Usage = Usage {
+    about: "Lists the groups of every type, with their protocols.",
+    options: &[
+        Opt::flag("list", "Print the groups.").required(),
+        Opt::flag("consumer", "Only groups of consumers, with either group protocol."),
+        Opt::flag("share", "Only share groups."),
+        Opt::flag("streams", "Only streams groups."),
+        Opt::text("group-type", "TYPE", "Only groups of this type.")
+            .values(Values::Choices(&["classic", "consumer", "share", "streams"])),
+        Opt::text("protocol", "NAME", "Only groups with this protocol type, such as connect."),
+        Opt::BOOTSTRAP_SERVER.required_by_parser(),
+        Opt::COMMAND_CONFIG,
+        Opt::JSON,
+        Opt::HELP,
+        Opt::VERSION,
+    ],
+    examples: &["kafka-groups --bootstrap-server localhost:9092 --list"],
+};
+
 const CLASS: &str = "org.apache.kafka.tools.GroupsCommand";
 
 /// Runs the tool.

@@ -5,18 +5,71 @@ use std::collections::BTreeMap;
 use client::{Admin, ErrorCode, GroupDescription};
 
 use super::common::{ACTIONS, GroupTool, assignment, check_describe, error};
-use crate::args::jopt::{Exit, Options, usage_error};
-use crate::args::newer_options;
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, usage_error};
+use crate::args::option::{Arity, Opt, Values};
 use crate::connect;
 use crate::group_admin::consumer_groups::reset::{self, Kind, Movable};
+use crate::group_admin::group_options;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON, Listing};
 use crate::output::table::{Shown, Table};
 use crate::output::{json, screen};
 
-pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-share-groups.txt"))
-    .with_newer(newer_options::SHARE_GROUPS);
+pub(crate) const USAGE: Usage = Usage {
+    about: "Inspects and deletes share groups, and changes their start offsets. Choose one of --list, \
+            --describe, --delete, --reset-offsets and --delete-offsets.",
+    options: &[
+        Opt::flag("list", "Print the IDs of the share groups."),
+        Opt::flag(
+            "describe",
+            "Print the start offsets and the lag of groups, or what --members or --state selects.",
+        ),
+        Opt::flag("delete", "Delete groups that have no members."),
+        Opt::flag(
+            "reset-offsets",
+            "Move the start offsets of one group that has no members. Needs --dry-run or --execute.",
+        ),
+        Opt::flag("delete-offsets", "Delete the start offsets of one group for --topic."),
+        Opt::text("group", "ID", "A share group.").values(Values::Groups),
+        Opt::flag("all-groups", "With --describe or --delete: every share group."),
+        Opt::text(
+            "topic",
+            "NAME[:N,...]",
+            "A topic. --reset-offsets also accepts some of its partitions, such as orders:0,1. Can be \
+             repeated.",
+        )
+        .values(Values::Topics),
+        Opt::flag(
+            "all-topics",
+            "With --reset-offsets: every partition for which the group has a start offset.",
+        ),
+        group_options::OFFSETS,
+        group_options::MEMBERS,
+        group_options::STATE.arity(Arity::ZeroOrOne),
+        group_options::VERBOSE,
+        group_options::TO_EARLIEST,
+        group_options::TO_LATEST,
+        group_options::TO_CURRENT.newer(),
+        group_options::TO_OFFSET.newer(),
+        group_options::TO_DATETIME,
+        group_options::FROM_FILE.newer(),
+        group_options::DRY_RUN,
+        group_options::EXECUTE,
+        group_options::EXPORT.newer(),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG,
+        group_options::TIMEOUT.default("30000"),
+        Opt::JSON,
+        Opt::HELP,
+        Opt::VERSION,
+    ],
+    examples: &[
+        "kafka-share-groups --bootstrap-server localhost:9092 --describe --group workers --members",
+        "kafka-share-groups --bootstrap-server localhost:9092 --reset-offsets --group workers \
+         --topic orders --to-earliest --execute",
+    ],
+};
+
 const TOOL: GroupTool = GroupTool {
     kind: "share",
     usage: USAGE,

@@ -8,17 +8,60 @@ use std::collections::BTreeMap;
 use client::{Admin, Committed, Each, ErrorCode, GroupMember, OffsetAt, TopicPartition};
 use jiff::Timestamp;
 
-use crate::args::jopt::{Exit, Options};
-use crate::args::newer_options;
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage};
+use crate::args::option::{Arity, Opt, Rewrite, Values};
 use crate::group_admin::consumer_groups::reset::{ago, date_time};
+use crate::group_admin::group_options;
 use crate::java::exception::{Exception, Thrown};
 use crate::java::hash_order;
 use crate::output::{advice, screen};
 use crate::{connect, files};
 
-pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-streams-application-reset.txt"))
-    .with_newer(newer_options::STREAMS_RESET);
+pub(crate) const USAGE: Usage = Usage {
+    about: "Prepares a stopped Kafka Streams application to process its input again. It moves the \
+            offsets of the input topics, by default to the beginning, and permanently deletes the \
+            application's changelog and repartition topics. Try --dry-run first. Output topics and \
+            local state directories are not touched, so delete the local state of every instance \
+            yourself.",
+    options: &[
+        Opt::text("application-id", "ID", "The application.id of the application, which is also its group.")
+            .required_by_parser(),
+        Opt::text("input-topics", "NAME,...", "The topics whose offsets are moved.").values(Values::Topics),
+        Opt::text(
+            "intermediate-topics",
+            "NAME,...",
+            "Deprecated. Topics that the application both writes and reads, whose offsets move to the end.",
+        ),
+        Opt::text(
+            "internal-topics",
+            "NAME,...",
+            "Delete only these of the internal topics that --dry-run lists.",
+        ),
+        Opt::flag("dry-run", "Print the new offsets and the topics to delete, without changing them."),
+        Opt::flag(
+            "force",
+            "Remove remaining members from the group instead of failing, even with --dry-run.",
+        ),
+        group_options::TO_EARLIEST,
+        group_options::TO_LATEST,
+        group_options::TO_OFFSET,
+        group_options::SHIFT_BY,
+        group_options::TO_DATETIME,
+        group_options::BY_DURATION,
+        group_options::FROM_FILE,
+        Opt::BOOTSTRAP_SERVER.default("localhost:9092"),
+        Opt::COMMAND_CONFIG.newer_name_of("config-file"),
+        Opt::text("config-file", "FILE", "The name of --command-config before Kafka 4.2."),
+        Opt::HELP,
+        Opt::VERSION,
+        Opt::rewritten("bootstrap-servers", Arity::One, Rewrite::Option("bootstrap-server")),
+        Opt::rewritten("execute", Arity::Zero, Rewrite::Nothing),
+        Opt::rewritten("zookeeper", Arity::Zero, Rewrite::Nothing),
+    ],
+    examples: &["kafka-streams-application-reset --bootstrap-server localhost:9092 --application-id \
+                 wordcount --input-topics orders --dry-run"],
+};
+
 /// The options of which at most one says where the application goes.
 const RESET_TARGETS: [&str; 7] =
     ["to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "from-file", "shift-by"];

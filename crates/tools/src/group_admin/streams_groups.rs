@@ -11,17 +11,81 @@ use std::collections::BTreeSet;
 use client::{Admin, StreamsGroupDescription};
 
 use super::common::{ACTIONS, GroupTool, check_describe, error};
-use crate::args::jopt::{Exit, Options, usage_error};
-use crate::args::newer_options;
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, usage_error};
+use crate::args::option::{Arity, Opt, Values};
 use crate::connect;
 use crate::group_admin::consumer_groups::delete_offsets::delete_offsets;
 use crate::group_admin::consumer_groups::reset::{self, Kind, Movable, SCENARIOS};
+use crate::group_admin::group_options;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON, Listing};
 
-pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-streams-groups.txt"))
-    .with_newer(newer_options::STREAMS_GROUPS);
+pub(crate) const USAGE: Usage = Usage {
+    about: "Inspects and deletes streams groups (KIP-1071), and changes their committed offsets. \
+            Choose one of --list, --describe, --delete, --reset-offsets and --delete-offsets.",
+    options: &[
+        Opt::flag("list", "Print the IDs of the streams groups."),
+        Opt::flag("describe", "Print the lag of groups, or what --members, --state or --topology selects."),
+        Opt::flag("delete", "Delete groups that have no members."),
+        Opt::flag(
+            "reset-offsets",
+            "Move the offsets of groups that have no members. Needs --dry-run or --execute.",
+        ),
+        Opt::flag("delete-offsets", "Delete the offsets of one group for its input topics."),
+        Opt::text("group", "ID", "A streams group.").values(Values::Groups),
+        Opt::flag("all-groups", "Every streams group, instead of --group."),
+        Opt::text(
+            "input-topic",
+            "NAME[:N,...]",
+            "An input topic, or some of its partitions, such as orders:0,1. Can be repeated.",
+        )
+        .values(Values::Topics),
+        Opt::flag("all-input-topics", "Every input topic of the group, instead of --input-topic."),
+        group_options::OFFSETS,
+        group_options::MEMBERS,
+        group_options::STATE.arity(Arity::ZeroOrOne),
+        Opt::flag(
+            "topology",
+            "With --describe: print the application's topology. This fails against minikafka brokers, \
+             which do not store it.",
+        )
+        .newer(),
+        group_options::VERBOSE,
+        group_options::TO_EARLIEST,
+        group_options::TO_LATEST,
+        group_options::TO_CURRENT,
+        group_options::TO_OFFSET,
+        group_options::SHIFT_BY,
+        group_options::TO_DATETIME,
+        group_options::BY_DURATION,
+        group_options::FROM_FILE,
+        group_options::DRY_RUN,
+        group_options::EXECUTE,
+        group_options::EXPORT,
+        Opt::text(
+            "delete-internal-topic",
+            "NAME",
+            "With --reset-offsets --execute: also delete this topic. Can be repeated.",
+        ),
+        Opt::flag(
+            "delete-all-internal-topics",
+            "With --delete or --reset-offsets --execute: also delete the group's changelog and \
+             repartition topics.",
+        ),
+        Opt::BOOTSTRAP_SERVER.required(),
+        Opt::COMMAND_CONFIG,
+        group_options::TIMEOUT.default("30000"),
+        Opt::JSON,
+        Opt::HELP,
+        Opt::VERSION,
+    ],
+    examples: &[
+        "kafka-streams-groups --bootstrap-server localhost:9092 --list --state",
+        "kafka-streams-groups --bootstrap-server localhost:9092 --reset-offsets --group wordcount \
+         --input-topic orders --to-earliest --dry-run",
+    ],
+};
+
 const TOOL: GroupTool = GroupTool {
     kind: "streams",
     usage: USAGE,

@@ -12,13 +12,58 @@ use protocol::batch::{self, BatchHeader, NO_TIMESTAMP, RawBatch, TimestampType, 
 use protocol::compress::{LOG_RATIO, max_decompressed};
 use storage::producer_state::ProducerStates;
 
-use crate::args::jopt::{Exit, Options, parts};
-use crate::args::usage::Usage;
+use crate::args::jopt::{Exit, Options, Usage, parts};
+use crate::args::option::{Arity, Opt};
 use crate::java::exception::{Exception, Thrown};
 use crate::output::screen;
 use crate::record_decoder::Decoder;
 
-pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-dump-log.txt"));
+pub(crate) const USAGE: Usage = Usage {
+    about: "Prints log segments, indexes and snapshots from a data directory. It needs no running \
+            node. For a segment, it prints one line per batch by default.",
+    options: &[
+        Opt::text(
+            "files",
+            "FILE,...",
+            "Files that end in .log, .index, .timeindex, .txnindex, .snapshot or .checkpoint.",
+        )
+        .required(),
+        Opt::flag("deep-iteration", "Also print a line for each record."),
+        Opt::flag("print-data-log", "Also print each record with its key and value, as text."),
+        Opt::flag(
+            "skip-record-metadata",
+            "Omit the offset, timestamp, sizes and header keys of each record.",
+        ),
+        Opt::int(
+            "max-bytes",
+            "BYTES",
+            "Print only the batches within this many bytes from the start of each segment.",
+        )
+        .default("2147483647"),
+        Opt::flag("offsets-decoder", "Decode the records of __consumer_offsets."),
+        Opt::flag("transaction-log-decoder", "Decode the records of __transaction_state."),
+        Opt::flag("share-group-state-decoder", "Decode the records of __share_group_state."),
+        Opt::flag("cluster-metadata-decoder", "Decode the records of the KRaft metadata log."),
+        Opt::flag("verify-index-only", "Compare indexes with their segments, and print only the mismatches."),
+        Opt::flag(
+            "index-sanity-check",
+            "Report that an index passed if it and its segment can be read. Its entries are neither \
+             printed nor checked.",
+        ),
+        Opt::int("max-message-size", "BYTES", "Accepted and ignored."),
+        Opt::text("key-decoder-class", "CLASS", "Not supported: the tool fails.").arity(Arity::ZeroOrOne),
+        Opt::text("value-decoder-class", "CLASS", "Not supported: the tool fails.").arity(Arity::ZeroOrOne),
+        Opt::flag("remote-log-metadata-decoder", "Not supported: the tool fails."),
+        Opt::HELP,
+        Opt::VERSION,
+    ],
+    examples: &[
+        "kafka-dump-log --files data/orders-0/00000000000000000000.log --print-data-log",
+        "kafka-dump-log --files data/__cluster_metadata-0/00000000000000000000.log \
+         --cluster-metadata-decoder",
+    ],
+};
+
 /// What needs Java classes, and the records of a topic that minikafka does not have.
 const NOT_YET: [&str; 3] = ["key-decoder-class", "remote-log-metadata-decoder", "value-decoder-class"];
 

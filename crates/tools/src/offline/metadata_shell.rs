@@ -20,10 +20,27 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 use self::commands::Shell;
 use crate::args::argparse::Commands;
 use crate::args::jopt::Exit;
+use crate::args::option::Opt;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::screen;
 
-pub(crate) const COMMANDS: Commands = Commands::new(include_str!("../../usage/kafka-metadata-shell.txt"));
+pub(crate) const COMMANDS: Commands = Commands {
+    program: "kafka-metadata-shell",
+    about: "Browses KRaft metadata as a tree of files. It runs one ls, cat, find or tree command from \
+            its arguments, or else starts an interactive shell, in which help lists the commands. No \
+            node may be using the data directory.",
+    options: &[
+        Opt::HELP.short("-h"),
+        Opt::text("snapshot", "FILE", "A snapshot (.checkpoint) or a segment of the metadata log.")
+            .short("-s")
+            .required(),
+    ],
+    commands: &[],
+    positional: Some("[COMMAND [PATH...]]"),
+    examples: &["kafka-metadata-shell --snapshot data/__cluster_metadata-0/00000000000000000000.log ls \
+                 /image/topics/byName"],
+};
+
 const PROMPT: &str = ">> ";
 
 /// Runs the tool.

@@ -23,6 +23,8 @@ const BEFORE_NUMBER: &[&str] = &[
     " timed out at <now> after ",
     "__consumer_offsets:",
 ];
+/// The first line of a tool's table of options, with single spaces.
+const TABLE_HEADINGS: &[&str] = &["Option Description", "Option (* = required) Description"];
 /// Tools whose output is only measurements.
 const MEASURING: &[&str] = &["producer-perf", "consumer-perf", "end-to-end"];
 
@@ -50,8 +52,7 @@ impl Normal {
         let is_noise = |line: &&str| line.contains("ERROR Ignoring control record with type SNAPSHOT_");
         let lines =
             text.lines().filter(|line| !of_trace(line) && !is_noise(line)).map(|line| self.line(tool, line));
-        // The help text of a tool says nothing about the node.
-        lines.filter(|line| !line.is_empty()).take_while(|line| line != "Option Description").collect()
+        without_help(lines.filter(|line| !line.is_empty()))
     }
 
     fn line(&self, tool: &str, line: &str) -> String {
@@ -88,6 +89,24 @@ impl Normal {
             _ => line,
         }
     }
+}
+
+/// Removes the help that a tool prints together with an error message.
+///
+/// minikafka's tools have their own wording, so the help is neither compared nor recorded.
+fn without_help(lines: impl Iterator<Item = String>) -> Vec<String> {
+    // Tools that use joptsimple print their table of options after the message.
+    let mut lines: Vec<String> = lines.take_while(|line| !TABLE_HEADINGS.contains(&line.as_str())).collect();
+
+    // Tools that use argparse4j print a synopsis before it.
+    let synopsis = lines.iter().position(|line| line.starts_with("usage: "));
+    let message = lines.iter().position(|line| line.contains(": error: "));
+    if let (Some(synopsis), Some(message)) = (synopsis, message)
+        && synopsis < message
+    {
+        lines.drain(synopsis..message);
+    }
+    lines
 }
 
 /// Replaces the characters that match `of_it` directly after `before`.
@@ -151,6 +170,14 @@ fn measured(line: &str, kept: &[&str]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn help_around_an_error_message_is_removed() {
+        let lines = |text| Normal::new(&[]).lines("topics", text);
+        assert_eq!(lines("Wrong\nOption     Description\n--list  Lists.\n"), ["Wrong"]);
+        assert_eq!(lines("Wrong\nOption (* = required)   Description\n* --id  An ID.\n"), ["Wrong"]);
+        assert_eq!(lines("usage: tool [-h]\n   [--id ID]\ntool: error: wrong\n"), ["tool: error: wrong"]);
+    }
 
     #[test]
     fn ids_are_masked_regardless_of_their_first_character() {

@@ -1,5 +1,7 @@
 //! The commands of the shell. Each returns what it prints.
 
+use std::ops::RangeInclusive;
+
 use metadata::MetadataImage;
 
 use super::glob::Part;
@@ -14,37 +16,94 @@ pub(super) enum Mode {
     Interactive,
 }
 
-/// A command with the number of words that it takes, and whether it needs somebody who types commands.
-type Command = (&'static str, std::ops::RangeInclusive<usize>, Mode);
-
-const COMMANDS: &[Command] = &[
-    ("cat", 1..=usize::MAX, Mode::Alone),
-    ("cd", 0..=1, Mode::Interactive),
-    ("exit", 0..=0, Mode::Interactive),
-    ("find", 0..=usize::MAX, Mode::Alone),
-    ("help", 0..=0, Mode::Interactive),
-    ("history", 0..=1, Mode::Interactive),
-    ("ls", 0..=usize::MAX, Mode::Alone),
-    ("man", 1..=1, Mode::Interactive),
-    ("pwd", 0..=0, Mode::Interactive),
-    ("tree", 1..=usize::MAX, Mode::Alone),
-];
-
-/// An overview, and then the manual of each command. A line `== name` stands before each.
-const MANUALS: &str = include_str!("manuals.txt");
-
-fn manual(command: &str) -> Option<&'static str> {
-    let manual = MANUALS.split("== ").find_map(|part| part.strip_prefix(command)?.strip_prefix('\n'))?;
-    Some(manual.trim_end_matches('\n'))
+/// A command of the shell.
+struct Command {
+    name: &'static str,
+    /// The arguments, as the help shows them.
+    arguments: &'static str,
+    /// How many arguments it takes.
+    count: RangeInclusive<usize>,
+    /// Whether it works only in the interactive shell.
+    is_interactive: bool,
+    about: &'static str,
 }
 
-/// What a command prints with `-h`: its manual with a line about this option.
-fn help(command: &str) -> String {
-    let text = manual(command).unwrap_or_default();
-    let text = text.split_once(&format!("usage: {command}")).map_or("", |(_, text)| text);
-    format!(
-        "usage:  {command} [-h]{text}\n\noptional arguments:\n  -h, --help             show this help message and exit\n"
-    )
+const COMMANDS: &[Command] = &[
+    Command {
+        name: "cat",
+        arguments: "PATH...",
+        count: 1..=usize::MAX,
+        is_interactive: false,
+        about: "Print files.",
+    },
+    Command {
+        name: "cd",
+        arguments: "[PATH]",
+        count: 0..=1,
+        is_interactive: true,
+        about: "Go to a directory, or to the root.",
+    },
+    Command { name: "exit", arguments: "", count: 0..=0, is_interactive: true, about: "Quit." },
+    Command {
+        name: "find",
+        arguments: "[PATH...]",
+        count: 0..=usize::MAX,
+        is_interactive: false,
+        about: "Print every path below a directory.",
+    },
+    Command {
+        name: "help",
+        arguments: "",
+        count: 0..=0,
+        is_interactive: true,
+        about: "List these commands.",
+    },
+    Command {
+        name: "history",
+        arguments: "[COUNT]",
+        count: 0..=1,
+        is_interactive: true,
+        about: "Print the lines you have entered, or the last COUNT of them.",
+    },
+    Command {
+        name: "ls",
+        arguments: "[PATH...]",
+        count: 0..=usize::MAX,
+        is_interactive: false,
+        about: "Print the names in a directory.",
+    },
+    Command {
+        name: "man",
+        arguments: "COMMAND",
+        count: 1..=1,
+        is_interactive: true,
+        about: "Explain one command.",
+    },
+    Command { name: "pwd", arguments: "", count: 0..=0, is_interactive: true, about: "Print where you are." },
+    Command {
+        name: "tree",
+        arguments: "PATH...",
+        count: 1..=usize::MAX,
+        is_interactive: false,
+        about: "Print everything below a directory, including file contents.",
+    },
+];
+
+impl Command {
+    fn synopsis(&self) -> String {
+        format!("{} {}", self.name, self.arguments).trim_end().to_owned()
+    }
+
+    /// What `man` prints for it, and what it prints with `--help`.
+    fn manual(&self) -> String {
+        format!("usage: {}\n\n{}\n", self.synopsis(), self.about)
+    }
+}
+
+/// What `help` prints.
+fn overview() -> String {
+    let rows = COMMANDS.iter().map(|command| format!("  {:18}{}\n", command.synopsis(), command.about));
+    format!("Commands (a PATH can contain wildcards):\n{}", rows.collect::<String>())
 }
 
 /// The metadata, and where somebody is in it.
@@ -82,19 +141,19 @@ impl<'a> Shell<'a> {
     /// Runs a command.
     pub(super) fn run(&mut self, words: &[String], mode: Mode) -> String {
         let Some((name, targets)) = words.split_first() else { return String::new() };
-        let known =
-            || COMMANDS.iter().filter(|(.., needs)| *needs == Mode::Alone || mode == Mode::Interactive);
-        let mut begun = known().filter(|(known, ..)| known.starts_with(name.as_str()));
-        let found = match (known().find(|(known, ..)| known == name), begun.next(), begun.next()) {
+        let known = || COMMANDS.iter().filter(|command| !command.is_interactive || mode == Mode::Interactive);
+        let mut begun = known().filter(|command| command.name.starts_with(name.as_str()));
+        let found = match (known().find(|command| command.name == name), begun.next(), begun.next()) {
             (Some(found), ..) | (None, Some(found), None) => found,
             _ => {
-                let all: Vec<String> = known().map(|(known, ..)| format!("'{known}'")).collect();
+                let all: Vec<String> = known().map(|command| format!("'{}'", command.name)).collect();
                 return format!("invalid choice: '{name}' (choose from {})\n", all.join(", "));
             }
         };
-        let (full_name, count, _) = found;
+
+        let Command { name: full_name, count, .. } = found;
         if targets.iter().any(|word| word == "-h" || word == "--help") {
-            return help(full_name);
+            return found.manual();
         }
         if let Some(option) = targets.iter().find(|word| word.starts_with('-') && word.len() > 1) {
             return format!("unrecognized arguments: '{option}'\n");
@@ -108,6 +167,7 @@ impl<'a> Shell<'a> {
         if full_name != name {
             return format!("invalid choice: '{name}': did you mean '{full_name}'?\n");
         }
+
         let here = [".".to_owned()];
         let or_here = if targets.is_empty() { &here[..] } else { targets };
         match name.as_str() {
@@ -124,12 +184,12 @@ impl<'a> Shell<'a> {
                 list_all(target, &found.node, &mut text);
                 text
             }),
-            "help" => format!("{}\n", manual("overview").unwrap_or_default()),
+            "help" => overview(),
             "history" => self.list_history(targets.first()),
             "ls" => self.list(or_here),
-            "man" => manual(&targets[0]).map_or_else(
+            "man" => COMMANDS.iter().find(|command| command.name == targets[0]).map_or_else(
                 || format!("man: unknown command {}. Type help to get a list of commands.\n", targets[0]),
-                |text| format!("{text}\n"),
+                Command::manual,
             ),
             "pwd" => format!("/{}\n", self.current.join("/")),
             "tree" => self.each(targets, "tree", ": No such file or directory.", |_, found| {
@@ -282,7 +342,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_found_from_the_current_folder() {
+    fn paths_are_resolved_from_the_current_directory() {
         let image = MetadataImage::empty();
         let mut shell = Shell::new(&image);
         let mut run = |line: &str| {
@@ -298,6 +358,9 @@ mod tests {
         assert_eq!(run("cat ../producerIds/nextProducerId"), "0\n");
         assert_eq!(run("tree /image/producerIds"), "nextProducerId:\n  0\n");
         assert_eq!(run("find /local/version"), "/local/version\n");
+        assert_eq!(run("man cat"), "usage: cat PATH...\n\nPrint files.\n");
+        assert_eq!(run("cat -h"), run("man cat"));
+        assert!(run("help").contains("\n  tree PATH... "));
         assert_eq!(run("cat"), "too few arguments\n");
         assert_eq!(run("tre /"), "invalid choice: 'tre': did you mean 'tree'?\n");
     }
