@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_tool_for_groups_waits_as_long_as_it_is_told() {
+    async fn timeout_option_of_group_tools_sets_the_api_timeout() {
         let words = ["--bootstrap-server", "a:1", "--timeout", "2000"].map(str::to_owned);
         let options = Options::read(crate::group_admin::consumer_groups::USAGE, &words);
         assert_eq!(
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_administrator_can_use_the_file_of_an_application() {
+    async fn admin_client_accepts_producer_and_consumer_properties() {
         let pairs =
             [(SERVERS, "a:1"), ("partitioner.class", "com.example.Mine"), ("enable.auto.commit", "FALSE")];
         let properties = Properties::from(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())));

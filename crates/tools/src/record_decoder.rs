@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_records_of_newer_levels_become_json() {
+    fn records_of_newer_metadata_versions_are_decoded_as_json() {
         let shown = |record: Record, version| {
             let mut bytes = bytes::BytesMut::new();
             record.encode(version, &mut bytes).unwrap();
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn records_become_json() {
+    fn metadata_records_are_decoded_as_json() {
         let mut bytes = bytes::BytesMut::new();
         let record = protocol::records::ConfigRecord { name: "a.b".to_owned(), ..Default::default() };
         Record::from(record).encode(0, &mut bytes).unwrap();

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_remedy_follows_the_cause() {
+    fn suggested_fix_depends_on_the_underlying_error() {
         let node = Arc::new(client::Node { id: -1, host: "a".to_owned(), port: 1, rack: None });
         let tls = |reason: &str| of(&Error::Tls { node: node.clone(), reason: reason.to_owned() });
         assert_eq!(tls("the listener has no TLS"), None);

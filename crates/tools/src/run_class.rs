@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_class_is_found_in_each_of_its_packages() {
+    fn tool_class_is_found_under_its_old_and_new_package() {
         let found = |line: &str| {
             let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
             command(&words).map(|(name, rest)| format!("{name} {}", rest.join(" ")))

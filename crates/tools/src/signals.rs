@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ignored_signals_are_told_by_the_system() {
+    fn ignored_signals_are_detected() {
         assert!(is_signal_ignored(SignalKind::pipe()), "every Rust program ignores it");
         assert!(!is_signal_ignored(SignalKind::from_raw(libc::SIGKILL)));
     }

@@ -62,7 +62,7 @@ fn has(text: &str, parts: &[&str]) {
 }
 
 #[test]
-fn topics_and_configs() {
+fn apache_tools_manage_topics_and_configs() {
     let mut b = Bench::start();
     has(
         &b.run(
@@ -117,7 +117,7 @@ fn topics_and_configs() {
 }
 
 #[test]
-fn records_groups_and_offsets() {
+fn apache_tools_produce_consume_and_manage_offsets() {
     let mut b = Bench::start();
     b.run(TOPICS, "--create --topic two --partitions 2 --replication-factor 1");
     let reader = "--property parse.key=true --property key.separator=: --property parse.headers=true --property headers.delimiter=/ --property headers.separator=, --property headers.key.separator==";
@@ -185,7 +185,7 @@ fn records_groups_and_offsets() {
 }
 
 #[test]
-fn a_topic_decides_its_codec() {
+fn topic_compression_type_determines_the_stored_codec() {
     let mut b = Bench::start();
     for stored in ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"] {
         let topic = format!("as-{stored}");
@@ -217,7 +217,7 @@ fn a_topic_decides_its_codec() {
 }
 
 #[test]
-fn performance_tools() {
+fn apache_performance_tools_run_against_minikafka() {
     let mut b = Bench::start();
     b.run(TOPICS, "--create --topic perf --partitions 3 --replication-factor 1");
     let server = b.node.bootstrap();

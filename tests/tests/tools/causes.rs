@@ -41,7 +41,7 @@ fn first_warning(address: &str, options: &[&str]) -> String {
 }
 
 #[test]
-fn a_waiting_tool_says_what_is_at_the_address() {
+fn connection_warning_identifies_the_kind_of_server() {
     let zookeeper = ZooKeeper::start_at("127.0.0.1", Ensemble::BuiltIn);
     let node = Node::fresh(Target::Ours, &[("advertised.listeners", &format!("PLAINTEXT://{}", server("")))]);
     let cases = [
@@ -62,7 +62,7 @@ fn a_waiting_tool_says_what_is_at_the_address() {
 }
 
 #[test]
-fn an_error_names_the_node_that_is_wrong_or_down() {
+fn error_names_the_wrong_listener_or_the_unavailable_node() {
     let mut cluster = Cluster::start(Target::Ours, &[Role::Controller, Role::Broker], Mode::KRAFT, &[]);
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, "default.api.timeout.ms=3000").unwrap();
@@ -94,7 +94,7 @@ fn a_consumer_says_that_its_partition_is_missing_or_offline() {
 }
 
 #[test]
-fn the_help_leads_to_each_tool() {
+fn main_help_lists_tools_and_help_command_describes_them() {
     let help = run_ours("--help", &[], "").text;
     for (tool, option) in
         [("kafka-topics", "--partitions"), ("zookeeper-shell", "deleteall"), ("kafka-storage", "format")]
@@ -105,7 +105,7 @@ fn the_help_leads_to_each_tool() {
 }
 
 #[test]
-fn dev_names_the_option_for_another_port() {
+fn dev_suggests_the_port_option_when_the_port_is_taken() {
     let address = server("");
     let (host, port) = address.split_once(':').unwrap();
     let ran = run_ours("dev", &["--host", host, "--port", port], "");

@@ -110,7 +110,7 @@ fn strings(list: [&str; 3]) -> [String; 3] {
 }
 
 #[test]
-fn topics_reassignments_and_elections() {
+fn apache_tools_reassign_partitions_and_elect_leaders() {
     let mut b = Bench::start(&[("auto.leader.rebalance.enable", "false")]);
     b.run(TOPICS, "--create --topic moved --replica-assignment 1:2,2:3,3:1");
     b.fill("moved", 12_000);
@@ -307,7 +307,7 @@ fn log_dirs(b: &mut Bench) {
 }
 
 #[test]
-fn configs_features_and_the_metadata_log() {
+fn apache_tools_manage_configs_and_features_and_read_the_metadata_log() {
     let extra = [("metadata.log.max.record.bytes.between.snapshots", "4000")];
     let mut b = Bench::start(&extra);
     b.run(TOPICS, "--create --topic kept --partitions 4 --replication-factor 3");

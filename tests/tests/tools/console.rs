@@ -44,7 +44,7 @@ fn interrupt(mut child: Child) {
 }
 
 #[test]
-fn a_producer_changes_no_bytes_in_silence() {
+fn producer_warns_about_input_that_is_not_utf_8() {
     let node = Node::fresh(Target::Ours, &[("num.partitions", "1")]);
     let wide: Vec<u8> = "\u{feff}k:ü\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (input, warning) in
@@ -76,7 +76,7 @@ fn a_producer_fails_if_lines_were_not_written() {
 }
 
 #[test]
-fn a_producer_without_a_broker_reads_little_and_ends_at_ctrl_c() {
+fn producer_without_a_broker_limits_read_ahead_and_exits_on_ctrl_c() {
     let node = Node::prepared(Target::Ours, &[]);
     let mut producer = start(&node, "kafka-console-producer", "--topic t");
     let (mut input, (taken, lines)) = (producer.stdin.take().expect("stdin is piped"), mpsc::channel());

@@ -30,7 +30,7 @@ fn node_with_password(password: &str) -> Node {
 }
 
 #[test]
-fn a_password_with_accents_works_as_java_reads_it_too() {
+fn non_ascii_password_works_in_utf_8_and_in_javas_decoding() {
     let node = node_with_password("grün");
     for (password, code) in [("grün", 0), (r"gr\u00c3\u00bcn", 0), ("grun", 1), (r"gr\u00c3n", 1)] {
         let login = format!(r#"{SASL}sasl.jaas.config={PLAIN} username=bob password="{password}";"#);
@@ -60,7 +60,7 @@ fn the_path_of_a_jaas_file_may_have_spaces() {
 }
 
 #[test]
-fn warnings_show_no_piece_of_a_secret() {
+fn config_warnings_do_not_leak_secrets() {
     let node = Node::fresh(Target::Ours, &[]);
     let text = "ssl.keystore.type=PEM\nssl.keystore.key=-----BEGIN PRIVATE KEY-----\nMIGswordfish/w\nswordfish1==\n\
                 -----END PRIVATE KEY-----\nssl.key.password=\nswordfish\nswordfish.2\nswordfish3 and chips\n\

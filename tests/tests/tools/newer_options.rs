@@ -34,7 +34,7 @@ fn records_are_written_and_read_with_the_new_options() {
 }
 
 #[test]
-fn a_cluster_is_upgraded_and_its_share_groups_are_moved() {
+fn newer_options_upgrade_features_and_reset_share_group_offsets() {
     let node = node();
     let at = format!("--bootstrap-server {}", node.bootstrap());
     prints(

@@ -104,7 +104,7 @@ fn topics_are_managed_in_zookeeper() {
 }
 
 #[test]
-fn what_a_broker_would_refuse_is_not_written_to_zookeeper() {
+fn invalid_broker_configs_are_not_written_to_zookeeper() {
     let cluster = Cluster::prepared(&[Target::Ours], &[Role::Broker], Mode::ZOOKEEPER, &[]);
     let zookeeper = format!("--zookeeper {}", property(&cluster, "zookeeper.connect"));
     let alter = format!("kafka-configs {zookeeper} --alter --entity-type brokers");
@@ -125,7 +125,7 @@ fn what_a_broker_would_refuse_is_not_written_to_zookeeper() {
 }
 
 #[test]
-fn users_and_rights_are_made_before_any_broker_runs() {
+fn scram_users_and_acls_can_be_created_before_any_broker_starts() {
     let login = "org.apache.kafka.common.security.scram.ScramLoginModule required";
     let mut cluster = Cluster::prepared(&[Target::Ours], &[Role::Broker], Mode::ZOOKEEPER, &[]);
     let (address, at) = (property(&cluster, "zookeeper.connect"), cluster.node(1).bootstrap());

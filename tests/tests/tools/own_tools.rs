@@ -28,7 +28,7 @@ fn node_with(lines: &str) -> Node {
 }
 
 #[test]
-fn a_consumer_prints_what_came_before_a_wrong_record() {
+fn consumer_prints_earlier_records_before_a_deserialization_error() {
     let node = node_with("1234\nx\n");
     let words = "--topic lines --from-beginning --value-deserializer IntegerDeserializer";
     let ran = run(&node, "kafka-console-consumer", words, "");
@@ -36,7 +36,7 @@ fn a_consumer_prints_what_came_before_a_wrong_record() {
 }
 
 #[test]
-fn a_group_keeps_the_records_that_nobody_has_read() {
+fn consumer_does_not_commit_records_that_it_could_not_print() {
     let node = node_with("first\nsecond\n");
     let words = "--topic lines --from-beginning --group readers --max-messages 2 --timeout-ms 20000";
     let (reader, writer) = std::io::pipe().expect("a pipe can be made");
@@ -47,7 +47,7 @@ fn a_group_keeps_the_records_that_nobody_has_read() {
 }
 
 #[test]
-fn a_group_keeps_unread_records_that_were_committed_in_passing() {
+fn consumer_rewinds_auto_committed_records_that_it_could_not_print() {
     let node = node_with(&format!("first\n{}", "x\n".repeat(20_000)));
     run(
         &node,
@@ -65,7 +65,7 @@ fn a_group_keeps_unread_records_that_were_committed_in_passing() {
 }
 
 #[test]
-fn a_producer_sends_its_last_lines_at_a_signal() {
+fn producer_flushes_pending_lines_on_a_signal() {
     let node = node_with("");
     // Of two batches, the first is sent because the second begins. The second waits for a minute.
     let mut producer = command(&node, "kafka-console-producer", "--topic lines --timeout 60000");
@@ -80,14 +80,14 @@ fn a_producer_sends_its_last_lines_at_a_signal() {
 }
 
 #[test]
-fn offsets_are_deleted_for_one_group_or_for_none() {
+fn delete_offsets_rejects_multiple_groups() {
     let node = node_with("");
     let ran = run(&node, "kafka-consumer-groups", "--delete-offsets --group a --group b --topic lines", "");
     assert!(ran.code == 0 && ran.text.contains("Found multiple arguments for option group"), "{ran:?}");
 }
 
 #[test]
-fn an_expression_finds_topics_that_come_later() {
+fn include_pattern_picks_up_topics_created_later() {
     let node = node_with("early\n");
     // Without a group, the tool commits nothing, and begins again after each rebalance.
     let words = "--include l{1,2}ines.* --group readers --from-beginning --max-messages 2 --timeout-ms 20000 \
@@ -103,7 +103,7 @@ fn an_expression_finds_topics_that_come_later() {
 }
 
 #[test]
-fn a_verifiable_producer_is_never_far_ahead_of_what_it_tells() {
+fn verifiable_producer_limits_unreported_records() {
     let node = node_with("");
     // Nobody reads the output for now.
     let mut producer = command(&node, "kafka-verifiable-producer", "--topic lines");
@@ -117,7 +117,7 @@ fn a_verifiable_producer_is_never_far_ahead_of_what_it_tells() {
 }
 
 #[test]
-fn every_topic_grows_that_can() {
+fn alter_adds_partitions_to_other_topics_when_one_fails() {
     let node = node_with("");
     run(&node, "kafka-topics", "--create --topic large --partitions 3", "");
     assert_eq!(run(&node, "kafka-topics", "--alter --topic l.* --partitions 2", "").code, 1);

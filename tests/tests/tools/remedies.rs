@@ -18,14 +18,14 @@ fn logs(node: &Node, parts: &[&str]) -> Result<(), String> {
 }
 
 #[test]
-fn an_unformatted_folder_is_named() {
+fn unformatted_directory_error_suggests_storage_format() {
     let mut node = Node::prepared(Target::Ours, &[]);
     node.spawn();
     logs(&node, &[&node.data().display().to_string(), "minikafka storage format"]).unwrap();
 }
 
 #[test]
-fn the_key_is_named_that_keeps_an_internal_topic_from_being_created() {
+fn warning_names_the_replication_factor_that_blocks_an_internal_topic() {
     let node = Node::fresh(Target::Ours, &[("offsets.topic.replication.factor", "3")]);
     let mut consumer = Command::new(setup::minikafka());
     consumer.args(["kafka-console-consumer", "--topic", "t", "--bootstrap-server", &node.bootstrap()]);
@@ -36,7 +36,7 @@ fn the_key_is_named_that_keeps_an_internal_topic_from_being_created() {
 }
 
 #[test]
-fn a_first_node_says_whom_it_waits_for() {
+fn node_without_a_quorum_logs_the_missing_voters() {
     let mut cluster = Cluster::prepared(&[Target::Ours; 3], &[Role::Combined; 3], Mode::KRAFT, &[]);
     cluster.format_node(1);
     cluster.node_mut(1).spawn();
@@ -45,7 +45,7 @@ fn a_first_node_says_whom_it_waits_for() {
 }
 
 #[test]
-fn a_share_consumer_hears_how_share_groups_are_switched_on() {
+fn share_consumer_error_explains_how_to_enable_share_groups() {
     let node = Node::as_recorded(Target::Ours, minikafka_tests::setup::KAFKA, &[]);
     let at = node.bootstrap();
     let ran = run_ours(
@@ -58,7 +58,7 @@ fn a_share_consumer_hears_how_share_groups_are_switched_on() {
 }
 
 #[test]
-fn both_sides_name_the_user_of_a_node_without_rights() {
+fn broker_and_controller_both_log_the_unauthorized_principal() {
     let keys = [("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")];
     let mut cluster =
         Cluster::prepared(&[Target::Ours; 2], &[Role::Controller, Role::Broker], Mode::KRAFT, &keys);

@@ -40,7 +40,7 @@ const COMMANDS: &[(&str, &str, usize)] = &[
 ];
 
 #[test]
-fn programs_can_read_the_output() {
+fn json_option_prints_valid_json() {
     let node = Node::fresh(Target::Ours, &[]);
     for (tool, words, least) in COMMANDS {
         let (bootstrap, mut all) = (node.bootstrap(), words.split(' ').collect::<Vec<_>>());
@@ -63,7 +63,7 @@ fn programs_can_read_the_output() {
 }
 
 #[test]
-fn programs_can_read_a_failure() {
+fn json_option_reports_failures_as_json() {
     let node = Node::fresh(Target::Ours, &[]);
     for (tool, words) in [
         ("kafka-topics", "--describe --topic nothing"),

@@ -380,7 +380,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_answer_is_a_failure() {
+    fn confirmation_prompt_fails_at_end_of_input() {
         let answer = |text: &str| is_yes(text.as_bytes()).ok();
         assert_eq!([answer("Y\n"), answer("n\n"), answer("")], [Some(true), Some(false), None]);
     }

@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_request_is_listed_once() {
+    fn each_api_is_listed_once() {
         let vote = ApiVersion::default().with_api_key(52).with_max_version(1);
         let table = table(&ApiVersionsResponse::default().with_api_keys(vec![vote]), Listener::Controller);
         assert_eq!(table.matches("PushTelemetry(72): UNSUPPORTED").count(), 1);

@@ -224,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn brackets_hold_a_value_together() {
+    fn bracketed_value_can_contain_commas() {
         let owned = |pairs: &[(&str, &str)]| -> Vec<(String, String)> {
             pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
         };

@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_partition_occurs_once() {
+    fn duplicate_partitions_and_invalid_json_are_rejected() {
         let read = |text: &str| json::parse(text).and_then(offsets).map_err(|error| error.message());
         let one = r#"{"topic":"orders","partition":0,"offset":5}"#;
         let expected = BTreeMap::from([(("orders", 0).into(), 5)]);

@@ -349,7 +349,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_feature_has_a_level() {
+    fn feature_argument_needs_a_numeric_level_and_a_unique_name() {
         let read = |text: &str| name_and_level(text).map_err(|error| error.message());
         assert_eq!(read("group.version = 1"), Ok(("group.version".to_owned(), 1)));
         assert_eq!(
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upgrade_names_only_the_features_of_its_release() {
+    fn upgrade_omits_features_that_the_release_does_not_enable() {
         let upgrade = |release: &str| {
             let given = COMMANDS.read(&["upgrade", "--release-version", release].map(str::to_owned)).unwrap();
             let levels = levels(&given, FeatureChange::Upgrade).unwrap();
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_have_names() {
+    fn release_names_map_to_metadata_version_levels() {
         assert_eq!(metadata_version("4.1").unwrap(), MetadataVersion(27));
         assert_eq!(metadata_version("4.4").unwrap(), MetadataVersion(33));
         assert!(metadata_version("4.5").unwrap_err().message().ends_with("4.4-IV1, 4.4-IV2"));

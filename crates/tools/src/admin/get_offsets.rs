@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_chooses_partitions() {
+    fn topic_partitions_rule_selects_an_index_or_a_half_open_range() {
         let fits = |rule: &str| {
             let rule = Rule::new(rule).unwrap();
             (0..6).filter(|partition| rule.fits("one", *partition)).collect::<Vec<_>>()

@@ -255,7 +255,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_voter_decides_the_lag() {
+    fn max_lag_is_that_of_the_slowest_voter() {
         let voter = |id, log_end_offset, caught_up: i64| QuorumReplica {
             id,
             directory: uuid::Uuid::nil(),

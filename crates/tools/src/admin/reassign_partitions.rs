@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_action_has_its_options() {
+    fn action_rejects_the_options_of_other_actions() {
         let check = |line: &str| {
             let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
             match Options::read(USAGE, &words).and_then(|options| check(&options)) {

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_of_expressions_fits_whole_names() {
+    fn comma_separated_patterns_match_whole_topic_names() {
         let filter = TopicFilter::new("\"o.*, two\"").unwrap();
         assert!(filter.fits("one") && filter.fits("two"));
         assert!(!filter.fits("two2") && !filter.fits("no"));
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn expressions_are_those_of_java() {
+    fn patterns_use_java_regex_syntax() {
         let fits = |text: &str| ["_a", "a.b", "a-b"].map(|topic| TopicFilter::new(text).unwrap().fits(topic));
         assert_eq!(fits("^(?!_).*"), [false, true, true]);
         assert_eq!(fits(r"\Qa.b\E"), [false, true, false]);

@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_has_the_speed_with_and_without_the_rebalance() {
+    fn report_shows_throughput_with_and_without_rebalance_time() {
         let read = Read { records: 1000, bytes: 2 * 1024 * 1024 };
         let line = line("now", read, Read::default(), Duration::from_secs(4), Duration::from_secs(2));
         assert_eq!(line, "now, 2.0000, 0.5000, 1000, 250.0000, 2000, 2000, 1.0000, 500.0000");

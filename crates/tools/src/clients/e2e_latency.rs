@@ -266,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_give_the_sizes() {
+    fn record_size_options_are_parsed_and_validated() {
         let sizes = |more: &str| {
             let line = format!(
                 "--bootstrap-server a:1 --topic t --num-records 1 --producer-acks 1 --record-size 5 {more}"
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn latencies_are_summed_up() {
+    fn report_shows_the_average_latency_and_percentiles() {
         let latencies = (1..=1000).rev().map(Duration::from_millis).collect();
         let expected = "Avg latency: 500.5000 ms\nPercentiles: 50th = 501, 99th = 991, 99.9th = 1000\n";
         assert_eq!(report(latencies), expected);

@@ -457,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn latencies_are_summed_up() {
+    fn summary_shows_throughput_and_latency_percentiles() {
         let mut latencies = Latencies::default();
         (1..=100).for_each(|latency| latencies.add(latency, 1024));
         assert_eq!(

@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lasting_failure_is_reported_once() {
+    fn persistent_connection_failure_is_reported_once() {
         let (retries, start) = (Retries::default(), Instant::now());
         let due = [0, 1, 2, 9].map(|at| retries.is_due(&Failure::default(), start + Duration::from_secs(at)));
         assert_eq!(due, [false, false, true, false]);

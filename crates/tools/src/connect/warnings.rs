@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_key_has_a_hint() {
+    fn unknown_property_warning_suggests_the_correct_name() {
         let warning = |key: &str| warning(&ConfigError::UnknownKey(key.to_owned()));
         for (key, end) in [
             ("security.protocoll", "Did you mean security.protocol?"),

@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_way_to_save_a_plan_gives_the_same() {
+    fn csv_dialects_parse_to_the_same_plan() {
         let offsets = BTreeMap::from([(("orders", 0).into(), 4), (("bills", 1).into(), 7)]);
         let expected = Plan::from([("g".to_owned(), offsets)]);
         for text in [
@@ -168,19 +168,19 @@ mod tests {
     }
 
     #[test]
-    fn a_group_in_other_letters_is_found() {
+    fn group_that_differs_only_in_case_is_reported_as_misspelled() {
         let plan = read("Billing,t,0,1\nbilling,t,1,1\naudit,t,0,1", "f", None).unwrap();
         assert_eq!(misspelled(&plan, &["billing"]), [("Billing", "billing")]);
     }
 
     #[test]
-    fn names_keep_their_signs() {
+    fn group_names_keep_special_characters() {
         let plan = read("a;b,t,0,1\n\" c\",t,0,1\n\"#d\",t,0,1\n,t,0,1", "f", None).unwrap();
         assert_eq!(plan.keys().collect::<Vec<_>>(), ["", " c", "#d", "a;b"]);
     }
 
     #[test]
-    fn what_is_ambiguous_is_refused_with_its_line() {
+    fn ambiguous_row_is_rejected_with_its_line_number() {
         for wrong in ["t;1;1.000", "t;1;1,000", "t,1,1,000", "t,1,1.2E+11", "t,1,", "\"t,1,1", "t,1"] {
             for first in ["t,0,1", "topic,partition,offset"] {
                 let error = read(&format!("{first}\n\n{wrong}"), "f", Some("g")).unwrap_err();

@@ -301,7 +301,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topic_can_have_partitions() {
+    fn topic_argument_can_list_partitions() {
         assert_eq!(partitions_of("orders").unwrap(), None);
         assert_eq!(
             partitions_of("orders:0,2").unwrap(),

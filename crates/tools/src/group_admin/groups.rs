@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn consumers_have_groups_of_two_types() {
+    fn consumer_filter_matches_classic_and_consumer_groups() {
         let group = |kind: &str, protocol: &str| GroupListing {
             id: "readers".to_owned(),
             protocol: protocol.to_owned(),

@@ -280,7 +280,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_assignment_is_short() {
+    fn assignment_is_grouped_by_topic() {
         let partitions = [("a", 9).into(), ("a", 10).into(), ("b", 2).into()];
         assert_eq!(assignment(&partitions), "a:9,10;b:2");
     }

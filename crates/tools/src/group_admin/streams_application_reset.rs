@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn internal_topics_are_known_by_their_names() {
+    fn internal_topics_are_recognized_by_their_suffix() {
         for topic in ["app-counts-changelog", "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000007-topic"] {
             assert!(is_internal(topic), "{topic}");
         }
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_has_an_offset_for_each_partition() {
+    fn plan_rows_need_an_offset_and_offsets_are_clamped() {
         let plan = |text: &str| plan(text, "file", "app");
         assert_eq!(plan("a,0,7\na,1,8\n").unwrap().len(), 2);
         assert!(plan("a,0").is_err() && plan("").is_err());
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_is_for_exactly_the_input() {
+    fn plan_must_cover_exactly_the_input_partitions() {
         let input = [TopicPartition::new("a", 0), TopicPartition::new("a", 1)];
         let fits = |text: &str| check_plan(&plan(text, "file", "app").unwrap(), &input).is_ok();
         assert!(fits("a,0,7\na,1,8"));

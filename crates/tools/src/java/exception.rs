@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_node_says_is_wrapped() {
+    fn broker_error_is_wrapped_in_an_execution_exception() {
         let absent = Exception::of_code(ErrorCode::GROUP_ID_NOT_FOUND, None);
         let text = "org.apache.kafka.common.errors.GroupIdNotFoundException: The group id does not exist.";
         assert_eq!(

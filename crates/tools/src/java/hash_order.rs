@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_map_has_its_own_order() {
+    fn strings_are_sorted_in_java_hash_map_order() {
         let mut topics = ["assigned", "defaults", "one", "single", "two", "under_score.dot"];
         let count = topics.len();
         sort(&mut topics, count, |topic| *topic);

@@ -37,7 +37,7 @@ mod tests {
     }
 
     #[test]
-    fn a_float_has_few_digits() {
+    fn float_is_printed_with_the_shortest_digits() {
         assert_eq!([0.1, 1.5e-9].map(float), ["0.1", "1.5E-9"]);
     }
 }

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_word_has_a_near_one() {
+    fn typo_suggests_the_nearest_known_word() {
         let options = ["bootstrap-server", "topic", "topic-id", "partitions", "list"];
         let near = |wrong| nearest(wrong, options);
         assert_eq!(near("boostrap-servers"), Some("bootstrap-server"));

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mistake_is_named_with_its_line() {
+    fn parse_error_gives_the_line_and_the_cause() {
         for (line, cause) in [
             ("\"a\": 1, }", "trailing comma"),
             ("// why", "comments"),

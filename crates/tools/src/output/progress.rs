@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bar_knows_how_long_the_rest_takes() {
+    fn progress_bar_estimates_the_remaining_time() {
         let text = bar(25, 100, Duration::from_secs(2));
         assert_eq!(text, "[#######.......................]  25%, 6 s left");
         assert!(bar(0, 100, Duration::from_secs(2)).ends_with("]   0%"));

@@ -140,12 +140,12 @@ mod tests {
     }
 
     #[test]
-    fn cells_stand_below_their_name() {
+    fn table_prints_a_header_and_a_line_per_row() {
         assert_eq!(table().lines(" "), "ID    HOST-NAME\n1     a\n20000 -\n");
     }
 
     #[test]
-    fn programs_get_objects() {
+    fn json_rows_are_objects_with_camel_case_keys() {
         let expected = [json!({"id": 1, "hostName": "a"}), json!({"id": 20_000, "hostName": null})];
         assert_eq!(table().rows(), expected);
         let keys = ["#PARTITIONS", "COORDINATOR (ID)", "ENDPOINT_TYPE", "TransactionalId", "Duration(min)"];

@@ -241,14 +241,14 @@ mod tests {
     }
 
     #[test]
-    fn the_case_of_an_operation_does_not_count() {
+    fn operation_names_are_case_insensitive() {
         assert_eq!(operation("read"), Operation::Read.code());
         assert_eq!(operation("describeConfigs"), Operation::DescribeConfigs.code());
         assert_eq!(operation("fly"), 0);
     }
 
     #[test]
-    fn an_idempotent_producer_gets_the_cluster_with_every_pattern() {
+    fn idempotent_option_adds_a_cluster_acl_for_every_pattern_type() {
         for pattern in ["literal", "prefixed"] {
             let line = "--allow-principal User:a --producer --idempotent --topic t --resource-pattern-type";
             assert_eq!(added(&format!("{line} {pattern}"))[&cluster()].len(), 1);

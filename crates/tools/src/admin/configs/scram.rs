@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_credential_has_a_password_and_perhaps_iterations() {
+    fn credential_requires_a_password_and_defaults_the_iterations() {
         assert_eq!(parts("password=a,b"), Some((4096, "a,b")));
         assert_eq!(parts("iterations=8192,password=x"), Some((8192, "x")));
         assert_eq!(parts("iterations=8192"), None);

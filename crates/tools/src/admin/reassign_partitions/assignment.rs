@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_can_be_read() {
+    fn assignment_round_trips_through_json() {
         let replicas = BTreeMap::from([(("orders", 0).into(), vec![1, 2]), (("orders", 1).into(), vec![2])]);
         let assignment = read(&to_json(&replicas, &BTreeMap::new())).unwrap();
         assert_eq!(
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_can_have_a_directory() {
+    fn plan_assigns_log_dirs_and_rejects_duplicate_partitions() {
         let one = r#"{"topic":"orders","partition":0,"replicas":[1,2],"log_dirs":["any","/d"]}"#;
         let assignment = read(&format!(r#"{{"partitions":[{one}]}}"#)).unwrap();
         let replica = Replica { broker: 2, partition: ("orders", 0).into() };

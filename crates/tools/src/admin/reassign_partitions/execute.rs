@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_partition_must_exist() {
+    fn unknown_partition_and_disallowed_replication_factor_change_are_rejected() {
         let assignment =
             Assignment { replicas: vec![(("orders", 1).into(), vec![1, 2])], dirs: BTreeMap::new() };
         let check = |partition: i32, keeps_count| {
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_that_leave_do_not_count() {
+    fn replicas_being_removed_are_excluded_from_the_final_assignment() {
         let partition = TopicPartition::new("orders", 0);
         let change = Reassignment { replicas: vec![2, 1], adding: vec![2], removing: vec![1] };
         let current = BTreeMap::from([(partition.clone(), vec![2, 1])]);

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn all_brokers_have_racks_or_none() {
+    fn rack_aware_assignment_fails_if_only_some_brokers_have_a_rack() {
         let mixed = nodes(&[Some("a"), None]);
         assert!(ring(&mixed, true).is_err());
         assert_eq!(ring(&mixed, false).unwrap().len(), 2);

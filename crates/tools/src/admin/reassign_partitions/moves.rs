@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_move_has_a_state() {
+    fn log_dir_move_status_depends_on_the_current_and_future_directory() {
         let replica = Replica { broker: 1, partition: ("orders", 0).into() };
         let state = |current: Option<&str>, future: Option<&str>| {
             let place =
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_replica_keeps_its_throttles() {
+    fn move_of_a_missing_replica_is_not_settled() {
         assert!(!ReplicaDirs::default().is_settled());
         assert!(ReplicaDirs { current: Some("/old".to_owned()), future: None }.is_settled());
     }

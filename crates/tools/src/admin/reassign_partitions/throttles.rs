@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_move_in_progress_keeps_its_sources() {
+    fn throttles_account_for_a_reassignment_in_progress() {
         let partition = TopicPartition::new("orders", 0);
         let traffic = |moving| {
             let current = BTreeMap::from([(partition.clone(), vec![1, 2, 3])]);

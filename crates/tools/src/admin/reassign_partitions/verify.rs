@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_order_of_replicas_counts() {
+    fn reassignment_is_complete_only_with_replicas_in_the_planned_order() {
         let partition = TopicPartition::new("orders", 0);
         let state = |current| state(&partition, &[1, 2], current);
         assert_eq!(state(Some(&[1, 2])), "Reassignment of partition orders-0 is completed.");

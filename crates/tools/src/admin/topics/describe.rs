@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moving_partition_shows_its_move() {
+    fn reassigning_partition_shows_adding_and_removing_replicas() {
         let moved = Reassignment { replicas: vec![1, 2, 3], adding: vec![3], removing: vec![2] };
         let partition = partition(&[1, 2, 3], &[1]);
         assert_eq!(replication_factor(&partition, Some(&moved)), 2);
@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn a_description_needs_no_right_for_the_cluster() {
+    fn describe_tolerates_a_cluster_authorization_failure() {
         let moves = |code| known_moves(Err(client::Error::Missing { code, what: "no".into() }));
         assert!(moves(ErrorCode::CLUSTER_AUTHORIZATION_FAILED).unwrap().is_empty());
         assert!(moves(ErrorCode::UNKNOWN_SERVER_ERROR).is_err());

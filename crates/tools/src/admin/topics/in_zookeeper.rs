@@ -254,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leaders_take_turns_and_followers_shift() {
+    fn placement_rotates_leaders_and_shifts_followers() {
         let brokers = [(1, None), (2, None), (3, None)];
         assert_eq!(place(&brokers, 0, 6, 2).unwrap(), [[1, 2], [2, 3], [3, 1], [1, 3], [2, 1], [3, 2]]);
         assert_eq!(place(&brokers[..1], 5, 2, 1).unwrap(), [[1], [1]]);

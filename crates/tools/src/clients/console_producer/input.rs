@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_and_line_ends_belong_to_no_line() {
+    fn byte_order_mark_and_line_endings_are_stripped() {
         assert_eq!(pieces("\u{feff}ä\r\n\nb\rc\r\r\nd".as_bytes()), ["ä", "", "b", "c", "", "d"].map(line));
         assert_eq!(pieces("\u{feff}".as_bytes()), []);
         assert_eq!(pieces(b"\0"), [line("\0")]);
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn other_bytes_stay_with_one_warning() {
+    fn invalid_utf_8_is_passed_through_with_one_warning() {
         let found = pieces(b"a\nM\xfcller\n\xff\n");
         assert!(says(&found[1], "Line 2 of the input is not UTF-8"));
         assert_eq!(found[2..], [line(b"M\xfcller"), line(b"\xff")]);
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_too_long_is_not_kept() {
+    fn oversized_line_is_reported_and_discarded() {
         let input = format!("{}\n{}\nb", "x".repeat(21), "x".repeat(20));
         assert_eq!(pieces(input.as_bytes()), [Piece::TooLong(21), line("x".repeat(20)), line("b")]);
     }

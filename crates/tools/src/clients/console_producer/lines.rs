@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_has_up_to_three_parts() {
+    fn line_is_split_into_headers_key_and_value() {
         let format =
             format(&[("parse.key", "true"), ("parse.headers", "true"), ("null.marker", "NULL")]).unwrap();
         let line = format.read(b"h1:v1,h2:NULL\tkey\ta\tb", 1).unwrap();
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expression_separates_headers() {
+    fn header_separator_is_a_regex() {
         let format = format(&[("parse.headers", "true"), ("headers.separator", r"\|")]).unwrap();
         assert_eq!(
             format.read(b"a:1|b:2|\tv", 1).unwrap().headers,

@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_assignment_is_short() {
+    fn assignment_is_sorted_and_grouped_by_topic() {
         let partitions = [("b", 2).into(), ("a", 10).into(), ("a", 9).into()];
         assert_eq!(assignment(&partitions), "a:9,10;b:2");
         assert_eq!(assigned(&[]).0, "-");

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_can_be_read() {
+    fn plan_round_trips_through_csv() {
         let one = (TopicPartition::new("orders", 1), 7);
         let groups = [("a \"b\", c".to_owned(), vec![one.clone()]), ("d".to_owned(), vec![one])];
         let text = write(&groups, None);
@@ -50,13 +50,13 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_line_is_named() {
+    fn error_names_the_invalid_line() {
         let error = read("orders,0,1\norders,0\n", "f", Some("readers")).unwrap_err();
         assert_eq!(error.message(), "f: Line 2 is not topic,partition,offset: orders,0");
     }
 
     #[test]
-    fn the_group_is_left_out_only_if_it_was_named() {
+    fn group_column_is_omitted_only_for_a_single_named_group() {
         let groups = [("d".to_owned(), vec![(TopicPartition::new("orders", 1), 7)])];
         assert_eq!(write(&groups, Some("d")), "orders,1,7\n");
         assert_eq!(write(&groups, None), "d,orders,1,7\n");
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_lines_at_the_end_do_not_count() {
+    fn trailing_empty_lines_are_ignored() {
         assert_eq!(read("orders,1,7\n\n", "f", Some("d")).unwrap()["d"].len(), 1);
     }
 }

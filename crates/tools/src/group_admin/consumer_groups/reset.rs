@@ -406,7 +406,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_in_utc_unless_it_says_otherwise() {
+    fn datetime_without_a_zone_is_utc() {
         let time = |text: &str| date_time(text).map(Timestamp::as_millisecond).map_err(|e| e.message());
         assert_eq!(time("1970-01-02T00:00:00.000"), Ok(86_400_000));
         assert_eq!(time("1970-01-02T00:00:00.000+02:00"), Ok(79_200_000));

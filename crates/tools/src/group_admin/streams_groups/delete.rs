@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn internal_topics_have_known_names() {
+    fn internal_topics_need_the_application_prefix_and_a_known_suffix() {
         for topic in
             ["app-store-changelog", "app-x-repartition", "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-07-topic"]
         {

@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tasks_are_short() {
+    fn tasks_are_grouped_by_role_and_subtopology() {
         let active = vec![("0".to_owned(), vec![1, 2]), ("1".to_owned(), vec![0])];
         let all = StreamsTasks { active, standby: vec![("1".to_owned(), vec![3])], warmup: Vec::new() };
         assert_eq!(tasks(&all, ""), "ACTIVE: 0:[1,2]; 1:[0]; STANDBY: 1:[3]; ");

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_graph_has_arrows_in_both_directions() {
+    fn topology_shows_predecessors_and_successors() {
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         let node = |name: &str, node_type, after: &[&str]| Node {
             name: name.to_owned(),

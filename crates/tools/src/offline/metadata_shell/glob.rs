@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_fit_whole_names() {
+    fn globs_match_whole_names() {
         let fits = |glob: &str, name: &str| Part::new(glob).fits(name);
         assert!(fits("__*", "__consumer_offsets") && !fits("__*", "a__b"));
         assert!(fits("{one,t?o}", "two") && !fits("{one,t?o}", "onetwo"));
