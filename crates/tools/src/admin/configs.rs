@@ -68,7 +68,7 @@ pub(crate) const USAGE: Usage = Usage {
     ],
     examples: &[
         "kafka-configs --bootstrap-server localhost:9092 --alter --topic orders --add-config \
-         'retention.ms=3600000,cleanup.policy=[compact,delete]'",
+         retention.ms=3600000,segment.ms=600000",
         "kafka-configs --bootstrap-server localhost:9092 --describe --entity-type brokers \
          --entity-name 1 --all",
     ],

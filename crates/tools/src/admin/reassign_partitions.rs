@@ -26,7 +26,7 @@ pub(crate) const USAGE: Usage = Usage {
     options: &[
         Opt::flag("generate", "Print the current assignment and a proposed plan, without changing anything."),
         Opt::flag("execute", "Start the moves in a plan."),
-        Opt::flag("verify", "Print the progress of a plan, and remove the throttles once it is complete."),
+        Opt::flag("verify", "Print the progress of a plan, and remove the throttles if nothing is moving."),
         Opt::flag("cancel", "Stop the moves in a plan, and remove the throttles."),
         Opt::flag("list", "Print the reassignments in progress."),
         Opt::text(

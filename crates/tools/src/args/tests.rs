@@ -35,20 +35,6 @@ fn listed(option: &Opt) -> String {
     format!("--{}{short}{value}", option.name)
 }
 
-/// Splits a command line as a shell would, if it has no other special characters than single quotes.
-fn shell_words(line: &str) -> Vec<String> {
-    let mut words = Vec::new();
-    for (index, part) in line.split('\'').enumerate() {
-        let is_quoted = index % 2 == 1;
-        if is_quoted {
-            words.push(part.to_owned());
-        } else {
-            words.extend(part.split_whitespace().map(str::to_owned));
-        }
-    }
-    words
-}
-
 #[test]
 fn tools_have_the_same_options_as_apache_kafka() {
     let mut kafkas = BTreeSet::new();
@@ -86,7 +72,8 @@ fn every_tool_has_examples_that_parse() {
         assert!(!examples.is_empty(), "{tool} has no example");
 
         for example in examples {
-            let words = shell_words(example);
+            assert!(!example.contains(['\'', '"', '*', '[']), "{example} needs a shell to split it");
+            let words: Vec<String> = example.split(' ').map(str::to_owned).collect();
             assert_eq!(words[0], tool);
             let mut options = syntax.options().to_vec();
             match syntax {
