@@ -47,8 +47,7 @@ pub(crate) const USAGE: Usage = Usage {
         Opt::flag("verify-index-only", "Compare indexes with their segments, and print only the mismatches."),
         Opt::flag(
             "index-sanity-check",
-            "Report that an index passed if it and its segment can be read. Its entries are neither \
-             printed nor checked.",
+            "Check only the size of an index and its first and last entries, without printing them.",
         ),
         Opt::int("max-message-size", "BYTES", "Accepted and ignored."),
         Opt::text("key-decoder-class", "CLASS", "Not supported: the tool fails.").arity(Arity::ZeroOrOne),

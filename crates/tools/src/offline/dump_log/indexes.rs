@@ -10,17 +10,71 @@ use crate::args::jopt::Options;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::screen;
 
-/// What the options say about indexes. Returns whether the entries are wanted.
-fn begins(file: &str, entries: usize, options: &Options) -> bool {
-    if entries == 0 && file.ends_with(".index") {
-        screen::out(format!("{file} is empty."));
-        return false;
+/// Runs `--index-sanity-check` on a file.
+fn sanity_check(file: &str, check: fn(&str, i64, &[u8]) -> Result<(), String>) -> Thrown<String> {
+    let path = std::path::absolute(file).map_or_else(|_| file.to_owned(), |path| path.display().to_string());
+    check(&path, base_offset(file)?, &read(file)?)
+        .map_err(|why| Exception::new("org.apache.kafka.storage.internals.log.CorruptIndexException", why))?;
+
+    screen::out(format!("{file} passed sanity check."));
+    Ok(String::new())
+}
+
+/// The last entry that is not padding.
+fn last_entry<const SIZE: usize>(entries: &[[u8; SIZE]]) -> Option<&[u8; SIZE]> {
+    entries.iter().rfind(|entry| **entry != [0; SIZE])
+}
+
+/// Like Kafka, this checks only the last entry and the file size. `--verify-index-only` checks every entry.
+fn check_offset_index(path: &str, base: i64, bytes: &[u8]) -> Result<(), String> {
+    let (entries, rest) = bytes.as_chunks::<8>();
+    if let Some(&[a, b, c, d, ..]) = last_entry(entries) {
+        let last = base.saturating_add(i32::from_be_bytes([a, b, c, d]).into());
+        if last < base {
+            return Err(format!(
+                "Corrupt index found, index file {path} has non-zero size but the last offset is {last} which is less \
+                 than the base offset {base}"
+            ));
+        }
     }
-    if options.has("index-sanity-check") {
-        screen::out(format!("{file} passed sanity check."));
-        return false;
+
+    if !rest.is_empty() {
+        let size = bytes.len();
+        return Err(format!(
+            "Index file {path} is corrupt, found {size} bytes which is neither positive nor a multiple of 8"
+        ));
     }
-    true
+    Ok(())
+}
+
+/// Like Kafka, this checks only the first and the last entry, and the file size.
+fn check_time_index(path: &str, base: i64, bytes: &[u8]) -> Result<(), String> {
+    let (entries, rest) = bytes.as_chunks::<12>();
+    if let (Some(&[first_time @ .., _, _, _, _]), Some(&[last_time @ .., a, b, c, d])) =
+        (entries.first(), last_entry(entries))
+    {
+        let corrupt =
+            format!("Corrupt time index found, time index file ({path}) has non-zero size but the last");
+        let [first_time, last_time] = [first_time, last_time].map(i64::from_be_bytes);
+        if last_time < first_time {
+            return Err(format!(
+                "{corrupt} timestamp is {last_time} which is less than the first timestamp {first_time}"
+            ));
+        }
+
+        let last = base.saturating_add(i32::from_be_bytes([a, b, c, d]).into());
+        if last < base {
+            return Err(format!("{corrupt} offset is {last} which is less than the first offset {base}"));
+        }
+    }
+
+    if !rest.is_empty() {
+        let size = bytes.len();
+        return Err(format!(
+            "Time index file {path} is corrupt, found {size} bytes which is neither positive nor a multiple of 12"
+        ));
+    }
+    Ok(())
 }
 
 /// The offset and the position of each entry of an `.index` file.
@@ -51,9 +105,14 @@ fn batches_from(log: &[u8], position: usize) -> impl Iterator<Item = RawBatch<'_
 /// Prints an `.index` file. Returns where it does not fit its log.
 pub(super) fn offsets(file: &str, options: &Options) -> Thrown<String> {
     let (entries, log) = (offset_entries(file)?, log_of(file)?);
-    if !begins(file, entries.len(), options) {
+    if entries.is_empty() {
+        screen::out(format!("{file} is empty."));
         return Ok(String::new());
     }
+    if options.has("index-sanity-check") {
+        return sanity_check(file, check_offset_index);
+    }
+
     let mut complaints = String::new();
     for (offset, position) in entries {
         let last =
@@ -74,9 +133,10 @@ pub(super) fn times(file: &str, options: &Options) -> Thrown<String> {
     let (base, bytes, log) = (base_offset(file)?, read(file)?, log_of(file)?);
     let positions = offset_entries(&file.replace(".timeindex", ".index"))?;
     let entries = bytes.as_chunks::<12>().0;
-    if !begins(file, entries.len(), options) {
-        return Ok(String::new());
+    if options.has("index-sanity-check") {
+        return sanity_check(file, check_time_index);
     }
+
     let (mut unknown, mut different, mut unordered) = (String::new(), String::new(), String::new());
     let mut before = -1;
     for (at, entry) in entries.iter().enumerate() {
@@ -139,4 +199,42 @@ pub(super) fn transactions(file: &str) -> Thrown<()> {
         ));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn offset_index(offsets: &[i32]) -> Vec<u8> {
+        offsets.iter().flat_map(|offset| [offset.to_be_bytes(), [0; 4]]).flatten().collect()
+    }
+
+    fn time_index(entries: &[(i64, i32)]) -> Vec<u8> {
+        entries
+            .iter()
+            .flat_map(|(time, offset)| [&time.to_be_bytes()[..], &offset.to_be_bytes()].concat())
+            .collect()
+    }
+
+    #[test]
+    fn sanity_check_rejects_the_corrupt_indexes_that_kafka_rejects() {
+        for (result, expected) in [
+            (
+                check_offset_index("f", 10, &offset_index(&[1, -3])),
+                "last offset is 7 which is less than the base",
+            ),
+            (check_offset_index("f", 10, &[1; 9]), "found 9 bytes"),
+            (check_time_index("f", 10, &time_index(&[(5, 1), (4, 2)])), "last timestamp is 4"),
+            (check_time_index("f", 30, &time_index(&[(5, 1), (6, -2)])), "last offset is 28"),
+            (check_time_index("f", 10, &[1; 13]), "found 13 bytes"),
+        ] {
+            assert!(result.as_ref().is_err_and(|why| why.contains(expected)), "{result:?}");
+        }
+    }
+
+    #[test]
+    fn sanity_check_accepts_the_zero_padding_of_an_active_segment() {
+        assert_eq!(check_offset_index("f", 10, &offset_index(&[1, 0, 0])), Ok(()));
+        assert_eq!(check_time_index("f", 10, &time_index(&[(5, 1), (0, 0)])), Ok(()));
+    }
 }
