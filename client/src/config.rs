@@ -581,8 +581,9 @@ mod tests {
         (config, left_out.iter().map(ToString::to_string).collect())
     }
 
+    /// The same holds for an invalid consumer property and producers.
     #[test]
-    fn invalid_property_in_a_file_fails_only_the_client_type_that_uses_it() {
+    fn invalid_producer_property_in_a_file_does_not_affect_consumers() {
         let scopes = [Scope::Client, Scope::Producer, Scope::Consumer];
         for (pairs, refused) in [
             (&[("interceptor.classes", "")][..], [false; 3]),

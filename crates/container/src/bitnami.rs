@@ -542,8 +542,9 @@ mod tests {
         assert!(users(&[("KAFKA_CLIENT_PASSWORDS", "")]).unwrap().clients.is_empty());
     }
 
+    /// The fallback applies if Bitnami's default password is disabled.
     #[test]
-    fn brokers_log_in_as_the_first_client_user_if_the_default_password_is_disabled() {
+    fn inter_broker_login_falls_back_to_the_first_client_user() {
         let mixed = [
             ("KAFKA_INTER_BROKER_LISTENER_NAME", "INTERNAL"),
             ("KAFKA_CLIENT_USERS", "alice"),

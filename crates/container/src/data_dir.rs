@@ -144,8 +144,9 @@ mod tests {
         assert_eq!(mounted("/tmp/kraft-combined-logs"), "/tmp/kraft-combined-logs");
     }
 
+    /// If another known directory already contains data, that directory is used instead.
     #[test]
-    fn image_variant_uses_its_default_directory_unless_another_has_data() {
+    fn each_image_variant_has_its_own_default_data_directory() {
         let mounts = format!("30 22 8:1 /v {DEFAULT} rw - ext4 /dev/sda1 rw\n");
         let folder = |tag: &str, used: &str| {
             let variables = [("MINIKAFKA_IMAGE", tag), ("HOSTNAME", "k"), ("KAFKA_NODE_ID", "1")];

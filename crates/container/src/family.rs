@@ -207,8 +207,9 @@ mod tests {
         assert_eq!(family("MINIKAFKA_IMAGE=apache KAFKA_CFG_NODE_ID"), Family::Apache);
     }
 
+    /// Security settings are an exception: they always apply.
     #[test]
-    fn variables_of_other_image_variants_are_ignored_except_security_settings() {
+    fn variables_of_other_image_variants_are_ignored() {
         let all = "CLUSTER_ID KAFKA_AUTHORIZER_CLASS_NAME KAFKA_CFG_NUM_PARTITIONS KAFKA_CFG_SSL_CLIENT_AUTH \
                    KAFKA_CREATE_TOPICS KAFKA_LISTENERS KAFKA_METRICS_LISTENER KAFKA_MIN_INSYNC_REPLICAS NODE_ID";
         let dropped = |tag: &str| {

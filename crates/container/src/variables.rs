@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn output_of_a_command_variable_sets_the_corresponding_kafka_variable() {
+    fn kafka_variable_can_be_set_from_the_output_of_a_command() {
         let names = [
             "KAFKA_BROKER_ID",
             "BROKER_ID_COMMAND",

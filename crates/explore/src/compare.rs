@@ -134,8 +134,9 @@ mod tests {
         assert_eq!(effects(&usual, open), ["a transaction is left open in \"orders\""]);
     }
 
+    /// A count is unreliable if it is unknown, or if it differs between the two runs without faults.
     #[test]
-    fn record_count_is_not_reported_if_it_is_unknown_or_varies_without_faults() {
+    fn unreliable_record_counts_are_not_reported() {
         assert_eq!(Effects::new([&[orders(8, 0)], &[orders(9, 0)]], &[orders(7, 0)]), Effects::default());
         assert_eq!(Effects::new([&[orders(8, 0)], &[orders(8, 0)]], &[]), Effects::default());
     }

@@ -230,8 +230,9 @@ mod tests {
         all.into_iter().filter(|fault| fault.kind == kind).collect()
     }
 
+    /// Only requests that occur in both runs without faults are counted.
     #[test]
-    fn faults_target_the_first_second_and_last_request_common_to_both_baseline_runs() {
+    fn faults_target_the_first_second_and_last_request() {
         for (first, second, expected) in [(9, 7, &[0, 1, 6][..]), (2, 2, &[0, 1]), (1, 3, &[0]), (1, 0, &[])]
         {
             let faults = planned(Kind::LostResponse, &vec![produce("a"); first], &vec![produce("a"); second]);
@@ -241,8 +242,9 @@ mod tests {
         assert!(faults("t", [&idle, &idle], &[], &[]).is_empty());
     }
 
+    /// The id of the fault does not depend on the suffix.
     #[test]
-    fn topic_with_a_random_suffix_is_matched_by_prefix_and_its_fault_id_is_stable() {
+    fn topic_with_a_random_suffix_is_matched_by_prefix() {
         let plan = |one, other| planned(Kind::LostResponse, &[produce(one)], &[produce(other)]).remove(0);
         let fault = plan("my.orders-1700-ab", "my.orders-1700-ac");
         assert_eq!(fault.rule.when.topic.unwrap(), "my.orders-*");
@@ -258,8 +260,9 @@ mod tests {
         assert_eq!((fault.rule.when.client.as_deref(), fault.rule.after), (Some("app*"), 0));
     }
 
+    /// The Produce request must follow the last commit that advances the offset, and must write to another topic.
     #[test]
-    fn rejected_after_commit_is_planned_only_for_a_produce_after_the_last_commit_on_another_topic() {
+    fn rejected_after_commit_fault_targets_output_written_after_the_offset_commit() {
         let is_planned = |log: &[Request]| !planned(Kind::RejectedAfterCommit, log, log).is_empty();
         assert!(is_planned(&[commit("in", 1), produce("out"), commit("in", 1)]));
         assert!(!is_planned(&[produce("out"), commit("in", 1), produce("out"), commit("in", 2)]));

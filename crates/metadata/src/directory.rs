@@ -44,8 +44,9 @@ mod tests {
         assert!(!is_reserved(Uuid::from_u64_pair(1, 0)));
     }
 
+    /// If the broker registered no directories, every directory counts as online.
     #[test]
-    fn directory_is_online_if_it_is_registered_or_unassigned_or_the_broker_registered_none() {
+    fn registered_and_unassigned_directories_are_online() {
         let dir = Uuid::from_u64_pair(7, 7);
         assert!(is_online(dir, &[]) && is_online(dir, &[dir]) && is_online(UNASSIGNED, &[dir]));
         assert!(!is_online(LOST, &[dir]) && !is_online(dir, &[Uuid::from_u64_pair(8, 8)]));

@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn principal_can_describe_only_its_own_tokens_and_those_that_acls_allow() {
+    fn describing_the_tokens_of_other_principals_requires_an_acl() {
         let (ann, dan) = (Principal::user("ann"), Principal::user("dan"));
         assert_eq!(seen(ann.clone(), &[], None), ["ann"]);
         assert_eq!(seen(ann.clone(), &[], Some(&["bob"])), [""; 0]);

@@ -96,8 +96,9 @@ mod tests {
 
     use super::*;
 
+    /// If the port is in use there, binding fails without trying IPv6. An address that is not local is skipped.
     #[test]
-    fn ipv4_is_preferred_and_a_port_in_use_is_an_error() {
+    fn binding_prefers_ipv4_addresses() {
         let ours = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = ours.local_addr().unwrap().port();
         let addresses = ipv4_first(["[::1]:1", "127.0.0.1:1"].iter().map(|a| a.parse().unwrap()));

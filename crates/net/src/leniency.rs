@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missed_heartbeats_count_only_after_the_cluster_stops_waiting_for_slow_nodes() {
+    fn missed_heartbeats_are_excused_while_the_cluster_waits_for_slow_nodes() {
         let (sender, receiver) = watch::channel(Shared::default());
         let leniency = Leniency(Some(receiver));
         for (now_ms, for_slow_nodes, excused) in

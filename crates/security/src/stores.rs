@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn keystore_used_as_a_truststore_trusts_only_its_own_certificate_and_not_the_issuer() {
+    fn keystore_used_as_a_truststore_trusts_only_its_leaf_certificate() {
         const WITH_ISSUER: &[u8] = include_bytes!("../testdata/stores/with-issuer.p12");
         for (store, length) in [(SERVER, 1), (CLIENT, 1), (WITH_ISSUER, 2)] {
             let own =

@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn overrides_win_over_the_environment_and_the_environment_over_the_file() {
+    fn property_precedence_is_override_then_environment_then_file() {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         write!(
             file,

@@ -151,8 +151,9 @@ mod tests {
         }
     }
 
+    /// A byte order mark must not become part of the first key, and accented letters must be preserved.
     #[test]
-    fn first_key_and_accents_survive_every_encoding_and_line_ending() {
+    fn properties_parse_the_same_in_every_encoding_and_line_ending() {
         let expected = Pairs::from([("a".into(), "-1".into()), ("b".into(), "données,x".into())]);
         for end in ["\n", "\r\n", "\r"] {
             for bytes in as_saved(&"a=-1\nb=données,\\\n  x\n".replace('\n', end)) {

@@ -205,8 +205,9 @@ mod tests {
         assert!(!Id::new("ip", "10.0.0.0/33").is_valid_in_acl() && !Id::new("ip", "here").is_valid_in_acl());
     }
 
+    /// A super user is always allowed.
     #[test]
-    fn acl_check_needs_a_matching_id_and_permission_except_for_a_super_user() {
+    fn acl_check_requires_a_matching_id_and_permission() {
         let acl = [Acl { permissions: READ, id: digest(b"ann:secret") }];
         assert!(is_allowed(&acl, READ, &[digest(b"ann:secret")]));
         assert!(!is_allowed(&acl, WRITE, &[digest(b"ann:secret")]));

@@ -256,8 +256,9 @@ mod tests {
         Config::new(properties.collect()).map_err(|e| e.to_string())
     }
 
+    /// Also checks that unknown properties are reported, and that the session timeout limits follow `tickTime`.
     #[test]
-    fn documented_defaults_are_the_real_defaults_and_unknown_properties_are_reported() {
+    fn documented_defaults_match_the_actual_defaults() {
         let defaults: Vec<(&str, &str)> = KEYS.iter().map(|(key, default, _)| (*key, *default)).collect();
         assert_eq!(config(&defaults), config(&[]));
         let config =

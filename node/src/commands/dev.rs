@@ -751,8 +751,9 @@ mod tests {
         assert_eq!(listeners("listeners", own), own);
     }
 
+    /// The id can conflict with the existing data or with the `broker.id` property, or it can be out of range.
     #[test]
-    fn first_broker_id_must_not_conflict_with_existing_data_or_the_broker_id_property() {
+    fn conflicting_first_broker_id_is_rejected() {
         let plan = |first_broker_id| Plan { first_broker_id, ..Plan::default() };
         assert_eq!(first_id(&plan(None), None, 3), Ok(1));
         assert_eq!(first_id(&plan(None), Some(0), 3), Ok(0));

@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn property_of_one_listener_is_not_mistaken_for_a_typo_of_another() {
+    fn listeners_with_similar_names_cause_no_typo_warning() {
         let lines = "listeners=PLAINTEXT://:1,SASL://:2,SASL_PLAIN://:3 \
                      listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL:SASL_PLAINTEXT,SASL_PLAIN:SASL_PLAINTEXT";
         let with =

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_are_measured_samples_without_interpolation() {
+    fn quantiles_are_not_interpolated_between_samples() {
         let mut times = Times::default();
         assert_eq!((times.quantile(0.5), times.max()), (Duration::ZERO, Duration::ZERO));
         times.extend((1..=100).rev().map(Duration::from_millis));

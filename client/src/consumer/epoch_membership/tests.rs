@@ -123,7 +123,7 @@ impl World {
 }
 
 #[test]
-fn consumer_protocol_membership_takes_the_steps_recorded_in_its_scripts() {
+fn consumer_protocol_membership_matches_its_golden_scripts() {
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(FILE);
     let text = std::fs::read_to_string(&path).unwrap();
     let mut world = World::new(false);

@@ -148,7 +148,7 @@ fn pattern_subscription_discovers_new_topics() {
 }
 
 #[test]
-fn member_past_max_poll_interval_does_not_refresh_its_pattern() {
+fn member_stops_refreshing_its_pattern_subscription_after_max_poll_interval() {
     let now = Instant::now();
     let mut member = stable(Assignor::Range, now);
     member.subscribe(Subscription::Pattern(Pattern::new("orders").unwrap()));

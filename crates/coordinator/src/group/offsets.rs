@@ -349,8 +349,9 @@ mod tests {
         assert_eq!(offsets.get("g", "t", 0), Some(&offset(5, 10)));
     }
 
+    /// The plain commit wins even though the transaction's commit marker is written after it.
     #[test]
-    fn plain_commit_written_after_a_transactional_offset_wins_even_if_the_marker_comes_last() {
+    fn later_plain_commit_overrides_a_pending_transactional_offset() {
         let (mut offsets, group) = (Offsets::default(), Arc::from("g"));
         offsets.commit_pending(7, &group, "t", 0, offset(5, 10));
         offsets.commit(&group, "t", 0, offset(9, 11));

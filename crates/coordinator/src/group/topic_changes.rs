@@ -66,8 +66,9 @@ impl TopicChanges {
 mod tests {
     use super::*;
 
+    /// It rechecks its topics if one of them changed, or if it is so far behind that it may have missed a change.
     #[test]
-    fn group_rechecks_its_topics_only_if_they_changed_or_it_may_have_missed_a_change() {
+    fn group_ignores_changes_to_unrelated_topics() {
         let (mut changes, mut followed) = (TopicChanges::new(), Followed::default());
         let mut seen = 0;
         let mut follow = |changes: &TopicChanges| {

@@ -94,8 +94,9 @@ fn crash_of_the_test_process_is_blamed_only_on_the_fault_that_caused_it() {
     assert_eq!(found, ["b LostResponse Failed"]);
 }
 
+/// This happens if the fault breaks an application that several tests share.
 #[test]
-fn fault_that_breaks_an_application_shared_by_tests_is_blamed_for_the_later_failure() {
+fn fault_is_blamed_when_it_makes_a_later_test_fail() {
     let (_, found) = explore(&[], |plan| match loses_response(plan, "a") {
         true => vec![[log(plan, "a", true), log(&Plan::new(), "b", false)].concat()],
         false => vec![[log(plan, "a", true), log(plan, "b", true)].concat()],
@@ -116,7 +117,7 @@ fn recovery_check_after_a_produce_fault_does_not_wait_for_offset_commits() {
 }
 
 #[test]
-fn rejected_after_commit_is_injected_into_a_whole_command_only_on_request() {
+fn rejected_after_commit_fault_is_opt_in_when_tests_are_not_reported_individually() {
     let rejects = |flags: &[&str], name: &str| {
         let mut log = log(&Plan::new(), name, true);
         log[1].1 = Event::Observed(observation(&[commit("in", 1), produce("out")]));

@@ -225,8 +225,9 @@ mod tests {
         assert_eq!(migrated.retired.into_values().collect::<Vec<_>>(), [1, 1]);
     }
 
+    /// A value below KRaft's minimum is raised to that minimum, and a value that cannot be parsed is dropped.
     #[test]
-    fn migration_raises_or_drops_config_values_that_kraft_rejects() {
+    fn migration_adapts_config_values_that_kraft_rejects() {
         let mut tree = tree();
         let mut put = |path: &str, keys: &[(&str, &str)]| {
             let keys = keys.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));

@@ -199,8 +199,9 @@ fn image_of(tree: &Tree) -> MetadataImage {
     load::load(tree, &mut |name| panic!("{name} has an id")).image
 }
 
+/// Both were recorded from Apache Kafka.
 #[test]
-fn replaying_kafkas_update_metadata_requests_builds_the_same_image_as_loading_its_znodes() {
+fn update_metadata_requests_and_znodes_produce_the_same_image() {
     let mut view = MetadataImage::empty();
     for (step, tree) in trees() {
         for request in requests(&step) {

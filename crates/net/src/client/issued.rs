@@ -362,8 +362,9 @@ mod tests {
         assert_eq!(login.begin("", 0).1, b"n,,\x01auth=Bearer old\x01\x01");
     }
 
+    /// The token arrives after the login that requested it has timed out.
     #[tokio::test]
-    async fn token_that_arrives_after_a_login_timeout_is_used_for_the_next_connection() {
+    async fn token_that_arrives_too_late_is_used_for_the_next_connection() {
         let (issuer, server) = silent().await;
         assert!(timeout(Duration::ZERO, issuer.login()).await.is_err(), "a connection gives up");
         let (mut socket, _) = server.accept().await.unwrap();

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn transfer_deadline_under_memory_pressure_grows_with_the_progress_made() {
+    fn progress_extends_the_transfer_deadline_under_memory_pressure() {
         let stalled = |missing, pressure, done| end_ms(missing, 1, |_| Some(Held { pressure, done }));
         assert_eq!(stalled(Missing::Bytes, Pressure::Some, 0.0), None);
         assert_eq!(stalled(Missing::Bytes, Pressure::High, 0.0), Some(200));

@@ -436,8 +436,9 @@ mod tests {
         TlsSettings::read(&get).unwrap()
     }
 
+    /// An empty password is also accepted as a setting, and is tried like any other password.
     #[test]
-    fn trailing_spaces_are_ignored_and_a_password_may_be_empty() {
+    fn keystore_settings_ignore_trailing_spaces() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/testdata/stores/client.p12 ");
         let with =
             |password: &str| read(&[("ssl.keystore.location", path), ("ssl.keystore.password", password)]);

@@ -215,8 +215,9 @@ async fn lowering_the_limit_closes_the_longest_idle_connection() {
     assert!(is_served(&mut first).await);
 }
 
+/// The evicted connection belongs to another listener.
 #[tokio::test]
-async fn at_the_limit_a_connection_to_the_exempt_listener_evicts_the_oldest_other_connection() {
+async fn exempt_listener_evicts_the_oldest_connection_at_the_connection_limit() {
     let settings = QuotaSettings { exempt: Some("B".to_owned()), ..quotas(2) };
     let server = serve(2, ConnectionLimits::default(), settings, PLENTY).await;
     let mut oldest = server.served(0).await;
@@ -365,8 +366,9 @@ async fn slow_large_frames_do_not_delay_smaller_ones() {
     assert!(server.bounds.memory.used() <= 116 << 20, "one client gets half of the half for frames");
 }
 
+/// The new request has the same size as the stalled request.
 #[tokio::test]
-async fn stalled_request_is_evicted_when_another_of_the_same_size_needs_its_memory() {
+async fn stalled_request_is_evicted_to_make_room_for_a_new_request() {
     let server = serve(1, impatient(Duration::from_secs(10)), quotas(100), 8 << 20).await;
     let mut huge = stalled(&server, 20 << 20).await;
     server.wait_for_memory(|used| used >= 20 << 20).await;
@@ -394,7 +396,7 @@ async fn blocked_requests_are_evicted_only_when_others_need_their_memory() {
 }
 
 #[tokio::test]
-async fn request_queued_behind_a_parked_request_does_not_time_out_as_slow() {
+async fn request_does_not_time_out_while_queued_behind_a_parked_request() {
     let server = serve(1, impatient(Duration::from_millis(300)), quotas(100), 8 << 20).await;
     let mut held = server.connect(0).await;
     held.write_all(&[frame(b"w"), frame(&[b'x'; 30_000])].concat()).await.unwrap();
@@ -453,7 +455,7 @@ async fn parked_request_is_notified_when_its_peer_disconnects() {
 }
 
 #[tokio::test]
-async fn blocked_connection_closes_one_idle_timeout_after_its_peer_disconnects() {
+async fn blocked_connection_of_a_disconnected_peer_closes_after_the_idle_timeout() {
     let limits = ConnectionLimits { idle: Duration::from_secs(2), ..impatient(Duration::from_millis(300)) };
     let server = serve(1, limits.clone(), quotas(100), PLENTY).await;
     let start = Instant::now();

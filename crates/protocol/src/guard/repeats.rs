@@ -40,8 +40,9 @@ impl<K: Hash + Eq> Repeats<K> {
 mod tests {
     use super::*;
 
+    /// A name that has not occurred yet is still allowed after the limit is reached.
     #[test]
-    fn repeated_names_in_a_request_are_limited_but_new_names_are_always_allowed() {
+    fn request_may_repeat_a_name_only_a_limited_number_of_times() {
         let mut repeats = Repeats::new();
         assert!(repeats.allow(0));
         assert_eq!((0..1000).filter(|_| repeats.allow(0)).count(), MAX_REPEATS);

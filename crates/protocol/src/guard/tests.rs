@@ -394,7 +394,7 @@ fn memory_bound_for_requests_does_not_apply_to_responses() {
 }
 
 #[test]
-fn request_with_unknown_tagged_fields_in_every_element_exceeds_the_memory_bound() {
+fn request_with_many_unknown_tagged_fields_exceeds_the_memory_bound() {
     let element = [1, 1, 200, 1, 0];
     let mut body = BytesMut::new();
     let count = 10_000;

@@ -117,8 +117,9 @@ impl Rate {
 mod tests {
     use super::*;
 
+    /// The burst may use the quota of the whole window minus one sample.
     #[test]
-    fn initial_burst_may_use_the_quota_of_all_samples_but_one() {
+    fn initial_burst_within_the_quota_window_is_not_throttled() {
         for (window, at_once) in [(Window::default(), 100), (Window::new(3, 2), 40)] {
             let mut rate = Rate::new(window);
             assert!((0..at_once).all(|_| rate.record(5_000, 1.0, 10.0) == 0));

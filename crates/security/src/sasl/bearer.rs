@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn token_rejection_states_its_reason_for_the_log() {
+    fn error_for_a_rejected_token_includes_the_reason() {
         let rules = BearerRules::of(&crate::jaas::parse_entry("a.B required;").unwrap()).unwrap();
         let reason = |token: &str| read(&rules, token, 100_000).unwrap_err();
         assert_eq!(reason("opaque"), "it is not a JSON Web Token");

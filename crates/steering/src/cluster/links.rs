@@ -187,8 +187,9 @@ mod tests {
         cuts(&BTreeMap::from([(2, link)]), &[1, 2, 3], &ports).into_keys().collect()
     }
 
+    /// It drops both the requests and the responses that one node sends to the other.
     #[test]
-    fn one_way_fault_drops_the_requests_and_responses_that_one_node_sends() {
+    fn one_way_fault_drops_traffic_in_one_direction_only() {
         let link = LinkView { to: BTreeMap::from([(3, LinkState::Drop)]), ..LinkView::default() };
         assert_eq!(cut_by(link), [(2, Way::Requests(30)), (3, Way::Responses(20))]);
     }

@@ -91,8 +91,9 @@ pub(super) fn check_content_type(headers: &HeaderMap) -> Result<(), Problem> {
 mod tests {
     use super::*;
 
+    /// The settings that matter are the `--steer` option and whether the cluster is secured.
     #[test]
-    fn control_api_access_depends_on_the_steer_option_security_and_client_address() {
+    fn control_api_access_depends_on_the_settings_and_the_client_address() {
         // For this machine: look, steer. Then the same for another machine.
         for (steer, is_protected, allowed) in [
             (None, false, [true, true, true, false]),

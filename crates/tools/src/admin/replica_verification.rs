@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn committed_batches_are_compared() {
+    fn replicas_are_compared_up_to_the_lowest_high_watermark() {
         let leader = replica(1, 20, &[(4, 7), (9, 8), (19, 9)]);
         let follower = replica(2, 10, &[(4, 7), (9, 8), (19, 9)]);
         assert_eq!(compare(&[leader, follower]), Ok((Some(10), Vec::new())));

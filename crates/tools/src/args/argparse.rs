@@ -354,8 +354,9 @@ mod tests {
         assert!(read("remove -h").unwrap_err().starts_with("Answer(\"usage: tool remove --id ID [OPTIONS]"));
     }
 
+    /// The next option is not taken as the value, but a negative number is. A value for a flag is also rejected.
     #[test]
-    fn option_is_not_taken_as_a_value_and_a_flag_rejects_one() {
+    fn missing_option_value_is_rejected() {
         let missing = "tool: error: argument --id/-i: expected one argument";
         assert_eq!(read("remove --id --dry-run").unwrap_err(), missing);
         assert_eq!(read("remove --id -1").unwrap().value("--id"), Some("-1"));

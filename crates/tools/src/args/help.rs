@@ -99,8 +99,9 @@ fn wrap<'a>(words: impl Iterator<Item = &'a str>, width: usize) -> Vec<String> {
 mod tests {
     use super::*;
 
+    /// Options that exist only in older Kafka releases are hidden.
     #[test]
-    fn table_shows_values_choices_and_defaults_but_not_older_options() {
+    fn help_table_shows_choices_and_defaults() {
         let table = options(&[
             Opt::int("count", "N", "How many.").short("-n").required(),
             Opt::text("zookeeper", "HOST:PORT", "Hidden.").older(),
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn long_example_is_continued_before_an_option() {
+    fn long_help_example_wraps_before_an_option() {
         let text =
             examples(&["kafka-topics --bootstrap-server localhost:9092 --create --topic orders-of-today"]);
         let expected = [

@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn value_is_the_next_word_or_follows_an_equals_sign() {
+    fn option_value_follows_a_space_or_an_equals_sign() {
         let options = read("--topic=a=b --codec --list").unwrap();
         assert_eq!(options.value("topic").unwrap(), Some("a=b"));
         assert!(options.has("codec") && options.has("list"));
@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_value_does_not_take_the_next_word() {
+    fn empty_option_value_does_not_consume_the_next_argument() {
         let options = read("--topic= --list --codec= word").unwrap();
         assert!(options.has("list"));
         assert_eq!((options.value("topic").unwrap(), options.value("codec").unwrap()), (Some(""), Some("")));

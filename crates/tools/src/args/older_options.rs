@@ -80,8 +80,9 @@ mod tests {
         );
     }
 
+    /// An option's value is left alone even if it looks like an old option.
     #[test]
-    fn values_and_old_options_of_other_tools_are_not_rewritten() {
+    fn only_the_tools_own_old_options_are_rewritten() {
         assert_eq!(rewritten("kafka-topics", "--topic --force --force"), "--topic --force");
         assert_eq!(rewritten("kafka-log-dirs", "--broker-list 1"), "--broker-list 1");
     }

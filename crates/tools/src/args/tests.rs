@@ -119,7 +119,7 @@ fn renamed_options_refer_to_a_current_option_with_the_same_arity() {
 }
 
 #[test]
-fn tables_use_only_what_their_parser_supports() {
+fn option_tables_use_only_features_that_their_parser_supports() {
     for (tool, syntax) in tools() {
         for option in tables(tool, syntax).into_iter().flat_map(|(_, options)| options) {
             let needs_jopt = option.arity == Arity::ZeroOrOne

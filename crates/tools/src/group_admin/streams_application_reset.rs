@@ -370,7 +370,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_may_leave_before_it_is_removed() {
+    fn removing_a_member_that_already_left_succeeds() {
         let failed = |code| (String::new(), Err(client::Error::Missing { what: String::new(), code }));
         assert!(check_removed(Each::from_iter([failed(ErrorCode::UNKNOWN_MEMBER_ID)])).is_ok());
         assert!(check_removed(Each::from_iter([failed(ErrorCode::FENCED_INSTANCE_ID)])).is_err());
@@ -384,8 +384,9 @@ mod tests {
         assert!(!is_internal("app-orders") && !is_internal("a-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-x-topic"));
     }
 
+    /// An offset outside the partition's range is also clamped to that range.
     #[test]
-    fn plan_rows_need_an_offset_and_offsets_are_clamped() {
+    fn reset_plan_requires_an_offset_in_every_row() {
         let plan = |text: &str| plan(text, "file", "app");
         assert_eq!(plan("a,0,7\na,1,8\n").unwrap().len(), 2);
         assert!(plan("a,0").is_err() && plan("").is_err());

@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_and_small_numbers_have_an_exponent() {
+    fn large_and_small_numbers_are_printed_in_scientific_notation() {
         let texts = [1000.0, 0.5, 1e7, 1.25e-5, 12_345_678.0].map(double);
         assert_eq!(texts, ["1000.0", "0.5", "1.0E7", "1.25E-5", "1.2345678E7"]);
     }

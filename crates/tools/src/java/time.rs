@@ -24,7 +24,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_line_has_milliseconds() {
+    fn log_timestamp_includes_milliseconds() {
         let time = log_time(Timestamp::from_millisecond(1_700_000_000_005).unwrap());
         assert!(time.ends_with(":20,005") && time.len() == "2023-11-14 22:13:20,005".len(), "{time}");
     }

@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_is_one_line() {
+    fn event_is_printed_on_a_single_line() {
         let fields = [("key", text_or_null(None)), ("value", text_or_null(Some(b"a\"b")))];
         let expected = r#"{"timestamp":5,"name":"sent","key":null,"value":"a\"b"}"#;
         assert_eq!(line(5, "sent", &fields), expected);

@@ -78,8 +78,9 @@ async fn records_call_fails_instead_of_returning_a_partial_result() -> Result<()
     Ok(())
 }
 
+/// A rule that is added after the reset does not reuse the id of the old rule.
 #[tokio::test]
-async fn rule_handle_keeps_its_hit_count_after_a_reset_and_its_id_is_not_reused() -> Result<()> {
+async fn rule_handle_keeps_its_hit_count_after_a_cluster_reset() -> Result<()> {
     let kafka = one_broker().await?;
     let old = kafka.when("*").times(1).delay(std::time::Duration::from_millis(1)).await?;
     round_trip(kafka.settings()).await;

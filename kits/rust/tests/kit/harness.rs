@@ -40,8 +40,9 @@ async fn with_an_unfired_rule() -> Result<Cluster> {
     Ok(kafka)
 }
 
+/// A rule that never fired does not cause a second panic.
 #[tokio::test]
-async fn panicking_test_prints_the_report_and_does_not_panic_again_for_unfired_rules() -> Result<()> {
+async fn panicking_test_prints_the_cluster_report() -> Result<()> {
     if is_child() {
         let kafka = with_an_unfired_rule().await?;
         let client = crate::client_of(kafka.settings()).client_id("red\u{1b}[31m").build().unwrap();
@@ -79,8 +80,9 @@ async fn unfired_rule_fails_the_test_even_after_a_handled_error() -> Result<()> 
     Ok(())
 }
 
+/// It resets that cluster, and rejects options that would configure a new cluster.
 #[tokio::test]
-async fn with_minikafka_url_the_builder_resets_the_existing_cluster_and_rejects_options() -> Result<()> {
+async fn builder_reuses_the_cluster_at_minikafka_url() -> Result<()> {
     if is_child() {
         let refused = Cluster::builder().brokers(1).start().await.unwrap_err();
         assert!(refused.to_string().contains("MINIKAFKA_URL"), "{refused}");

@@ -156,8 +156,9 @@ fn of_line(line: &str) -> Translation {
     in_container(&pairs(&line.split_whitespace().filter_map(|word| word.split_once('=')).collect::<Vec<_>>()))
 }
 
+/// The default image also suggests the variant that matches the variables.
 #[test]
-fn image_variants_apply_their_defaults_and_the_default_image_suggests_a_variant() {
+fn each_image_variant_applies_its_own_defaults() {
     let file = "KAFKA_ZOOKEEPER_CONNECT=z:1 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://k:9092";
     let with = |more: &str| of_line(&format!("{file} {more}"));
     let factor = |more| with(more).properties.remove("offsets.topic.replication.factor");
@@ -275,8 +276,9 @@ fn variables_about_client_certificates_take_effect_or_are_reported() {
     }
 }
 
+/// These are misspelled variables and variables of other images. A mounted properties file has the same effect.
 #[test]
-fn misspelled_or_non_bitnami_variables_disable_bitnamis_default_password() {
+fn unexpected_variables_disable_bitnamis_default_password() {
     let listeners = "LISTENERS=PLAINTEXT://:9092,SASL_PLAINTEXT://:9094";
     let with = |lines: String, file| judged(&format!("KAFKA_ZOOKEEPER_CONNECT=z:1 {lines}"), file);
     let has_default = |properties: Pairs| properties.values().any(|text| text.contains("bitnami"));

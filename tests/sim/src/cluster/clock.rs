@@ -40,8 +40,9 @@ impl Clock {
 mod tests {
     use super::*;
 
+    /// The result is the earliest simulation time at which the skewed clock has reached the deadline.
     #[test]
-    fn deadline_on_a_skewed_clock_converts_to_the_earliest_simulation_time_that_reaches_it() {
+    fn deadline_on_a_skewed_clock_converts_to_simulation_time() {
         for rate in [900, 999, 1000, 1001, 1100] {
             let clock = Clock::new(77, rate);
             for steady in 1000..1100 {

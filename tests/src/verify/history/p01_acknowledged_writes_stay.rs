@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_an_acknowledged_write_that_a_consumer_skipped() {
+    fn checker_finds_an_acknowledged_write_that_a_consumer_skipped() {
         let (a, b, c) = (value(1, 0), value(1, 1), value(1, 2));
         let mut events = [written(0, a, 0), written(20, b, 1), written(40, c, 2)].concat();
         events.push(polled(60, 0, &[(0, a), (1, b), (2, c)]));
@@ -104,13 +104,13 @@ mod tests {
     }
 
     #[test]
-    fn finds_an_out_of_order_sequence_error_after_acknowledged_batches() {
+    fn checker_finds_an_out_of_order_sequence_error_after_acknowledged_batches() {
         let a = value(1, 0);
         assert_broken(&RULE, &[sent(0, a), answered(5, a, BatchOutcome::Forgotten)], "misses");
     }
 
     #[test]
-    fn finds_a_write_acknowledged_while_only_one_replica_was_running() {
+    fn checker_finds_a_write_acknowledged_while_only_one_replica_was_running() {
         let fault = |down| Event::Faulted { at: 10, what: "kill".into(), down };
         let history = |down, sent| [vec![fault(down)], written(sent, value(1, 0), 0).to_vec()].concat();
         for (down, sent, end, broken) in

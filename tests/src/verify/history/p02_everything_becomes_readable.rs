@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_an_acknowledged_write_missing_from_the_end_of_the_log() {
+    fn checker_finds_an_acknowledged_write_missing_from_the_end_of_the_log() {
         let (a, b) = (value(1, 0), value(1, 1));
         let events = [written(0, a, 0), written(20, b, 1)].concat();
         assert_kept(&RULE, &[events.clone(), whole(40, &[(0, a), (1, b)]).to_vec()].concat());
@@ -82,22 +82,23 @@ mod tests {
     }
 
     #[test]
-    fn finds_a_record_at_another_offset_than_was_acknowledged() {
+    fn checker_finds_a_record_at_another_offset_than_was_acknowledged() {
         let (a, b) = (value(1, 0), value(1, 1));
         let events = [written(0, a, 0), written(20, b, 1), whole(40, &[(0, b), (1, a)])].concat();
         assert_eq!(found(&RULE, &events).len(), 2);
     }
 
     #[test]
-    fn finds_a_consumed_record_that_is_missing_from_the_final_log() {
+    fn checker_finds_a_consumed_record_that_is_missing_from_the_final_log() {
         let (a, b) = (value(1, 0), value(2, 0));
         let mut events = vec![sent(0, a), sent(0, b), polled(10, 0, &[(0, a)])];
         events.extend(whole(40, &[(0, b)]));
         assert_broken(&RULE, &events, "1.0.0 was read");
     }
 
+    /// Any other missing record is reported.
     #[test]
-    fn records_may_be_missing_only_if_they_were_deleted_from_the_start_of_their_partition() {
+    fn records_deleted_from_the_start_of_the_log_are_not_reported_as_lost() {
         let (a, b, c) = (value(1, 0), value(1, 1), value(1, 2));
         let history = |removal, left: &[(i64, Value)]| {
             let mut events =

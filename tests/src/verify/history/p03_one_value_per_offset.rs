@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_an_offset_with_two_values() {
+    fn checker_finds_an_offset_with_two_values() {
         let (a, b) = (value(1, 0), value(1, 1));
         let read = polled(30, 0, &[(0, a)]);
         assert_kept(&RULE, &[read.clone(), polled_by(51, 50, 0, &[(0, a)])]);
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn finds_two_writes_acknowledged_with_the_same_offset() {
+    fn checker_finds_two_writes_acknowledged_with_the_same_offset() {
         let events = [written(0, value(1, 0), 7), written(0, value(2, 0), 7)].concat();
         assert_broken(&RULE, &events, "t-0 7");
     }

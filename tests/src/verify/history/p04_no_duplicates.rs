@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_a_value_duplicated_at_two_offsets() {
+    fn checker_finds_a_value_duplicated_at_two_offsets() {
         let (a, b) = (value(1, 0), value(1, 1));
         assert_kept(&RULE, &[polled(0, 0, &[(0, a), (1, b)]), polled_by(51, 50, 0, &[(0, a)])]);
         assert_broken(&RULE, &[polled(0, 0, &[(0, a), (1, b), (2, a)])], "at 0 and at 2");

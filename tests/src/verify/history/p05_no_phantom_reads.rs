@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_a_consumed_record_that_was_never_produced() {
+    fn checker_finds_a_consumed_record_that_was_never_produced() {
         let (a, b) = (value(1, 0), value(1, 1));
         let read = polled(20, 0, &[(0, a)]);
         assert_kept(&RULE, &[sent(0, a), read.clone()]);
@@ -53,14 +53,14 @@ mod tests {
     }
 
     #[test]
-    fn finds_a_consumed_record_whose_write_was_rejected() {
+    fn checker_finds_a_consumed_record_whose_write_was_rejected() {
         let a = value(1, 0);
         let events = [sent(0, a), answered(5, a, BatchOutcome::Refused), polled(20, 0, &[(0, a)])];
         assert_broken(&RULE, &events, "refused");
     }
 
     #[test]
-    fn finds_a_read_above_the_high_watermark() {
+    fn checker_finds_a_read_above_the_high_watermark() {
         let a = value(1, 0);
         let mut read = polled(20, 0, &[(0, a)]);
         if let super::super::Event::Polled { high_watermark, .. } = &mut read {

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_a_consumer_that_skips_or_rereads_offsets() {
+    fn checker_finds_a_consumer_that_skips_or_rereads_offsets() {
         let (a, b) = (value(1, 0), value(1, 1));
         let foreign = |mut event: Event| {
             if let Event::Polled { position, .. } = &mut event {

@@ -66,15 +66,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_records_of_one_producer_stored_out_of_order() {
+    fn checker_finds_records_of_one_producer_stored_out_of_order() {
         let (a, b) = (value(1, 0), value(1, 1));
         let events = [sent(0, a), sent(1, b)];
         assert_kept(&RULE, &[&events[..], &whole(40, &[(0, a), (1, b)])].concat());
         assert_broken(&RULE, &[&events[..], &whole(40, &[(0, b), (1, a)])].concat(), "1.0.1 at 0");
     }
 
+    /// A write that starts after another write was acknowledged must be given a higher offset.
     #[test]
-    fn finds_a_later_write_with_a_lower_offset_than_an_acknowledged_one() {
+    fn checker_finds_offsets_that_contradict_the_order_of_writes() {
         let (a, b) = (value(1, 0), value(2, 0));
         assert_kept(&RULE, &[written(0, a, 5), written(20, b, 6)].concat());
         // If the times overlap, either value may be first.

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_an_acknowledged_write_that_stays_invisible_to_a_consumer() {
+    fn checker_finds_an_acknowledged_write_that_stays_invisible_to_a_consumer() {
         let write = written(0, value(1, 0), 0).to_vec();
         let read = |began| polled(began, 0, &[]);
         assert_kept(&RULE, &[write.clone(), vec![read(50)]].concat());

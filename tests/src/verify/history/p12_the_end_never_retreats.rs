@@ -66,13 +66,13 @@ mod tests {
     }
 
     #[test]
-    fn finds_an_end_offset_that_decreases() {
+    fn checker_finds_an_end_offset_that_decreases() {
         assert_kept(&RULE, &[end(0, 1, 5), end(20, 2, 5), end(40, 2, 6)]);
         assert_broken(&RULE, &[end(0, 1, 5), end(20, 2, 4)], "after");
     }
 
     #[test]
-    fn finds_an_end_offset_that_excludes_an_acknowledged_write() {
+    fn checker_finds_an_end_offset_that_excludes_an_acknowledged_write() {
         let write = written(0, value(1, 0), 5);
         assert_kept(&RULE, &[&write[..], &[end(20, 0, 6)]].concat());
         assert_broken(&RULE, &[&write[..], &[end(20, 0, 5)]].concat(), "hides");

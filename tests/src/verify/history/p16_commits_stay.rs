@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_a_lost_offset_commit() {
+    fn checker_finds_a_lost_offset_commit() {
         let commit =
             |acknowledged| Event::Committed { began: 0, at: 5, place: place(), offset: 7, acknowledged };
         let read = |began, offset| Event::CommitRead { began, place: place(), offset };

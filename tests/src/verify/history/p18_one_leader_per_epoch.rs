@@ -93,20 +93,20 @@ mod tests {
     }
 
     #[test]
-    fn finds_two_partition_leaders_in_the_same_epoch() {
+    fn checker_finds_two_partition_leaders_in_the_same_epoch() {
         assert_kept(&RULE, &[led(0, 1), led(1, 2), led(0, 1)]);
         assert_broken(&RULE, &[led(0, 1), led(0, 2)], "epoch 0: 1 and");
     }
 
     #[test]
-    fn finds_two_active_controllers_in_the_same_epoch() {
+    fn checker_finds_two_active_controllers_in_the_same_epoch() {
         let controlled = |epoch, leader| Event::Controlled { at: 0, observer: 1, epoch, leader };
         assert_kept(&RULE, &[controlled(3, 1), controlled(4, 1)]);
         assert_broken(&RULE, &[controlled(3, 1), controlled(3, 2)], "quorum epoch 3");
     }
 
     #[test]
-    fn finds_a_write_acknowledged_by_a_broker_that_was_not_the_leader() {
+    fn checker_finds_a_write_acknowledged_by_a_broker_that_was_not_the_leader() {
         let a = value(1, 0);
         let events = [&written(0, a, 0)[..], &whole(50, &[(0, a)])].concat();
         assert_kept(&RULE, &[&[led(0, 1)], &events[..]].concat());
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn finds_leader_epochs_that_decrease_within_a_log() {
+    fn checker_finds_leader_epochs_that_decrease_within_a_log() {
         let (a, b) = (value(1, 0), value(1, 1));
         let mut events = whole(50, &[(0, a), (1, b)]).to_vec();
         if let Event::Polled { epochs, .. } = &mut events[0] {

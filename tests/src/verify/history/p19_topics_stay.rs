@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_created_topics_that_vanish_and_deleted_topics_that_reappear() {
+    fn checker_finds_created_topics_that_vanish_and_deleted_topics_that_reappear() {
         let event = |at, what| Event::Topics { began: at, at: at + 5, what };
         let id = Uuid::from_u128(7);
         let created = event(0, TopicEvent::Created("a".into(), id));

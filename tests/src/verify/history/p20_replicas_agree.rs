@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_replicas_that_differ() {
+    fn checker_finds_replicas_that_differ() {
         let copied = |node, chain: &[(i64, i64, i32, u32)]| Event::Copied {
             place: place(),
             node,

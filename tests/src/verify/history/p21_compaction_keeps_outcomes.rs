@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_aborted_lost_or_resurrected_values_after_compaction() {
+    fn checker_finds_aborted_lost_or_resurrected_values_after_compaction() {
         let wrote = |number: Option<u32>, is_committed| Event::Transacted {
             writes: vec![("k".to_owned(), number.map(|number| value(1, number)))],
             is_committed,

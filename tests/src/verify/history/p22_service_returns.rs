@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_a_partition_that_stays_unwritable_after_faults_are_healed() {
+    fn checker_finds_a_partition_that_stays_unwritable_after_faults_are_healed() {
         let write = written(0, value(1, 0), 0).to_vec();
         let rest = |at| vec![Event::Healed { at: 100 }, Event::Writable { at, place: place() }];
         assert_kept(&RULE, &[write.clone(), rest(1000)].concat());
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn finds_a_node_that_exited_unexpectedly() {
+    fn checker_finds_a_node_that_exited_unexpectedly() {
         assert_broken(&RULE, &[Event::Died { at: 5, node: 2, why: "panicked".into() }], "node 2: panicked");
     }
 }

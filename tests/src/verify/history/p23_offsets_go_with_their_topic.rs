@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_a_committed_offset_carried_over_to_a_recreated_topic() {
+    fn checker_finds_a_committed_offset_carried_over_to_a_recreated_topic() {
         let resumed = |topic, found, committed| Event::Resumed {
             coordinator_epoch: None,
             group: "g".to_owned(),
@@ -58,8 +58,9 @@ mod tests {
         assert_broken(&RULE, &[resumed(1, -1, Some(5)), resumed(2, 5, Some(6))], "offset 5");
     }
 
+    /// Without a coordinator change, the surviving offset is reported as a violation.
     #[test]
-    fn offset_without_a_topic_id_may_outlive_its_topic_only_after_a_coordinator_change() {
+    fn offset_without_a_topic_id_may_outlive_its_topic_after_a_coordinator_change() {
         let visits = |epochs: [i32; 3]| {
             [(0, -1, Some(5)), (1, 5, None), (2, -1, None)].map(|(turn, found, committed)| Event::Resumed {
                 coordinator_epoch: Some(epochs[turn]),

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_share_records_delivered_to_dead_members_or_never_processed() {
+    fn checker_finds_share_records_delivered_to_dead_members_or_never_processed() {
         let queued = || Event::Queued { began: 100, offset: 7 };
         let got = |count, is_processed| Event::Shared { at: 200, records: vec![(7, count)], is_processed };
         let killed = |until| Event::ShareLost { began: 50, until };

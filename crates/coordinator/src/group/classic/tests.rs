@@ -124,7 +124,7 @@ fn failed_assignment_write_starts_a_new_rebalance() {
 }
 
 #[test]
-fn assignment_of_an_older_generation_is_ignored_when_it_commits() {
+fn late_commit_of_an_old_assignment_does_not_complete_the_new_rebalance() {
     let mut sim = Sim::new();
     sim.hold = true;
     sim.send_join(new_member("a"));
@@ -213,7 +213,7 @@ fn member_is_removed_when_its_session_expires() {
 }
 
 #[test]
-fn rejoin_with_unchanged_metadata_starts_a_rebalance_only_for_the_leader() {
+fn unchanged_rejoin_starts_a_rebalance_only_if_the_member_is_the_leader() {
     let mut sim = Sim::new();
     sim.stable(&["a", "b"]);
     let b = sim.join("b");
@@ -235,7 +235,7 @@ fn retried_join_in_completing_rebalance_gets_the_same_response() {
 }
 
 #[test]
-fn second_join_of_a_member_fails_its_waiting_join_with_rebalance_in_progress() {
+fn repeated_join_fails_the_earlier_join_with_rebalance_in_progress() {
     let mut sim = Sim::new();
     sim.stable(&["a", "b"]);
     let first = sim.join("a");
@@ -330,8 +330,9 @@ fn full_group_rejects_new_members() {
     assert_eq!((sim.joined(a).generation, sim.joined(b).generation), (2, 2));
 }
 
+/// The group rebalances, and the last member to rejoin is rejected.
 #[test]
-fn loaded_group_above_max_size_rebalances_and_rejects_the_last_member_to_rejoin() {
+fn oversized_group_shrinks_to_max_size_after_it_is_loaded() {
     let mut sim = Sim::new();
     sim.stable(&["a", "b", "c"]);
     let mut loaded = Sim::new();

@@ -78,8 +78,9 @@ fn partition_is_reassigned_only_after_its_revocation_is_confirmed() {
     assert_eq!(world.group().state(), view::State::Stable);
 }
 
+/// The commit is rejected if it includes a partition that was assigned after that epoch.
 #[test]
-fn commit_with_an_old_member_epoch_is_accepted_only_for_partitions_owned_since_that_epoch() {
+fn member_can_commit_with_an_old_epoch_for_partitions_it_already_owned() {
     let mut world = World::new(&[("a", 1)]);
     world.heartbeat(&join("m1", &["a"])).unwrap();
     world.set_topic("a", 2);
@@ -255,7 +256,7 @@ fn patterns_are_resolved_again_after_the_refresh_interval() {
 }
 
 #[test]
-fn partitions_are_reassigned_when_a_member_switches_to_a_pattern_that_matches_nothing() {
+fn switching_to_a_pattern_without_matches_releases_the_members_partitions() {
     let mut world = World::new(&[("a", 2)]);
     world.heartbeat(&join("m1", &[]).with_subscribed_topic_regex(Some("a".into()))).unwrap();
     assert!(world.look_up());
@@ -286,7 +287,7 @@ fn metadata_hash_matches_apache_kafka() {
 
 /// Compaction may remove the record in which a member released a partition while the log is being loaded.
 #[test]
-fn replay_gives_a_partition_to_its_latest_owner_if_a_revocation_record_was_compacted() {
+fn replay_tolerates_a_missing_revocation_record() {
     let mut group = ConsumerGroup::new("g".into());
     let partition = (topic_id("a"), 0);
     let holds = Current { assigned: [partition].into_iter().collect(), ..Current::default() };

@@ -197,7 +197,7 @@ fn delete_all_topics(coordinator: &Arc<GroupCoordinator>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn topic_deletion_reported_while_the_shard_is_locked_is_applied_after_the_unlock() {
+async fn topic_deletion_is_deferred_while_the_shard_is_locked() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     delete_all_topics(&coordinator);
@@ -271,8 +271,9 @@ async fn commit_times_out_if_the_high_watermark_does_not_advance() {
     assert_eq!(started.elapsed(), Duration::from_secs(5));
 }
 
+/// A leadership change with a stale epoch is ignored.
 #[tokio::test(start_paused = true)]
-async fn leadership_changes_load_and_unload_a_partition_unless_their_epoch_is_stale() {
+async fn coordinator_loads_and_unloads_a_partition_when_leadership_changes() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     let partition = coordinator.partition_for("g");

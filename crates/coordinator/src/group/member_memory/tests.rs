@@ -96,15 +96,17 @@ fn history(seed: u64, kind: usize, least: usize, modest: usize) {
     assert!(memory.pools.lock().iter().all(|pool| pool.held.is_empty()), "seed {seed}");
 }
 
+/// The same holds for one group, one connection, one host and one principal.
 #[test]
-fn no_single_group_connection_client_host_or_principal_can_use_all_member_memory() {
+fn one_client_cannot_use_all_the_memory_for_group_members() {
     for (kind, modest) in [256 << 10, 256 << 10, 128 << 10, 64 << 10, 64 << 10].into_iter().enumerate() {
         (0..8).for_each(|seed| history(seed, kind, 0, modest));
     }
 }
 
+/// The large members belong to many different principals.
 #[test]
-fn small_members_can_join_even_if_large_members_of_many_principals_fill_the_memory() {
+fn small_members_can_join_when_large_members_fill_the_memory() {
     for seed in 0..8 {
         history(seed, 5, 128 << 10, 128 << 10);
         history(seed, 5, 8 << 10, 8 << 10);

@@ -245,8 +245,9 @@ fn standby_tasks_are_placed_in_other_processes() {
     }
 }
 
+/// The commit is rejected if it includes a task that was assigned after that epoch.
 #[test]
-fn commit_with_an_old_member_epoch_is_accepted_only_for_tasks_owned_since_that_epoch() {
+fn member_can_commit_with_an_old_epoch_for_tasks_it_already_owned() {
     let mut world = World::ready(2);
     world.beat("a", 0).unwrap();
     world.beat("b", 0).unwrap();

@@ -143,7 +143,7 @@ fn transactions_v2_distinguish_retries_from_new_requests() {
 }
 
 #[test]
-fn abort_of_an_empty_transaction_must_be_retried_while_the_previous_transaction_is_ending() {
+fn abort_fails_with_concurrent_transactions_until_the_previous_commit_completes() {
     const WAIT: Result<Producer, ErrorCode> = Err(ErrorCode::CONCURRENT_TRANSACTIONS);
     let mut world = World::new(2);
     let first = world.init("a", None).unwrap();
@@ -272,7 +272,7 @@ fn unused_transactional_ids_expire() {
 }
 
 #[test]
-fn tombstones_of_expired_transactional_ids_are_split_into_batches_that_the_log_accepts() {
+fn transactional_id_tombstones_are_split_to_fit_the_maximum_batch_size() {
     let mut world = World::new(2);
     world.log.most.set(Some(3));
     for id in 0..20 {

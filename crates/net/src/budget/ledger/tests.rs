@@ -127,8 +127,9 @@ fn random_operations_never_exceed_the_limits_or_lose_a_wakeup() {
     }
 }
 
+/// The greedy client's own smaller requests are also still served.
 #[test]
-fn a_greedy_client_leaves_room_for_other_clients_and_for_its_own_smaller_requests() {
+fn greedy_client_leaves_memory_for_other_clients() {
     for seed in 0..20 {
         let smallest = 1 + seed as usize % (SIZES.len() - 1);
         let mut world = World::new(seed, 400, 1);
@@ -145,7 +146,7 @@ fn a_greedy_client_leaves_room_for_other_clients_and_for_its_own_smaller_request
 }
 
 #[test]
-fn large_requests_are_asked_to_release_memory_first_when_a_client_holds_too_much() {
+fn memory_pressure_applies_to_the_largest_requests_of_a_client_first() {
     let mut world = World::new(0, 4, 2);
     let mut pressures = |held: [usize; 4]| {
         for (connection, bytes) in world.connections.iter_mut().zip(held) {
@@ -179,7 +180,7 @@ fn unread_responses_block_only_their_own_client() {
 }
 
 #[test]
-fn clients_take_turns_to_exceed_the_memory_limit() {
+fn clients_take_turns_sending_requests_larger_than_the_memory_limit() {
     let mut world = World::new(0, 5, 2);
     let given = [0, 2, 4, 1].map(|at| world.ask(at, 100 << 20));
     assert_eq!(given, [true, false, false, false]);

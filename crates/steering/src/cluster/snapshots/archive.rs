@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn archive_entry_is_rejected_unless_it_is_a_regular_file_with_an_expected_path() {
+    fn archive_accepts_only_regular_files_with_expected_paths() {
         for path in
             ["../x", "/etc/x", "orders-0/../../x", "../orders-0/00000000000000000000.log", "orders-0/x"]
         {

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn move_of_a_missing_replica_is_not_settled() {
+    fn log_dir_move_is_not_finished_if_the_replica_is_missing() {
         assert!(!ReplicaDirs::default().is_settled());
         assert!(ReplicaDirs { current: Some("/old".to_owned()), future: None }.is_settled());
     }

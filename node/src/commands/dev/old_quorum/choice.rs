@@ -216,8 +216,9 @@ mod tests {
         assert_eq!(best(&["1a", "1a", "1a", "1a 1b"]), Some((3, 2)), "a broker may be all that is left");
     }
 
+    /// The logs diverge if the first node ran alone and wrote records that the other nodes lack.
     #[test]
-    fn diverged_metadata_logs_are_detected_after_the_first_node_ran_alone() {
+    fn divergence_between_metadata_logs_is_detected() {
         assert_eq!(best(&["1a 1b 2A 2x", "1a 1b 2A", "1a"]), None);
         assert_eq!(best(&["1a 2e 3A 3x", "1a 1b 1c 1d 1f"]), None, "these were never committed");
         let mixed = [history("1a 2A 2x 2y 2F 3A"), history("1a 2e 2T 2y 2F")];
@@ -229,8 +230,9 @@ mod tests {
         );
     }
 
+    /// A snapshot stands for the records that it replaces.
     #[test]
-    fn comparing_metadata_logs_treats_a_snapshot_as_the_records_it_replaces() {
+    fn metadata_log_comparison_takes_snapshots_into_account() {
         let snapshot = |offset, epoch| History::new(Vec::new(), Some(OffsetAndEpoch { offset, epoch }), None);
         assert!(is_settled(&[history("1a 2A 2x"), snapshot(2, 2)]));
         assert!(is_settled(&[snapshot(9, 2), history("1a 2A 2x")]));

@@ -111,7 +111,7 @@ fn static_member_that_misses_a_rebalance_stays_in_the_group() {
 
 /// Without a minimum wait, these timeouts from clients would make the join timer expire again and again.
 #[test]
-fn zero_rebalance_timeout_of_static_members_does_not_make_the_join_timer_spin() {
+fn join_timer_has_a_minimum_delay_while_it_waits_for_static_members() {
     let mut sim = Sim::new();
     let hasty = |id: &str, instance: &str| JoinRequest {
         rebalance_timeout_ms: if id == "a1" { 0 } else { -1 },

@@ -89,8 +89,9 @@ impl World {
     }
 }
 
+/// This holds for every group type. The memory is freed when the members expire.
 #[test]
-fn large_group_of_any_type_leaves_memory_for_other_groups_and_frees_it_on_expiry() {
+fn large_group_leaves_memory_for_other_groups() {
     for kind in [Kind::Classic, Kind::Pending, Kind::Consumer, Kind::Share, Kind::Streams] {
         let mut world = world();
         let members = (0..50).filter(|port| world.admits(kind, ("big", *port), 30_000)).count();
@@ -122,8 +123,9 @@ fn group_at_its_memory_limit_can_still_rebalance() {
     assert_eq!((group.generation, group.members.len()), (2, members));
 }
 
+/// The memory is freed when the member leaves.
 #[test]
-fn metadata_from_earlier_heartbeats_counts_against_the_memory_limit_until_the_member_leaves() {
+fn member_metadata_counts_against_the_memory_limit_across_heartbeats() {
     let mut world = world();
     let beat = |world: &mut World, request: &ConsumerGroupHeartbeatRequest| {
         let token = world.token();

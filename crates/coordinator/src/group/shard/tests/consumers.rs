@@ -302,7 +302,7 @@ fn empty_consumer_group_without_offsets_expires() {
 }
 
 #[test]
-fn pattern_resolution_that_is_due_at_a_classic_join_starts_with_the_next_heartbeat() {
+fn classic_join_leaves_pattern_resolution_to_the_next_consumer_heartbeat() {
     let mut world = world();
     assert!(world.looks_up(&heartbeat("c", 0).with_subscribed_topic_regex(Some("a".into()))));
     // The next look-up must wait, and is due when the classic member joins.
@@ -340,8 +340,9 @@ fn a_static_member_that_returns_to_the_classic_protocol_keeps_its_partitions() {
     assert_eq!(world.sync(epoch, &Bytes::new()).assignment, assignment(1, &[0, 1]));
 }
 
+/// The upgrade is triggered by a static member that restarts with the consumer protocol.
 #[test]
-fn upgrade_by_a_restarted_static_member_assigns_partitions_that_the_leader_missed() {
+fn group_upgrade_assigns_partitions_that_the_classic_leader_missed() {
     // The leader has not assigned yet, has not heard of a new partition, or knows an older topic of this name.
     for assigned in [None, Some(vec![0]), Some(vec![2, 3])] {
         let mut world = world();

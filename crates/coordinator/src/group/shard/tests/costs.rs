@@ -67,8 +67,9 @@ fn group_ignores_metadata_changes_to_topics_it_does_not_subscribe_to() {
     assert_eq!(topics_changed_at(&mut world), 7);
 }
 
+/// It is not recomputed when any other member leaves.
 #[test]
-fn leaving_member_causes_a_new_metadata_hash_only_if_it_was_a_topics_last_subscriber() {
+fn metadata_hash_is_recomputed_when_the_last_subscriber_of_a_topic_leaves() {
     let mut world = world_with(1);
     for (member, topic) in [("a", "t"), ("b", "t"), ("c", "none"), ("d", "nothing")] {
         let topics = Some(vec![TopicName(topic.into())]);

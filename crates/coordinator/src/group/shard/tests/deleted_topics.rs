@@ -193,8 +193,9 @@ fn offsets_of_a_deleted_topic_are_hidden_before_their_tombstones_are_written() {
     }
 }
 
+/// It drops the offsets of the old topic. Offset records in ZooKeeper mode have no topic id, so those are kept.
 #[test]
-fn new_coordinator_drops_offsets_of_a_recreated_topic_only_if_they_store_a_topic_id() {
+fn new_coordinator_detects_a_recreated_topic_by_the_stored_topic_id() {
     for is_zookeeper_mode in [false, true] {
         // With a retention time of its own, an offset has the oldest format in both modes.
         for retention_ms in [None, Some(60_000)] {
@@ -255,8 +256,9 @@ fn commit_for_a_deleted_topic_is_dropped() {
     }
 }
 
+/// An offset that the same transaction commits for the new topic is kept.
 #[test]
-fn transactional_offset_survives_only_if_it_is_for_the_recreated_topic() {
+fn topic_recreation_drops_pending_transactional_offsets_of_the_old_topic() {
     for (is_for_new, shown) in [(false, -1), (true, 8)] {
         for mut broker in both_modes() {
             let commit = |broker: &mut Broker| {
@@ -289,8 +291,9 @@ fn with_old_records() -> Broker {
     Broker::new(true, 0).with_offsets()
 }
 
+/// The topic is deleted and recreated while no coordinator is running.
 #[test]
-fn offset_without_a_topic_id_is_kept_if_no_coordinator_saw_the_topic_being_recreated() {
+fn offset_without_a_topic_id_survives_an_unnoticed_topic_recreation() {
     let mut broker = with_old_records();
     broker.world.now += 86_400_000;
     broker.delete("t");
@@ -320,7 +323,7 @@ fn missing_topic_id_is_added_to_offset_records_by_a_single_rewrite() {
 }
 
 #[test]
-fn offset_without_a_topic_id_is_kept_if_committed_after_the_topic_was_recreated() {
+fn offset_without_a_topic_id_is_kept_if_it_is_newer_than_the_recreated_topic() {
     let mut broker = with_old_records();
     broker.delete("t");
     broker.create("t");
@@ -356,7 +359,7 @@ fn offset_with_a_retention_time_keeps_its_expiry_and_topic_id() {
 }
 
 #[test]
-fn adding_topic_ids_to_old_records_does_not_override_the_offset_of_an_open_transaction() {
+fn adding_topic_ids_preserves_pending_transactional_offsets() {
     let mut broker = with_old_records();
     let writer = TransactionWriter { producer_id: 1, producer_epoch: 0, guard: None };
     let request = CommitRequest { transaction: Some(writer), ..commit_of("t", 8) };
@@ -381,7 +384,7 @@ fn topic_deletion_does_not_scan_the_offsets_of_other_topics() {
 }
 
 #[test]
-fn offsets_of_a_temporarily_missing_topic_are_given_its_id_when_it_reappears() {
+fn offsets_adopt_the_topic_id_when_a_missing_topic_reappears() {
     let mut broker = Broker::new(true, 0).with_offsets();
     let image = broker.topics.metadata();
     broker.delete("t");
