@@ -113,8 +113,9 @@ async fn a_broker_restart_does_not_lose_duplicate_or_reorder_records() {
     assert!(numbers.iter().copied().eq(0..20_000), "{} records", numbers.len());
 }
 
+/// A full buffer blocks `send`, and an oversized record fails.
 #[tokio::test]
-async fn a_full_buffer_blocks_send_and_oversized_records_fail() {
+async fn the_producer_enforces_buffer_and_record_size_limits() {
     let (node, client) = node();
     let small = client::NewTopic::new("small", 1, 1).config("max.message.bytes", "1000");
     client.admin().create_topics(&[small]).await.unwrap().all().unwrap();

@@ -452,8 +452,10 @@ fn a_follower_refetches_a_log_with_a_corrupt_leader_epoch_or_an_offset_gap() {
 }
 
 /// Compaction also leaves gaps, so a gap does not prove that another replica has a better log.
+///
+/// The other replica has no gap, but its log is shorter.
 #[test]
-fn a_leader_with_an_offset_gap_is_not_replaced_by_a_replica_with_a_shorter_log() {
+fn an_offset_gap_alone_does_not_make_a_leader_resign() {
     let mut cluster = cluster(&[("replica.high.watermark.checkpoint.interval.ms", "600000")]);
     let size = write_thirty(&cluster, "t", &[2, 3]).len() / 30;
     cluster.node_mut(3).stop();

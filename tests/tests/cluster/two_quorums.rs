@@ -38,8 +38,10 @@ fn ends(cluster: &mut Cluster, id: usize, from: usize) {
 }
 
 /// The new quorum is in the same epoch as the old voter, or in a later one.
+///
+/// The metadata log of the original voter stays intact.
 #[test]
-fn the_original_voter_exits_with_its_log_intact_if_new_voters_formed_a_second_quorum() {
+fn the_original_voter_exits_if_new_voters_formed_a_second_quorum() {
     for new_restarts in 0..2 {
         let mut cluster = grown(0);
         let before = cluster.log_bytes(1, "__cluster_metadata", 0);

@@ -226,8 +226,10 @@ fn the_recovery_point_is_lowered_before_the_metadata_log_is_truncated() {
 }
 
 /// KIP-1186 and KIP-1312.
+///
+/// The controller joins again after losing its disk, and can be unregistered once it is stopped.
 #[test]
-fn a_controller_auto_joins_the_quorum_even_with_a_new_disk_and_can_be_unregistered() {
+fn a_controller_joins_the_quorum_automatically() {
     let extra = [("controller.quorum.auto.join.enable", "true")];
     let mut cluster = Cluster::prepared(&[Target::Ours; 4], &QUORUM, Quorum::Dynamic(1), &extra);
     let format = |cluster: &Cluster, id: usize| {

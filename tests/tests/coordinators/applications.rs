@@ -31,13 +31,13 @@ macro_rules! applications {
 
             #[tokio::test]
             #[ignore = "run by `cargo xtask applications`"]
-            async fn is_exactly_once_on_one_node() {
+            async fn processes_records_exactly_once_on_one_node() {
                 $test($application, Nodes::one(), Extent::SHORT).await;
             }
 
             #[tokio::test]
             #[ignore = "run by `cargo xtask applications`"]
-            async fn is_exactly_once_on_three_nodes() {
+            async fn processes_records_exactly_once_on_three_nodes() {
                 $test($application, Nodes::three(Mode::KRAFT), Extent::$extent).await;
             }
         }

@@ -59,7 +59,7 @@ fn sh(dir: &Path, script: &str) {
 
 /// The volume is a sparse image on a file system that fills up, so a write succeeds but its sync fails.
 #[test]
-fn a_batch_whose_sync_failed_is_on_the_disk_after_recovery() {
+fn recovery_makes_a_batch_durable_after_a_failed_sync() {
     Need::LoopDevices.require();
     Need::Root.require();
     let root = tempfile::tempdir().unwrap();

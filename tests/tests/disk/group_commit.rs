@@ -126,8 +126,9 @@ fn a_log_is_synced_when_its_unsynced_records_reach_flush_messages() {
     wait_for("the new setting syncs the last record of both partitions", || it.syncs() == 4);
 }
 
+/// Retries of the batch also wait for the sync.
 #[test]
-fn neither_a_batch_nor_its_duplicates_are_acknowledged_or_visible_before_the_sync() {
+fn a_batch_is_not_acknowledged_or_visible_before_it_is_synced() {
     let it = Synced::start("1");
     let mut records = BatchBuilder::new(0).producer(7, 0, 0);
     records.push_pair(1_700_000_000_000, None, Some(b"value"));

@@ -179,7 +179,7 @@ fn recovery_logs_its_progress_and_truncations() {
 }
 
 #[test]
-fn a_replica_with_a_missing_segment_keeps_the_rest_if_the_leader_lost_its_whole_log() {
+fn an_empty_leader_does_not_truncate_a_replica_that_lacks_one_segment() {
     let mut cluster = Cluster::start(
         Target::Ours,
         &[Role::Combined, Role::Broker, Role::Broker],

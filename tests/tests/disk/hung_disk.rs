@@ -312,7 +312,7 @@ fn a_node_whose_disk_hangs_is_not_ready() {
 
 /// The blocked thread may be the one that should wake the waiting fetches.
 #[test]
-fn a_waiting_fetch_is_woken_while_the_producer_blocks_on_another_disk() {
+fn a_write_to_a_hung_disk_does_not_delay_a_fetch_from_a_healthy_disk() {
     let it = Disks::start(&[]);
     let (mut producer, mut consumer) = (it.wire(), it.wire());
     let partition = FetchPartition::default().with_partition_max_bytes(1 << 20);

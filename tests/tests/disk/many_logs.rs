@@ -23,8 +23,9 @@ fn write_to_all(node: &Node, offset: i64) {
     }
 }
 
+/// The logs also accept writes, and are checked for lost records.
 #[test]
-fn lazily_opened_logs_are_checked_and_served_without_rewriting_leader_epochs() {
+fn opening_logs_lazily_does_not_rewrite_leader_epoch_checkpoints() {
     let mut node = Node::prepared(Target::Ours, &[]);
     node.set_open_files(256);
     node.format();

@@ -36,8 +36,9 @@ fn after_a_start_without_metadata(meanwhile: fn(&Cluster)) -> Cluster {
     cluster
 }
 
+/// A newer topic has the same name. Its log becomes a stray log in turn.
 #[test]
-fn restoring_metadata_brings_back_a_stray_log_in_place_of_a_newer_topic_of_that_name() {
+fn a_metadata_restore_brings_back_a_stray_log() {
     let mut cluster = after_a_start_without_metadata(|cluster| {
         cluster.create_assigned(1, "t", &[&[1]]);
         assert_eq!(cluster.produce("t", 0, "of another topic id"), 0);
@@ -49,7 +50,7 @@ fn restoring_metadata_brings_back_a_stray_log_in_place_of_a_newer_topic_of_that_
 }
 
 #[test]
-fn a_stray_log_is_restored_unless_a_newer_log_has_records() {
+fn a_stray_log_is_restored_only_if_the_partitions_current_log_is_empty() {
     for (has_records, next_offset, strays_left) in [(false, 2, 0), (true, 1, 1)] {
         let mut cluster = after_a_start_without_metadata(|_| {});
         let data = cluster.node(1).data();

@@ -1,7 +1,7 @@
 //! Runs the examples of the documents against the built program, and checks their links and paths. `tests/README.md` has the rules.
 //!
 //! Nothing has to be listed here to be run. A test has the part of a page from its heading to that of the next test, and
-//! [`examples_succeed_on_pages_without_a_test_of_their_own`] runs the remaining pages.
+//! [`the_examples_of_all_other_documentation_pages_succeed`] runs the remaining pages.
 
 mod dev_host;
 mod links;
@@ -77,8 +77,9 @@ parts! {
     tour_zookeeper: "docs/how-it-works/10-zookeeper.md" from TOP, needs Curl, prints ["[1, 2, 3]", "{\"version\":2,\"brokerid\":", "tea"];
 }
 
+/// Covers the pages that have no test of their own.
 #[test]
-fn examples_succeed_on_pages_without_a_test_of_their_own() {
+fn the_examples_of_all_other_documentation_pages_succeed() {
     for page in markdown::pages().iter().filter(|page| !PARTS.contains(&(page.path.as_str(), TOP))) {
         run(page, &blocks_of(page, TOP));
     }

@@ -123,8 +123,9 @@ impl Operator {
     }
 }
 
+/// Earlier backups stay unchanged.
 #[test]
-fn restore_uses_the_latest_backup_and_earlier_backups_stay_unchanged() {
+fn a_restore_uses_the_latest_backup() {
     let mut operator = Operator::new();
     operator.follows(BACK_UP);
     operator.run("first=backups/$(readlink backups/latest)");
@@ -185,8 +186,9 @@ fn a_failed_restore_keeps_the_current_data() {
     assert_eq!(["orders", "newer"].map(|topic| operator.values(topic)), ["tea", "milk"]);
 }
 
+/// Offsets committed after the backup are kept too, but only for topics that are in the backup.
 #[test]
-fn restoring_only_metadata_keeps_newer_records_and_offsets_of_backed_up_topics() {
+fn a_metadata_restore_keeps_records_written_after_the_backup() {
     let mut operator = Operator::new();
     operator.start();
     operator.commit_end("orders");
@@ -249,8 +251,9 @@ fn a_failed_removal_of_old_segments_leaves_no_gap_in_the_log() {
     assert_eq!(operator.values("clicks"), "home cart pay");
 }
 
+/// The files of the failed disk are moved aside, not deleted.
 #[test]
-fn replacing_a_failed_disk_sets_its_files_aside_and_keeps_topics_on_the_healthy_disk() {
+fn replacing_a_failed_disk_keeps_the_topics_on_the_healthy_disk() {
     let mut operator = Operator::new();
     operator.start();
     operator.fails_and_keeps(REPLACE_DISK, &[NO_STOP, NO_FOLDER, NO_RENAME], "data/b/clicks-0/*.log");

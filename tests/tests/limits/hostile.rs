@@ -336,8 +336,9 @@ fn decompression_bombs_are_rejected() {
     }
 }
 
+/// A change to the base offset or the leader epoch may be accepted, because the broker overwrites those fields.
 #[test]
-fn a_corrupted_batch_is_rejected_unless_only_broker_assigned_fields_differ() {
+fn a_corrupted_batch_is_never_stored() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("the node accepts connections");

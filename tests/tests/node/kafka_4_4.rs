@@ -58,8 +58,9 @@ fn logger_levels_can_be_changed_at_run_time() {
     }
 }
 
+/// Unsupported configs are rejected.
 #[test]
-fn ineffective_dynamic_configs_are_accepted_and_unsupported_ones_are_rejected() {
+fn dynamic_configs_that_have_no_effect_are_accepted() {
     let node = Node::fresh(Target::Ours, &[]);
     assert_eq!(wire(&node).set_config(BROKER, "num.io.threads", Some("9")), ErrorCode::NONE);
     wait_for_line(&node, "num.io.threads is stored, but has no effect here");
@@ -97,7 +98,7 @@ fn new_replicas_are_not_placed_in_a_cordoned_log_directory() {
 }
 
 #[test]
-fn cordoning_log_directories_right_after_startup_applies_to_the_next_topic() {
+fn log_directories_can_be_cordoned_right_after_startup() {
     let node = Node::as_recorded(Target::Ours, NEW_KAFKA, &[]);
     let mut wire = wire(&node);
     assert_eq!(wire.set_config(BROKER, "cordoned.log.dirs", Some("*")), ErrorCode::NONE);

@@ -168,8 +168,9 @@ async fn a_renewed_certificate_is_loaded_and_survives_a_configuration_change() {
     assert!(is_trusted(port, &new).await && !is_trusted(port, &old).await);
 }
 
+/// The test also checks that a broker that still has replicas is detected.
 #[test]
-fn kubernetes_jobs_provision_topics_and_users_and_detect_undrained_brokers() {
+fn kubernetes_jobs_provision_topics_and_users() {
     let acls = [
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("allow.everyone.if.no.acl.found", "true"),

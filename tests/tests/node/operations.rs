@@ -252,8 +252,9 @@ in_both_modes!(
     producer_ids_are_not_reused_after_a_restore,
 );
 
+/// One of the producer ids appears only in the logs of a broker that starts later.
 #[test]
-fn producer_ids_in_the_logs_of_another_broker_are_not_reused_after_a_restore() {
+fn a_metadata_restore_does_not_cause_producer_ids_to_be_reused() {
     let mut cluster = three_brokers(Mode::KRAFT);
     cluster.create_assigned(1, "one", &[&[1]]);
     cluster.create_assigned(1, "two", &[&[2]]);
@@ -331,8 +332,9 @@ fn a_share_partition_does_not_stay_fenced_after_a_restore() {
     assert_continues(&cluster, "t", &[2, 3], &before);
 }
 
+/// The corrupt epoch is in the log of a follower that has fallen behind.
 #[test]
-fn a_damaged_leader_epoch_on_a_stale_replica_is_not_mistaken_for_a_restore() {
+fn a_corrupt_leader_epoch_is_not_mistaken_for_a_metadata_restore() {
     let mut cluster = three_brokers(Mode::KRAFT);
     cluster.create_assigned(1, "t", &[&BROKERS]);
     cluster.produce("t", 0, "whole");

@@ -49,8 +49,9 @@ fn an_outdated_feature_upgrade_is_ignored_or_rejected_as_configured() {
     }
 }
 
+/// The group id comes from a UTF-8 file. It is read as Latin-1 only if the UTF-8 spelling has no committed offsets.
 #[test]
-fn a_utf8_group_id_in_a_file_is_read_as_latin1_if_only_that_group_has_offsets() {
+fn a_non_ascii_group_id_keeps_offsets_committed_under_its_latin1_spelling() {
     let script = "serve dev --host 127.0.0.1 --port 0
         consume() { tool console-consumer --from-beginning --max-messages $1 --topic ${@:2}; }
         for topic in old both; do
@@ -228,8 +229,9 @@ impl Drop for Session {
     }
 }
 
+/// A step that starts with `?` may print extra output. A step that starts with `$` must match exactly.
 #[test]
-fn replayed_commands_may_print_extra_output_only_in_steps_with_a_question_mark() {
+fn the_replay_check_allows_extra_output_only_in_marked_steps() {
     let steps = parse("$ exact\n  a\n= 1\n? inventory\n  .id:number\n");
     for (step, code, output, is_same) in [
         (0, 1, "a\n", true),

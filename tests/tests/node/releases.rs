@@ -214,8 +214,9 @@ fn compacted_logs_of_format_4_can_be_opened() {
     }
 }
 
+/// The follower was killed while it was fetching its log again from the leader.
 #[test]
-fn a_format_4_replica_killed_while_refetching_its_log_finishes_after_a_restart() {
+fn an_interrupted_log_refetch_resumes_from_data_format_4() {
     let folder = Folder::of_format(4, "refetching-3");
     let [leader, follower] = [1, 3].map(|node| folder.path.join(format!("{node}/events-0")));
     let whole = segments(&leader);
@@ -267,8 +268,9 @@ fn a_format_4_directory_copied_from_a_running_node_can_be_opened() {
     }
 }
 
+/// The lagging voter is the first node.
 #[test]
-fn upgrading_from_format_1_loses_no_metadata_if_the_first_voter_is_behind() {
+fn upgrading_from_data_format_1_loses_no_metadata_if_a_voter_lags() {
     for name in ["behind-a-stop", "behind-a-stop-opened-1", "behind-a-restart-opened-2"] {
         Folder::of_format(1, name).opens(&[], &["orders"]);
     }
@@ -317,8 +319,10 @@ fn an_interrupted_upgrade_from_format_1_resumes() {
 }
 
 /// One topic was created while all three voters ran, and another while only the first node ran.
+///
+/// Startup succeeds once the user has deleted all metadata logs but one.
 #[test]
-fn diverged_metadata_logs_fail_startup_until_the_user_deletes_all_but_one() {
+fn diverged_metadata_logs_prevent_startup() {
     for (kept, topic) in [(1, "alone"), (2, "late")] {
         let folder = Folder::of_format(1, "two-histories");
         let before = files(&folder.path);

@@ -63,7 +63,7 @@ fn utf16_byte_order_marks_and_crlf_are_accepted_in_input_files() {
 }
 
 #[test]
-fn an_existing_log_directory_with_a_latin1_garbled_name_is_still_used() {
+fn a_log_directory_is_found_under_the_latin1_misreading_of_its_name() {
     let node = Node::prepared(Target::Ours, &[]);
     let folder = |name: &str| node.data().with_file_name(name);
     let (meant, made) = (folder("données"), folder("donnÃ©es"));

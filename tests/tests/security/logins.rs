@@ -250,8 +250,9 @@ fn complaints(client: &str, secured: &Secured, strangers: &Authority) -> Vec<Str
     complaints
 }
 
+/// A failed login must report a clear error.
 #[test]
-fn clients_authenticate_with_every_protocol_and_failed_logins_report_clear_errors() {
+fn clients_authenticate_with_every_security_protocol() {
     let secured = secured();
     let strangers = Authority::new();
     let complaints: Vec<String> = std::thread::scope(|scope| {

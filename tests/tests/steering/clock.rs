@@ -292,8 +292,9 @@ fn a_clock_advance_expires_committed_offsets_unless_the_group_has_members(mode: 
     assert_eq!(coordinator(&kafka, &live, 0).1.call(3, &beat).unwrap().error_code, 0);
 }
 
+/// The session does not expire while session timeouts are paused.
 #[test]
-fn a_clock_advance_expires_an_unreachable_member_unless_session_timeouts_are_paused() {
+fn a_clock_advance_expires_the_session_of_an_unreachable_member() {
     let kafka = start("1", &[], &[]);
     create(&kafka, NewTopic::new(TOPIC, 1, 1));
     let mut wire = coordinator(&kafka, "billing", 0).1;

@@ -207,8 +207,9 @@ async fn lag_includes_all_records_of_a_partition_without_a_committed_offset() {
     assert_refused(&kafka, &[("POST", "expect", wrong, 409, "nearest: orders")]);
 }
 
+/// Either unread records have expired, or the committed offset is past the end of the log.
 #[test]
-fn expecting_zero_lag_fails_if_unread_records_expired_or_the_offset_is_past_the_end() {
+fn a_group_that_missed_records_does_not_count_as_having_zero_lag() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 2, "configs": {"retention.ms": "3600000"}}));
     kafka.post("topics/orders/records", json!([{}, {}, {}, {}]));
@@ -236,7 +237,7 @@ fn expecting_zero_lag_fails_if_unread_records_expired_or_the_offset_is_past_the_
 }
 
 #[test]
-fn an_expect_request_for_an_empty_group_returns_when_the_last_session_expires() {
+fn waiting_for_a_group_to_become_empty_ends_when_its_last_member_expires() {
     let kafka = Steered::start(&["--override", "group.min.session.timeout.ms=100"]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     kafka.post("topics/orders/records", json!([{}]));

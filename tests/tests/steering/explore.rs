@@ -126,7 +126,7 @@ fn a_test_failure_that_cannot_be_reproduced_is_reported_as_not_repeatable() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_test_command_does_not_hang_when_it_waits_for_its_killed_daemon_to_exit() {
+fn a_test_command_can_kill_its_daemon_and_wait_for_the_exit() {
     let script =
         "(sleep 600 & echo $! >pids); kill $(cat pids); while kill -0 $(cat pids); do sleep 0.01; done";
     let report = Project::new().explore(&["--timeout", "30s"], script, 2);
@@ -150,7 +150,7 @@ fn exploration_fails_if_the_baseline_run_is_unusable() {
 }
 
 #[test]
-fn sigterm_stops_the_exploration_and_untried_faults_are_reported() {
+fn an_exploration_stopped_by_sigterm_reports_its_untried_faults() {
     let project = Project::new();
     let child = project
         .start(&LOST_RESPONSE, "order false; is_there_once || { sleep 600 & echo $$ $! >pids; wait; }");

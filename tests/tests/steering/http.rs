@@ -94,8 +94,9 @@ fn a_cluster_with_an_authorizer_shows_events_only_if_the_control_api_is_enabled(
     }
 }
 
+/// They cannot inject faults. If there is an authorizer, they cannot read records either.
 #[test]
-fn remote_hosts_need_the_steer_all_option_to_read_protected_records_or_inject_faults() {
+fn remote_hosts_have_limited_http_access_without_the_steer_all_option() {
     Need::Root.require();
     let network = Network::new(1).unwrap();
     let host = Network::address(network::CLIENTS);
@@ -209,7 +210,7 @@ fn unusual_but_unambiguous_http_requests_are_accepted() {
 }
 
 #[test]
-fn an_unread_response_is_dropped_when_its_memory_is_needed() {
+fn an_unread_http_response_is_dropped_to_free_memory_for_other_responses() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/t", json!({"partitions": 1}));
     let mut wire = Wire::connect(kafka.address(1)).unwrap();
@@ -233,7 +234,7 @@ fn an_unread_response_is_dropped_when_its_memory_is_needed() {
 }
 
 #[test]
-fn a_request_whose_body_never_arrives_times_out_when_its_memory_is_needed() {
+fn a_stalled_http_request_times_out_to_free_memory_for_other_requests() {
     let kafka = Steered::start(&[]);
     let head =
         request("POST", "/v1/rules", "").replace("Length: 0", "Length: 4194304\r\nExpect: 100-continue");

@@ -147,7 +147,7 @@ fn uncleanly_elected_leaders_accept_writes_as_soon_as_a_kill_or_stop_returns(mod
 }
 
 #[test]
-fn killing_a_node_returns_a_warning_if_it_is_already_down_or_the_last_controller() {
+fn killing_a_stopped_node_or_the_last_controller_returns_a_warning() {
     let kafka = with_orders(&[], &[]);
     kafka.put("nodes/3", json!({"state": "stopped"}));
     for (node, warning) in [("nodes/3", "already ended"), ("nodes/1", "without a controller")] {

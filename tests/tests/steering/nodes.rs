@@ -115,8 +115,9 @@ fn invalid_node_requests_are_rejected_with_a_reason() {
     assert!(kafka.get("openapi.json")["paths"]["/v1/nodes/{node}"]["put"].is_object());
 }
 
+/// Requests from a foreign origin or host are rejected. With an authorizer, the API is off by default.
 #[test]
-fn the_control_api_rejects_foreign_origins_and_is_off_by_default_with_an_authorizer() {
+fn the_control_api_rejects_untrusted_requests() {
     let order = |kafka: &Steered, headers: &str| {
         let request = format!(
             "PUT /v1/nodes/1 HTTP/1.1\r\nConnection: close\r\n{headers}\r\n\r\n{{\"state\":\"running\"}}"

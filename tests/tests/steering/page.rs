@@ -214,7 +214,7 @@ fn the_dashboard_is_read_only_without_access_to_the_control_api() {
 }
 
 #[test]
-fn the_dashboards_json_routes_list_and_count_records_without_transaction_markers() {
+fn the_dashboard_does_not_list_or_count_transaction_markers() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 12}));
     transact(&kafka, &["order"; 10]);

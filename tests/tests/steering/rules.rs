@@ -170,8 +170,9 @@ fn a_lost_produce_response_duplicates_the_record_only_without_idempotence(mode: 
     }
 }
 
+/// The held request counts as one hit of the rule.
 #[test]
-fn a_rule_that_holds_a_request_preserves_request_order_and_counts_one_hit() {
+fn holding_a_request_with_a_rule_preserves_request_order() {
     let kafka = with_orders(&[], 1);
     let mut wire = wire(&kafka, 1);
     for (at, before, meanwhile) in [("arrival", 0, 0), ("answer", 3, 4)] {
@@ -187,8 +188,9 @@ fn a_rule_that_holds_a_request_preserves_request_order_and_counts_one_hit() {
     assert_eq!(kafka.get("requests?api=Produce")["requests"].as_array().unwrap().len(), 6);
 }
 
+/// A delayed produce request with acks=0 is still executed.
 #[test]
-fn a_delayed_request_is_dropped_on_disconnect_unless_it_has_acks_0() {
+fn a_request_delayed_by_a_rule_is_dropped_when_its_client_disconnects() {
     let kafka = with_orders(&[], 1);
     for (acks, at, then, state, records) in [
         (-1, "arrival", json!({"hold": true}), "closed", 0),

@@ -33,7 +33,7 @@ fn the_printed_client_settings_work_for_each_protocol(mode: &[&str]) {
 }
 
 #[test]
-fn of_the_generated_users_only_admin_is_a_super_user() {
+fn admin_is_the_only_generated_super_user() {
     let kafka = Steered::three(&["--security-protocol=SASL_PLAINTEXT", AUTHORIZER]);
     assert!(!creates_topic(&kafka.ready["client"]) && creates_topic(&kafka.ready["admin"]));
     assert!(!kafka.output.text(0).contains(kafka.ready["admin"]["password"].as_str().unwrap()));

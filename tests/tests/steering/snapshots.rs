@@ -153,8 +153,9 @@ fn a_reset_without_a_snapshot_name_empties_the_cluster(mode: &[&str]) {
     assert_ne!(created.take(10_000).find(|(error, _)| *error == ErrorCode::NONE).unwrap().1, id);
 }
 
+/// The client disconnects before the reset.
 #[test]
-fn a_cluster_reset_discards_a_disconnected_clients_write_to_a_frozen_node() {
+fn a_cluster_reset_discards_a_write_that_was_sent_to_a_frozen_node() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     kafka.post("snapshots", json!({"name": "empty"}));
@@ -230,8 +231,9 @@ fn an_offset_commit_with_a_leader_epoch_from_before_a_reset_is_capped_at_the_sna
     }
 }
 
+/// The commit has no leader epoch. The cap applies until the client fetches again.
 #[test]
-fn after_a_reset_offset_commits_without_an_epoch_are_capped_until_the_client_fetches() {
+fn a_stale_offset_commit_is_capped_after_a_cluster_reset() {
     let kafka = Steered::start(&[]);
     let mut wire = crate::groups::coordinator(&kafka);
     kafka.put("topics/orders", json!({"partitions": 1}));
@@ -289,8 +291,9 @@ fn a_cluster_reset_removes_group_members_and_rejects_their_offset_commits(mode: 
     assert_eq!(commit(&mut wire, &nobody, 2), ErrorCode::NONE, "after the join, Kafka's rules apply again");
 }
 
+/// The write completes first, so the producer receives a successful response.
 #[test]
-fn a_cluster_reset_first_completes_a_write_held_by_a_rule_and_then_discards_it() {
+fn a_cluster_reset_discards_a_write_that_a_rule_was_holding() {
     let kafka = Steered::start(&[]);
     let mut wire = wire(&kafka, 1);
     wire.create_by_metadata("orders");
@@ -402,8 +405,9 @@ fn a_cluster_reset_works_while_a_majority_of_controllers_is_frozen() {
     assert_eq!(wire(&kafka, leader).produce("orders", 0, batch(&["a"])).unwrap(), (ErrorCode::NONE, 0));
 }
 
+/// The length of a name and the number of snapshots are limited.
 #[test]
-fn snapshot_names_can_be_any_text_and_are_limited_in_length_and_number() {
+fn a_snapshot_name_can_contain_special_characters() {
     let kafka = Steered::start(&[]);
     let take = |name: &str| kafka.call("POST", "snapshots", &json!({"name": name})).0;
     assert_eq!([take("../a b/ü"), take(""), take("a.tar"), take(&"a".repeat(129))], [200, 400, 400, 400]);

@@ -268,8 +268,9 @@ fn a_search_in_a_large_topic_stops_early_and_can_be_continued() {
     assert_eq!((found[0]["value"].as_str().unwrap().len(), &found[0]["cut"]), (16_384, &json!(true)));
 }
 
+/// Transaction markers are not listed.
 #[tokio::test(flavor = "multi_thread")]
-async fn listed_records_include_their_transaction_state_and_markers_are_omitted() {
+async fn listed_records_include_their_transaction_state() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let _open = transaction(&kafka, "open", &["a"]).await;

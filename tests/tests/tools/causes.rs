@@ -61,8 +61,9 @@ fn connection_warning_identifies_the_kind_of_server() {
     });
 }
 
+/// The address is a controller's listener, there is no active controller, or the connection is refused.
 #[test]
-fn error_names_the_wrong_listener_or_the_unavailable_node() {
+fn a_tool_error_explains_why_the_cluster_could_not_be_reached() {
     let mut cluster = Cluster::start(Target::Ours, &[Role::Controller, Role::Broker], Mode::KRAFT, &[]);
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, "default.api.timeout.ms=3000").unwrap();
@@ -94,7 +95,7 @@ fn a_consumer_says_that_its_partition_is_missing_or_offline() {
 }
 
 #[test]
-fn main_help_lists_tools_and_help_command_describes_them() {
+fn tools_are_listed_and_described_by_the_built_in_help() {
     let help = run_ours("--help", &[], "").text;
     for (tool, option) in
         [("kafka-topics", "--partitions"), ("zookeeper-shell", "deleteall"), ("kafka-storage", "format")]

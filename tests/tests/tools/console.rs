@@ -75,8 +75,9 @@ fn a_producer_fails_if_lines_were_not_written() {
     assert_eq!(run(&node, "kafka-get-offsets", "--topic t", b"").stdout, b"t:0:2\n");
 }
 
+/// Ctrl-C still ends the tool.
 #[test]
-fn producer_without_a_broker_limits_read_ahead_and_exits_on_ctrl_c() {
+fn console_producer_limits_buffered_input_while_the_broker_is_down() {
     let node = Node::prepared(Target::Ours, &[]);
     let mut producer = start(&node, "kafka-console-producer", "--topic t");
     let (mut input, (taken, lines)) = (producer.stdin.take().expect("stdin is piped"), mpsc::channel());

@@ -30,7 +30,7 @@ fn node_with_password(password: &str) -> Node {
 }
 
 #[test]
-fn non_ascii_password_works_in_utf_8_and_in_javas_decoding() {
+fn a_non_ascii_password_works_whether_decoded_as_utf8_or_latin1() {
     let node = node_with_password("grün");
     for (password, code) in [("grün", 0), (r"gr\u00c3\u00bcn", 0), ("grun", 1), (r"gr\u00c3n", 1)] {
         let login = format!(r#"{SASL}sasl.jaas.config={PLAIN} username=bob password="{password}";"#);

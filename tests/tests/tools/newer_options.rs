@@ -17,7 +17,7 @@ fn node() -> Node {
 }
 
 #[test]
-fn records_are_written_and_read_with_the_new_options() {
+fn producer_and_consumer_tools_accept_the_options_of_newer_kafka_versions() {
     let node = node();
     let at = format!("--bootstrap-server {}", node.bootstrap());
     let reader = "--reader-property parse.key=true --reader-property key.separator=:";
@@ -34,7 +34,7 @@ fn records_are_written_and_read_with_the_new_options() {
 }
 
 #[test]
-fn newer_options_upgrade_features_and_reset_share_group_offsets() {
+fn admin_tools_accept_the_options_of_newer_kafka_versions() {
     let node = node();
     let at = format!("--bootstrap-server {}", node.bootstrap());
     prints(

@@ -60,7 +60,7 @@ fn renamed_options_and_classes_work() {
 }
 
 #[test]
-fn topics_are_managed_in_zookeeper() {
+fn kafka_topics_manages_topics_with_the_zookeeper_option() {
     let cluster = Cluster::start(Target::Ours, &[Role::Broker], Mode::ZOOKEEPER, &[]);
     let zookeeper = format!("--zookeeper {}", property(&cluster, "zookeeper.connect"));
     let topics = format!("kafka-topics {zookeeper}");

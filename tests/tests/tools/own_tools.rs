@@ -117,7 +117,7 @@ fn verifiable_producer_limits_unreported_records() {
 }
 
 #[test]
-fn alter_adds_partitions_to_other_topics_when_one_fails() {
+fn kafka_topics_alter_continues_after_one_topic_fails() {
     let node = node_with("");
     run(&node, "kafka-topics", "--create --topic large --partitions 3", "");
     assert_eq!(run(&node, "kafka-topics", "--alter --topic l.* --partitions 2", "").code, 1);

@@ -44,7 +44,7 @@ fn scripts() -> Vec<PathBuf> {
 }
 
 #[test]
-fn scripts_run_unchanged() {
+fn scripts_written_for_apache_kafka_tools_run_unchanged() {
     // The scripts are written for the commands of GNU.
     Need::Linux.require();
     let records = std::env::var_os("MINIKAFKA_RECORD").is_some();

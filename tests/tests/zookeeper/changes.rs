@@ -203,7 +203,7 @@ fn create_topics_responds_only_when_the_broker_can_serve_the_new_topic() {
 }
 
 #[test]
-fn create_topics_waits_for_a_previously_slow_broker_once_it_has_caught_up() {
+fn create_topics_resumes_waiting_for_a_broker_that_has_caught_up() {
     let mut cluster = prepared(2, &[LONG_SESSION]);
     let relay = behind_relay(&mut cluster, 2);
     (1..=2).for_each(|id| cluster.node_mut(id).start());
@@ -219,7 +219,7 @@ fn create_topics_waits_for_a_previously_slow_broker_once_it_has_caught_up() {
 }
 
 #[test]
-fn a_partition_whose_isr_is_offline_can_be_reassigned_and_elected_uncleanly() {
+fn a_leaderless_partition_allows_reassignment_and_unclean_election() {
     let mut cluster = prepared(2, &[]);
     cluster.start_all();
     cluster.create_assigned(1, "t", &[&[2, 1]]);

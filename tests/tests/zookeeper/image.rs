@@ -159,7 +159,7 @@ fn readiness_commands_work_with_a_sasl_listener() {
 }
 
 #[test]
-fn helper_commands_succeed_or_fail_with_a_clear_message() {
+fn the_images_helper_commands_report_clear_results() {
     let closed = free_port();
     expect(&format!("nc 127.0.0.1 {closed}"), 1, "closed");
     expect(&format!("curl 127.0.0.1:{closed}"), 7, "curl: (7)");

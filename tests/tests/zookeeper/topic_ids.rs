@@ -51,8 +51,9 @@ fn the_controller_restores_a_topic_id_that_an_old_tool_removed_from_the_znode() 
     assert_eq!(topic_id(&cluster), id);
 }
 
+/// The id is removed from the topic's znode while the controller is disconnected from ZooKeeper.
 #[test]
-fn a_reelected_controller_restores_a_topic_id_removed_while_it_was_disconnected() {
+fn a_reelected_controller_restores_a_missing_topic_id() {
     let mut cluster = prepared(1, &SETTINGS);
     let relay = behind_relay(&mut cluster, 1);
     start(&mut cluster);
@@ -65,8 +66,9 @@ fn a_reelected_controller_restores_a_topic_id_removed_while_it_was_disconnected(
     assert_eq!(topic_id(&cluster), id);
 }
 
+/// The logs adopt the new topic id.
 #[test]
-fn logs_adopt_a_new_topic_id_if_the_old_one_was_removed_while_the_broker_was_down() {
+fn logs_survive_if_the_topic_znode_loses_its_id_while_the_broker_is_down() {
     let mut cluster = prepared(1, &[]);
     start(&mut cluster);
     cluster.node_mut(1).stop();
@@ -90,8 +92,9 @@ fn a_topic_that_is_recreated_without_an_id_is_empty() {
     assert_eq!(cluster.produce("t", 0, "first"), 0);
 }
 
+/// The broker serves the topic again only after a restart.
 #[test]
-fn a_topic_id_change_under_a_running_broker_needs_a_restart_but_loses_no_data() {
+fn a_running_broker_loses_no_data_when_a_topic_id_changes() {
     let mut cluster = prepared(2, &SETTINGS);
     let relay = behind_relay(&mut cluster, 1);
     start(&mut cluster);

@@ -98,7 +98,7 @@ fn a_cluster_reset_waits_for_every_group_to_resume_even_if_they_share_a_client_i
 }
 
 #[test]
-fn a_group_is_not_reported_as_reading_while_it_resets_an_out_of_range_position() {
+fn a_group_is_not_reported_as_reading_during_an_offset_reset() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let _consumer = Consumer::start(&kafka, "billing", "classic");

@@ -64,8 +64,9 @@ fn concurrent_changes_to_one_partition_are_serialized(mode: &[&str]) {
     });
 }
 
+/// The node waits during startup, because ZooKeeper is down. A cluster reset then starts it again.
 #[test]
-fn stop_and_cluster_reset_work_on_a_node_that_waits_for_zookeeper_at_startup() {
+fn a_node_that_is_waiting_for_zookeeper_can_be_stopped() {
     let kafka = with_orders(&["--zookeeper"], &[]);
     kafka.put("zookeeper", json!({"state": "down"}));
     assert_conflict(kafka.call("PUT", ORDERS, &json!({"leader": 1})), "ZooKeeper is down");

@@ -51,7 +51,7 @@ fn a_rule_can_remove_members_of_consumer_share_and_streams_groups() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_share_fetch_rule_removes_the_member_even_if_another_broker_is_its_coordinator() {
+async fn a_rule_can_remove_a_share_group_member_whose_coordinator_is_another_broker() {
     let beats = ["group.share.min.heartbeat.interval.ms=50", "group.share.heartbeat.interval.ms=50"];
     let kafka = with_orders(&["--override", beats[0], "--override", beats[1]], 3);
     let mut consumer = client(&kafka, &[("group.id", "workers")]).share_consumer(["orders"]).unwrap();

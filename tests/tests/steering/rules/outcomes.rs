@@ -38,7 +38,7 @@ fn fetch(partition: i32, offset: i64) -> FetchRequest {
 }
 
 #[test]
-fn close_and_error_rules_on_produce_responses_count_only_successful_writes() {
+fn failed_writes_do_not_trigger_rules_that_drop_or_fail_the_response() {
     let kafka = with_orders(&[], 2);
     for then in [json!({"close": true}), json!({"error": "REQUEST_TIMED_OUT"})] {
         let when = json!({"api": "Produce", "topic": "orders"});
@@ -57,8 +57,10 @@ fn close_and_error_rules_on_produce_responses_count_only_successful_writes() {
     }
 }
 
+/// `close` fires on a partly failed write. `delay` and `throttle` fire even if all partitions failed, but `hold` does
+/// not.
 #[test]
-fn close_rules_fire_on_partly_failed_writes_and_delay_rules_even_on_failed_writes() {
+fn the_action_of_a_rule_determines_whether_it_fires_on_a_failed_write() {
     let kafka = with_orders(&[], 1);
     for (then, partitions, wanted) in [
         (json!({"close": true}), [0, 7], 1),
@@ -184,8 +186,9 @@ fn the_request_log_attributes_offsets_and_errors_to_the_right_group() {
     }
 }
 
+/// This holds for every compression codec.
 #[test]
-fn a_rule_on_a_record_key_fails_only_the_partition_with_that_key_for_every_codec() {
+fn a_rule_that_matches_a_record_key_fails_only_that_records_partition() {
     let kafka = with_orders(&[], 1);
     let mut wire = wire(&kafka, 1);
     for (key, at, written) in [("order-7", "arrival", 0), ("order-7*", "answer", 10)] {

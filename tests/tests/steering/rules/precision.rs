@@ -71,7 +71,7 @@ fn an_error_injected_for_one_partition_does_not_affect_others_in_the_response() 
 }
 
 #[test]
-fn a_waiting_fetch_does_not_bypass_a_new_rule_after_its_first_rule_is_deleted() {
+fn replacing_a_rule_applies_the_new_rule_to_a_waiting_fetch() {
     let kafka = with_orders(&[], 1);
     let partition = FetchPartition::default().with_partition_max_bytes(1000);
     let topic = FetchTopic::default().with_topic(name("orders")).with_partitions(vec![partition]);
