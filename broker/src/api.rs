@@ -72,8 +72,8 @@ pub(crate) struct Api {
 /// ([`crate::limits::heavy_requests`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Work {
-    /// The request consists of records, which are cheap unless they must be decompressed
-    /// ([`crate::limits::decompression`]).
+    /// The request carries records. It never counts as expensive, whatever its size. Decompressing the
+    /// records has its own limit ([`crate::limits::decompression`]).
     Records,
     /// The work depends on the size of the request.
     BySize,
@@ -551,9 +551,9 @@ impl Api {
             Err(e) => return old_versions::malformed(header, e),
         };
 
-        // Do not charge JoinGroup and SyncGroup to the request memory. When that memory runs short, waiting
-        // requests are completed early, which is impossible during a rebalance. These two are charged to the
-        // memory budget for group members instead.
+        // Charge the waiting request to the request memory budget, unless it is JoinGroup or SyncGroup. When
+        // that budget runs short, waiting requests are completed early, and these two cannot be completed
+        // before the rebalance allows it. They are charged to the memory budget for group members instead.
         let is_rebalance = matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP);
         connection.kept = Kept::bytes(if is_rebalance { 0 } else { kept_bytes });
 
@@ -593,8 +593,9 @@ mod tests {
         }
     }
 
+    /// Some APIs ignore the size: Produce is never expensive, and DescribeConfigs always is.
     #[test]
-    fn request_counts_as_expensive_by_its_size_unless_its_api_is_always_or_never_expensive() {
+    fn large_request_counts_as_expensive() {
         let work = |key, bytes| served(key).unwrap().work.is_heavy(bytes);
         assert!(
             work(ApiKey::METADATA, HEAVY_REQUEST_BYTES) && !work(ApiKey::METADATA, HEAVY_REQUEST_BYTES - 1)

@@ -85,8 +85,8 @@ const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 /// Extends [`METADATA_TIMEOUT`] for each unopened log, by about the time that it would take to open it.
 const TIMEOUT_PER_LOG: Duration = Duration::from_micros(200);
 
-/// Limits the total number of partitions in fetch sessions to the request memory budget divided by this
-/// number of bytes. A partition in a session actually uses about a tenth of this.
+/// The total number of partitions in fetch sessions is limited to the request memory budget divided by this
+/// number of bytes. A partition in a session actually uses about a tenth of this size.
 const SESSION_PARTITION_SHARE: usize = 4096;
 /// Fetch sessions may always hold at least this many partitions in total, even on a machine with little
 /// memory.
@@ -241,7 +241,7 @@ impl Backlog {
     }
 }
 
-/// What must be stopped again if the startup fails or is cancelled.
+/// The tasks that the startup has begun so far. They must be stopped if the startup fails or is cancelled.
 #[derive(Default)]
 struct StartedTasks {
     lifecycle: OnceLock<Arc<Lifecycle>>,
@@ -283,8 +283,8 @@ impl Broker {
         };
 
         // Undo a partial startup. If metadata has been applied, the logs may have changed, so close them as
-        // in a normal shutdown. Otherwise the logs are untouched and the clean shutdown markers still exist.
-        // Then it is enough to write the broker's new epoch into the markers.
+        // in a normal shutdown. If not, the logs are untouched and the clean shutdown markers still exist, so
+        // only update the broker epoch in the markers.
         if started.is_err() {
             begun.serving.stop(STOP_GRACE).await;
             begun.background.stop(STOP_GRACE).await;
@@ -473,9 +473,9 @@ impl Broker {
 async fn look_ahead(loaded: &Loaded, source: &mut dyn MetadataSource) -> Backlog {
     let mut backlog = Backlog::default();
 
-    // The timeout applies to all reads together. A timeout for each read would never expire in a busy
-    // cluster, where new metadata keeps arriving. Records that already exist arrive at once, so they use very
-    // little of the time.
+    // One timeout covers all metadata reads together. A separate timeout for each read would never expire in
+    // a busy cluster, where new metadata keeps arriving. Metadata that is already committed arrives at once,
+    // so reading it uses very little of the time.
     let logs = u32::try_from(loaded.unopened.len()).unwrap_or(u32::MAX);
     let mut remaining = METADATA_TIMEOUT + TIMEOUT_PER_LOG * logs;
     while !backlog.image().is_some_and(|image| loaded.is_known_to(image)) {
@@ -506,8 +506,8 @@ async fn open(
     let log_config = settings_source.default_topic().log;
     let mut loaded = tokio::task::block_in_place(|| load_logs(&dirs, &log_config, zk_metadata.is_none()));
 
-    // If some logs were left unopened, read the metadata and open those that are needed before the
-    // registration, such as replicated logs.
+    // With very many logs, `load_logs` leaves some unopened. Read the metadata to find out which of those
+    // must be opened before the broker registers, such as the logs of replicated partitions, and open them.
     let mut backlog = Backlog::default();
     if !loaded.unopened.is_empty() && loaded.unknown_format.is_none() {
         let looked = node.cancel.run_until_cancelled(look_ahead(&loaded, &mut *node.metadata));
@@ -788,8 +788,8 @@ const DIR_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Flushes and closes every log, and then writes the clean shutdown marker to every online directory.
 fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
-    // Take directories that stay stalled offline. They may never respond again, and must not get a clean
-    // shutdown marker.
+    // If a log directory is still stalled, take it offline. It may never respond again, and must not get a
+    // clean shutdown marker.
     for at in 0..replicas.dirs().len() {
         if replicas.stall_detector().hangs(at, DIR_STALL_TIMEOUT) {
             replicas.dir_failed(at, &"it does not respond");
@@ -858,8 +858,8 @@ fn close_dir(dir: &LogDir, partitions: &[&Arc<Partition>]) -> Result<(), DirErro
     for partition in partitions {
         let log = &mut partition.lock().log;
         if log.has_unsynced_files() && log.dir().is_symlink() {
-            // Sync this log on its own. Its folder is a symbolic link that may lead to another file system,
-            // which the sync below would miss.
+            // Sync this log on its own. Its partition directory is a symbolic link that may lead to another
+            // file system, which the file system sync below would miss.
             log.close()?;
         } else {
             log.seal()?;

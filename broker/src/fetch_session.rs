@@ -573,8 +573,9 @@ mod tests {
         );
     }
 
+    /// Also checks that a response omits unchanged partitions.
     #[test]
-    fn session_reads_partitions_that_returned_records_last_and_omits_unchanged_ones() {
+    fn partition_that_returned_records_moves_to_the_end_of_the_session() {
         let sessions = FetchSessions::new(10, 100);
         let opened = sessions.resolve(request(0, 0, vec![partition(0), partition(1)]), 0).ok().unwrap();
         let session = opened.session.unwrap();
@@ -622,8 +623,9 @@ mod tests {
         assert!(wait.is_ended());
     }
 
+    /// It is also read again if a request lists it, or if a different kind of reader uses the session.
     #[test]
-    fn idle_partition_is_read_again_after_a_change_an_explicit_request_or_a_new_reader() {
+    fn idle_partition_is_read_again_after_it_changes() {
         let sessions = FetchSessions::new(10, 100);
         let opened = sessions.resolve(request(0, 0, (0..4).map(partition).collect()), 0).ok().unwrap();
         let waiters: Vec<Arc<Waiters>> = (0..4).map(|_| Arc::default()).collect();
@@ -659,7 +661,7 @@ mod tests {
     }
 
     #[test]
-    fn full_session_cache_creates_no_session_until_another_can_be_evicted() {
+    fn full_session_cache_refuses_new_sessions_until_an_eviction_is_possible() {
         let sessions = FetchSessions::new(1, 100);
         assert_ne!(sessions.resolve(request(0, 0, vec![partition(0)]), 0).ok().unwrap().session_id, 0);
         assert_eq!(sessions.resolve(request(0, 0, vec![partition(0)]), 0).ok().unwrap().session_id, 0);

@@ -80,15 +80,15 @@ pub(crate) enum NodeError {
 
 /// The cluster that a node belongs to.
 pub(crate) enum Cluster {
-    /// Its metadata is in a Raft quorum.
+    /// The cluster keeps its metadata in a Raft quorum.
     KRaft,
-    /// Its metadata is in ZooKeeper, with which this node has a session.
+    /// The cluster keeps its metadata in ZooKeeper, and this node has a ZooKeeper session.
     ZooKeeper(Box<(Joining, ZooKeeperConfig)>),
 }
 
 /// The source of a request to shut down cleanly.
 enum StopSignal {
-    /// The node has the process to itself.
+    /// The node runs in its own process, and is stopped by a signal.
     Signals(Signals),
     /// The node is part of a `dev` cluster, whose control API stops it.
     Steering(CancellationToken),
@@ -216,8 +216,8 @@ async fn serve(
     let (member, zk_metadata) = member.unzip();
     observer.iter().for_each(|observer| observer.set_controller(handle.clone()));
 
-    // The broker takes over the locks of the log directories. On a node without a broker, `held` keeps them
-    // until the shutdown.
+    // The broker takes over the log directories and their locks. On a node without a broker, `held` keeps the
+    // directories locked until the shutdown.
     let OpenDirs { dirs, separate_metadata_dir, .. } = dirs;
     let mut ended = handle.ended();
     let mut broker = None;
@@ -256,7 +256,8 @@ async fn serve(
         // connections. Other nodes would take closed connections as a sign that this node has died, and would
         // take over its roles.
         if member.is_some() && broker.hand_over().await {
-            // Any error is returned again by the second call below.
+            // The result can be ignored here, because the second `stop_controller` call below returns the
+            // same error.
             let _ = stop_controller(&handle, member.as_ref()).await;
         }
         broker.stop().await;

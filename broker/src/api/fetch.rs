@@ -86,10 +86,11 @@ struct Fetch {
     min_bytes: usize,
     /// The consumer's principal and client id, if client quotas are enabled.
     limited: Option<(Arc<Principal>, String)>,
-    /// Whether the fetch also stops waiting when the high watermark advances. True for a follower's fetch if
-    /// consumers may read from followers (KIP-392), because that follower needs the high watermark promptly.
+    /// Whether the fetch also stops waiting when the high watermark advances. This is true for a follower's
+    /// fetch if consumers may read from followers (KIP-392). The follower then needs the high watermark
+    /// promptly, to serve its consumers.
     awaits_commits: bool,
-    /// Set for a version before 4.
+    /// The state of the down-conversion to an old message format. Set only for Fetch versions before 4.
     conversion: Option<Box<Conversion>>,
 }
 
@@ -135,7 +136,7 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
         .then(|| (connection.principal.clone(), header.client_id(frame).unwrap_or_default().into_owned()));
     let limits = read_limits(ctx, request, version, follower, limited.as_ref());
     let min_bytes = to_size(request.min_bytes).min(limits.max_bytes);
-    // Injected errors are returned without a delay.
+    // Do not wait for records if fault injection adds an error to this fetch.
     let max_wait_ms = if connection.refusal.is_some() { 0 } else { request.max_wait_ms };
     let max_wait = Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0));
 
@@ -305,13 +306,13 @@ impl Fetch {
         let mut registrations = Vec::new();
         let mut registered = 0;
         loop {
-            // Ask to be woken by any new byte. Doing this before the read ensures that records which arrive
-            // between the read and the sleep are not missed.
+            // Ask to be woken as soon as any new data arrives. This comes before the read, so that records
+            // which arrive between the read and the sleep are not missed.
             wait.expect(0);
 
-            // Register as a waiter on each partition that this fetch has not registered with yet. In the
-            // first iteration, that is all of them. In later ones, it is the session's idle partitions that
-            // have changed.
+            // Register as a waiter on the partitions that were added to this fetch since the last iteration.
+            // In the first iteration, these are all of its partitions. Later, they are the session's idle
+            // partitions that have changed.
             self.session.add_changed(wait);
             let new = self.session.partitions[registered..].iter();
             for partition in new.filter_map(|p| self.ctx.replicas.find(&p.key.0, p.key.1).ok()) {
@@ -401,8 +402,8 @@ impl Fetch {
         }
         let session = self.session.session.as_ref()?.lock();
 
-        // Consider only changed offsets here, and ignore new records. How long those are delayed is governed
-        // by `replica.fetch.min.bytes`.
+        // Check only whether a partition's offsets have changed, and ignore new records.
+        // `replica.fetch.min.bytes` decides how long records are delayed.
         let has_new_offsets = results.iter().filter(|result| !result.is_stalled).any(|result| {
             session.is_news(&result.key, FoundInPartition { is_noteworthy: false, ..found(result) })
         });
@@ -434,7 +435,8 @@ impl Fetch {
         }
     }
 
-    /// Adds the errors to the results, applies the quota and the session, and writes the response.
+    /// Completes the fetch. Adds results for the partitions that are unauthorized or have an injected error,
+    /// charges the quota, updates the fetch session, and writes the response.
     fn answer(&self, mut results: Vec<ReadResult>, out: &mut Outbox) {
         self.explain_deleted_topics(&mut results);
         if let Some(refused) = &self.refused {

@@ -113,8 +113,8 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     handle(ctx, received, produced, out)
 }
 
-/// Appends the batches of a request and responds. Waiting fetches are not woken here: the partitions that
-/// have some are added to `produced`, and the caller wakes them afterwards.
+/// Appends the batches of a request and responds. This function does not wake waiting fetches. It adds their
+/// partitions to `produced`, and the caller wakes them afterwards.
 fn handle(
     ctx: &Arc<Context>,
     received: Received<'_>,
@@ -156,7 +156,8 @@ fn handle(
         return RequestOutcome::Answered;
     };
 
-    // Otherwise respond later. The timeout starts now, even if earlier responses on this connection are slow.
+    // The response must wait for replication or an fsync. Start the timeout now, even if earlier responses on
+    // this connection are still pending.
     let ctx = ctx.clone();
     let listener = listener.clone();
     let deadline = tokio::time::Instant::now() + request.timeout;
@@ -370,8 +371,8 @@ impl Appending<'_> {
         };
         reserve.record_write(info.bytes);
 
-        // Do not wake the followers' fetches if the log needs a sync. The sync task wakes them when it
-        // starts, once for all the appends that the sync covers.
+        // If the log needs a sync, do not wake the followers' fetches here. The sync task wakes them when it
+        // starts, so that several appends cause only one wake-up.
         let wakes_followers = state.replicas.len() > 1 && !state.needs_sync();
 
         // Register for the acknowledgement under the lock, so that no commit or leader change is missed.
@@ -383,8 +384,8 @@ impl Appending<'_> {
         };
         drop(state);
 
-        // Note that this partition has fetches to wake. The connection wakes them later, so that consecutive
-        // appends to the same partition cause only one wake-up.
+        // Remember that this partition has waiting fetches. The connection wakes them later, so that
+        // consecutive appends to the same partition cause only one wake-up.
         let has_waiters = wakes_followers || partition.waiters.has_deferred_wakeup();
         if has_waiters && !self.produced.grown.last().is_some_and(|last| Arc::ptr_eq(last, partition)) {
             self.produced.grown.push(partition.clone());
@@ -436,7 +437,8 @@ fn log_start_for_error(error: ErrorCode, partition: &Partition) -> i64 {
 }
 
 impl PartitionResult {
-    /// Applies the result of a batch that had to wait for its commit or its sync.
+    /// Called when the batch has finished waiting for replication or an fsync. If the wait failed or timed
+    /// out, stores the error in this result.
     fn settle(&mut self) {
         let Some(ack) = self.ack.take() else { return };
         let verdict = ack.verdict().unwrap_or(ErrorCode::REQUEST_TIMED_OUT);

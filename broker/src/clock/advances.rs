@@ -169,15 +169,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn advancing_the_clock_makes_only_earlier_timestamps_older() {
+    fn advancing_the_clock_does_not_age_timestamps_taken_afterwards() {
         let ages = Ages::default();
         ages.advance(100, 4);
         ages.advance(200, 3);
         assert_eq!([0, 100, 101, 200, 201].map(|at| ages.advances().older_by(at)), [7, 7, 3, 3, 0]);
     }
 
+    /// The aged range ends at the highest log end offset that any replica had.
     #[test]
-    fn advancing_the_clock_ages_records_up_to_the_highest_log_end_of_any_replica() {
+    fn advancing_the_clock_ages_the_same_offsets_on_every_replica() {
         let ages = Ages::default();
         let note = |node, end| -> Vec<_> {
             let notes = ages.of_log((Uuid::nil(), 0), node, Some((0, end))).unwrap().notes;

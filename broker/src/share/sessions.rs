@@ -206,8 +206,9 @@ mod tests {
         }
     }
 
+    /// A ShareAcknowledge between two fetches does not affect the rotation.
     #[test]
-    fn share_fetches_rotate_the_partition_order_even_with_share_acknowledge_in_between() {
+    fn each_share_fetch_rotates_the_partition_order() {
         let (sessions, _abandoned) = ShareSessions::new(1);
         let _opened = sessions.fetch(request("m", 0, &[A, B], &[])).unwrap();
         let firsts = [1, 3, 5, 7].map(|epoch| {

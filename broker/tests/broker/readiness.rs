@@ -64,7 +64,7 @@ async fn broker_stays_ready_if_it_is_fenced_again_or_loses_the_controller() {
 
 /// A late registration from a dead process of the broker takes over the broker id.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn broker_registers_again_if_a_delayed_registration_of_its_previous_process_replaces_its_own() {
+async fn broker_registers_again_if_a_stale_registration_takes_over_its_id() {
     let broker = TestBroker::start_with(SETUP).await;
     let (incarnation, epoch) = broker.registered();
     let late = RegisterBrokerRecord {

@@ -277,7 +277,7 @@ async fn injected_errors_reach_the_idle_partitions_of_a_fetch_session() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn throttle_time_and_the_api_versions_of_an_older_release_can_be_injected() {
+async fn fault_injection_can_override_throttle_time_and_api_versions() {
     let broker = TestBroker::start().await;
     let mut steered = Steered::of(broker.service());
     for (version, has_field) in [(2, false), (3, true), (12, true)] {

@@ -174,7 +174,7 @@ async fn delete_five(client: &mut Client) {
 
 /// A follower cannot join the ISR before it knows the log start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn fetch_of_a_follower_with_an_outdated_log_start_offset_returns_without_waiting() {
+async fn follower_with_an_outdated_log_start_offset_gets_an_immediate_response() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
     let assigned = PartitionChangeRecord {

@@ -54,8 +54,8 @@ pub enum Effect {
     },
     /// Records below this offset are committed. The offset never decreases while the node runs.
     HighWatermark(i64),
-    /// This node is the leader of `epoch`, and the last `HighWatermark` covers everything that earlier leaders
-    /// committed. From now on the state machine may make decisions.
+    /// This node is the leader of `epoch`, and the last `HighWatermark` effect covers everything that earlier
+    /// leaders committed. From now on the state machine may generate records and append them.
     Leading {
         /// The epoch.
         epoch: i32,
@@ -63,9 +63,11 @@ pub enum Effect {
     /// The state machine must drop its state and load this snapshot. It then continues from the
     /// end offset of the snapshot.
     LoadSnapshot(OffsetAndEpoch),
-    /// This voter withheld its vote from a candidate, because it does not have the quorum's log yet. Reported only once
-    /// until a leader is found. If no leader is elected, the quorum is waiting either for voters that are down, or for
-    /// so many newcomers that the remaining voters cannot form a majority.
+    /// This voter refused its vote to a candidate, because this voter does not have the quorum's log yet.
+    /// Reported only once until a leader is found.
+    ///
+    /// If no leader is elected, the quorum is waiting for voters that are down. The election can also proceed
+    /// once so many voters lack the log that the others cannot form a majority.
     VoteWithheld {
         /// The candidate.
         candidate_id: i32,

@@ -8,7 +8,7 @@ use crate::replica::OffsetAndEpoch;
 /// One event for [`Node::step`](crate::Node::step).
 #[derive(Debug, Clone)]
 pub enum Input {
-    /// Nothing has happened except that time has passed. Due at `next_deadline`.
+    /// Time has passed, and nothing else has happened. The driver sends this input at `next_deadline`.
     Tick,
     /// A request from a peer, a broker or an admin client. The response is an [`Effect::Reply`](crate::Effect::Reply)
     /// with the same id, in this step or later.

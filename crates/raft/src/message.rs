@@ -36,23 +36,24 @@ pub enum Request {
 /// The response to the [`Request`] of the same name.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Response {
-    /// To Vote.
+    /// The response to Vote.
     Vote(VoteResponse),
-    /// To BeginQuorumEpoch.
+    /// The response to BeginQuorumEpoch.
     BeginQuorumEpoch(QuorumEpochResponse),
-    /// To EndQuorumEpoch.
+    /// The response to EndQuorumEpoch.
     EndQuorumEpoch(QuorumEpochResponse),
-    /// To Fetch.
+    /// The response to Fetch.
     Fetch(FetchResponse),
-    /// To FetchSnapshot.
+    /// The response to FetchSnapshot.
     FetchSnapshot(FetchSnapshotResponse),
-    /// To AddRaftVoter.
+    /// The response to AddRaftVoter.
     AddVoter(VoterChangeResponse),
-    /// To RemoveRaftVoter.
+    /// The response to RemoveRaftVoter.
     RemoveVoter(VoterChangeResponse),
-    /// To UpdateRaftVoter.
+    /// The response to UpdateRaftVoter.
     UpdateVoter(UpdateVoterResponse),
-    /// To ApiVersions: the supported range of `kraft.version`; (0, 0) if the peer does not list it.
+    /// The response to ApiVersions: the range of `kraft.version` that the peer supports, or (0, 0) if the
+    /// peer does not list that feature.
     KRaftVersions {
         /// Lowest level.
         min: i16,
@@ -96,7 +97,7 @@ pub struct VoteRequest {
 pub struct VoteResponse {
     /// The top-level error (INCONSISTENT_CLUSTER_ID or UNSUPPORTED_VERSION).
     pub top_level_error: ErrorCode,
-    /// The error of the partition.
+    /// The partition-level error code.
     pub error: ErrorCode,
     /// The epoch and the leader that the responding node knows.
     pub leader: CurrentLeader,
@@ -113,7 +114,7 @@ pub struct BeginQuorumEpochRequest {
     pub voter: Option<ReplicaKey>,
     /// The leader.
     pub leader_id: i32,
-    /// Its epoch.
+    /// The leader's epoch.
     pub leader_epoch: i32,
     /// The leader's listeners (from version 1 on). If they are empty, the receiver looks them up in the voter set.
     pub leader_endpoints: Vec<Endpoint>,
@@ -126,9 +127,9 @@ pub struct EndQuorumEpochRequest {
     pub cluster_id: Option<String>,
     /// The leader that resigns.
     pub leader_id: i32,
-    /// Its epoch.
+    /// The epoch that the leader resigns from.
     pub leader_epoch: i32,
-    /// Its listeners. Apache Kafka leaves them empty.
+    /// The listeners of the resigning leader. Apache Kafka leaves them empty.
     pub leader_endpoints: Vec<Endpoint>,
     /// The preferred successors, best first. In version 0 (PreferredSuccessors) they have no directory ids.
     pub preferred_candidates: Vec<ReplicaKey>,
@@ -139,7 +140,7 @@ pub struct EndQuorumEpochRequest {
 pub struct QuorumEpochResponse {
     /// The top-level error.
     pub top_level_error: ErrorCode,
-    /// The error of the partition.
+    /// The partition-level error code.
     pub error: ErrorCode,
     /// The epoch and the leader that the responding node knows.
     pub leader: CurrentLeader,
@@ -156,7 +157,7 @@ pub struct FetchRequest {
     pub max_wait_ms: i32,
     /// `MaxBytes` of the request.
     pub max_bytes: i32,
-    /// `CurrentLeaderEpoch`.
+    /// The current epoch, as far as the sender knows (`CurrentLeaderEpoch`).
     pub current_leader_epoch: i32,
     /// The log end offset of the replica. All records below it are durable there.
     pub fetch_offset: i64,
@@ -171,7 +172,7 @@ pub struct FetchRequest {
 pub struct FetchResponse {
     /// The top-level error.
     pub top_level_error: ErrorCode,
-    /// The error of the partition.
+    /// The partition-level error code.
     pub error: ErrorCode,
     /// The epoch and the leader that the responding node knows.
     pub leader: CurrentLeader,
@@ -196,7 +197,7 @@ pub struct FetchSnapshotRequest {
     pub replica: ReplicaKey,
     /// Size of the largest response in bytes.
     pub max_bytes: i32,
-    /// `CurrentLeaderEpoch`.
+    /// The current epoch, as far as the sender knows (`CurrentLeaderEpoch`).
     pub current_leader_epoch: i32,
     /// The id of the snapshot.
     pub snapshot_id: OffsetAndEpoch,
@@ -209,7 +210,7 @@ pub struct FetchSnapshotRequest {
 pub struct FetchSnapshotResponse {
     /// The top-level error.
     pub top_level_error: ErrorCode,
-    /// The error of the partition.
+    /// The partition-level error code.
     pub error: ErrorCode,
     /// The epoch and the leader that the responding node knows.
     pub leader: CurrentLeader,
@@ -232,7 +233,7 @@ pub struct AddVoterRequest {
     pub timeout_ms: i32,
     /// The new voter. It must have a directory id.
     pub voter: ReplicaKey,
-    /// Its controller listeners.
+    /// The controller listeners of the new voter.
     pub endpoints: Vec<Endpoint>,
     /// If true, the response is sent after the commit, and otherwise after the append. Always true before version 1.
     pub ack_when_committed: bool,
@@ -256,11 +257,11 @@ pub struct UpdateVoterRequest {
     pub current_leader_epoch: i32,
     /// The sender.
     pub voter: ReplicaKey,
-    /// Its controller listeners.
+    /// The controller listeners of the sender.
     pub endpoints: Vec<Endpoint>,
-    /// The lowest `kraft.version` that it supports.
+    /// The lowest `kraft.version` that the sender supports.
     pub min_kraft_version: i16,
-    /// The highest `kraft.version` that it supports.
+    /// The highest `kraft.version` that the sender supports.
     pub max_kraft_version: i16,
 }
 

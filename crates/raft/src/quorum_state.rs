@@ -21,7 +21,8 @@ pub struct QuorumState {
     pub leader_epoch: i32,
     /// The candidate that this node voted for in this epoch. A leader's vote for itself is not stored.
     pub voted: Option<ReplicaKey>,
-    /// Voter ids of a version 0 file; `None` selects version 1.
+    /// The voter ids, which only version 0 of the file has. If this is `None`, the file is written in version
+    /// 1.
     pub current_voters: Option<Vec<i32>>,
     /// Whether this voter does not have the quorum's log yet. It is stored as an `appliedOffset` of -1, a field that
     /// Apache Kafka always sets to 0 and never reads. Version 1 does not need this flag.

@@ -36,8 +36,8 @@ pub(super) fn session(
     let image = ctx.metadata.image();
     let mut refused = forbidden(&image, access, is_follower, &mut asked.partitions);
 
-    // Open a session only if at least one partition was really authorized. A partition with an unknown topic
-    // id has passed the check above without needing any permission, so it does not count.
+    // Open a session only if the client has permission for at least one partition. A partition with an
+    // unknown topic id does not count, because it passed the check above without any permission.
     let is_authorized = asked.partitions.iter().any(|partition| match &partition.key.0 {
         TopicKey::Id(id) => is_follower || image.topics.by_id(*id).is_some(),
         TopicKey::Name(_) => true,

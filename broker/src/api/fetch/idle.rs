@@ -16,8 +16,8 @@ use crate::replica::log::ReplicaLog;
 use crate::replica::partition::{Partition, PartitionState, Role};
 use crate::replica::waiters::{IdleRegistration, WaitsFor};
 
-/// Marks partitions as idle, so that later requests of the session skip them. The candidates in `quiet` had
-/// nothing new in this fetch, and each is checked again under its partition's lock.
+/// Marks partitions as idle, so that later requests of the session skip them. `quiet` lists the partitions
+/// that had nothing new in this fetch. Each is checked again under its lock before it is marked.
 pub(super) fn mark_idle(ctx: &Context, fetch: &FetchContext, limits: &Limits, quiet: &[Quiet]) {
     let places = quiet.iter().filter_map(|quiet| {
         let request = &quiet.request;
@@ -77,8 +77,9 @@ pub(crate) fn place<L: ReplicaLog>(
     let waits_for = if limits.follower.is_some() { WaitsFor::Appends } else { WaitsFor::Commits };
     let registration = partition.waiters.add_idle(&session.idle, request.key.clone(), waits_for);
 
-    // Check for an offline or deleted replica only after registering. Both can happen without the partition's
-    // lock, so an earlier check could miss the change and its notification.
+    // Check for an offline or deleted replica only after the partition is registered as idle. A replica can
+    // go offline or be deleted without its lock being held, so an earlier check could miss both the change
+    // and the notification.
     if partition.is_offline() || partition.is_deleted() {
         return None;
     }

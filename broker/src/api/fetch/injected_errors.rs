@@ -55,8 +55,9 @@ impl Refused {
 
     /// Puts the errors into the results of the fetch.
     pub(super) fn add_to(&self, results: &mut Vec<ReadResult>) {
-        // Discard any real results of these partitions. `take` has removed them from the fetch, but an idle
-        // one is added back and read if it changes during the wait.
+        // Discard any real results for the partitions with an injected error. `take` has removed these
+        // partitions from the fetch, but an idle partition is added back and read if it changes during the
+        // wait.
         results.retain(|result| !self.keys.contains(&result.key));
         let mut keys: Vec<_> = self.keys.iter().cloned().collect();
         keys.sort_unstable();

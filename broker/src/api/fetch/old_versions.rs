@@ -40,7 +40,7 @@ pub(super) const STORAGE_ERROR: i16 = 6;
 
 /// Once a response has this many bytes of converted messages, its remaining partitions return no records.
 const MAX_BYTES: usize = 8 * 1024 * 1024;
-/// Replaces [`MAX_BYTES`] while memory is short.
+/// The size limit for a response while memory is short, used instead of [`MAX_BYTES`].
 const FEW_BYTES: usize = 1024 * 1024;
 /// Once this many bytes have been decompressed for a response, its remaining partitions return no records.
 const MAX_OPENED_BYTES: usize = 8 * MAX_BYTES;
@@ -102,8 +102,8 @@ impl Conversion {
                 *result = ReadResult::failed(request.key.clone(), ErrorCode::UNSUPPORTED_VERSION);
             }
 
-            // The first partition with messages is converted whatever the limits, so that the consumer makes
-            // progress.
+            // Convert until the size limits are reached. The limits are ignored until one partition has
+            // yielded messages, so that the consumer always makes progress.
             let room = usize::try_from(request.max_bytes).unwrap_or(0).min(share);
             while result.len() > 0 && (self.sets.is_empty() || (left > 0 && opened_bytes < MAX_OPENED_BYTES))
             {
@@ -116,7 +116,7 @@ impl Conversion {
                         break;
                     }
                     Ok(set) if set.next_offset > request.fetch_offset => {
-                        // These batches had no messages, so read on after them.
+                        // These batches converted to no messages, so read again from the offset after them.
                         request.fetch_offset = set.next_offset;
                         tokio::task::yield_now().await;
                         let again = read_loaded(ctx, std::slice::from_ref(request), limits).await.pop();

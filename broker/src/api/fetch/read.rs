@@ -138,7 +138,7 @@ impl ReadResult {
     }
 }
 
-/// Which time the partitions of a request are being read. A fetch may read them several times.
+/// Which read of a request's partitions this is. A fetch may read its partitions several times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadPass {
     /// The first pass also records a follower's fetch offsets, which cannot change in later passes.
@@ -179,8 +179,8 @@ pub(crate) fn read_all(
             }
         };
 
-        // If the records are not in the page cache, the next pass will return them. Subtract the partition's
-        // maximum from the response limit already, to leave room for them.
+        // Records that are not in the page cache are returned by the next read pass. Reserve room for them
+        // now, by subtracting the partition's `max_bytes` from the response limit.
         let taken = if result.cold.is_some() { request.max_bytes.max(0) as usize } else { result.len() };
         left = left.saturating_sub(taken);
         is_first &= result.len() == 0;
@@ -240,8 +240,8 @@ pub(crate) fn reader(request: &PartitionRequest, limits: &Limits) -> Reader {
     }
 }
 
-/// Checks whether this replica may serve the request. Before the check, a leader that is in recovery records
-/// the follower's log end, which it needs even if it then rejects the request.
+/// Checks whether this replica may serve the request. If this replica is a recovering leader, it first
+/// records the follower's log end offset, because recovery needs that offset even if the request is rejected.
 fn admit(
     state: &mut PartitionState,
     request: &PartitionRequest,

@@ -11,7 +11,8 @@ use crate::context::Context;
 use crate::verification::permits::{Permit, Permits};
 use crate::wire::TopicKey;
 
-/// Stands for an injected error code of NONE: the partition's records are acknowledged, but not written.
+/// An internal marker for fault injection with the error code NONE. The partition's records are then
+/// acknowledged, but not written.
 const DISCARDED: ErrorCode = ErrorCode(i16::MIN);
 
 /// The error code for each partition of a request, in order. Empty if there is neither an authorizer nor an
@@ -25,8 +26,8 @@ pub(super) fn decide(
     let codes = access.map(|access| check_acls(ctx, access, received)).unwrap_or_default();
     let Some(refusal) = refusal else { return codes };
 
-    // An injected error replaces the result of the authorization. If the injected fault is to discard the
-    // records, it applies only to authorized partitions, and the others keep their authorization error.
+    // An injected error replaces the result of the authorization. The exception is the fault that discards
+    // the records: it applies only to authorized partitions, and the others keep their authorization error.
     let mut acl_codes = codes.into_iter();
     let mut codes = Vec::new();
     for topic in &received.request.topics {
@@ -71,7 +72,8 @@ fn check_acls(ctx: &Context, access: &Access, received: &Received<'_>) -> Vec<Er
     codes
 }
 
-/// The permits of a request without a transactional id. `None` if everything is allowed.
+/// Converts the error codes of a request without a transactional id to permits, which say for each partition
+/// whether its batch may be appended. Returns `None` if all batches may be appended.
 pub(super) fn permits(codes: Vec<ErrorCode>) -> Option<Permits> {
     let is_limited = codes.iter().any(|code| *code != ErrorCode::NONE);
     if !is_limited {

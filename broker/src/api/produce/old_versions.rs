@@ -24,7 +24,8 @@ pub(super) fn in_turn<'a>(
         Err(freed) => RequestOutcome::Early(Box::pin(freed)),
     };
 
-    // All decompression slots are busy. A request that is cheap to convert can use a conversion slot instead.
+    // All slots for decompression are busy. An expensive request must wait for one. A request that is cheap
+    // to convert can use one of the separate conversion slots instead.
     if produced.unpacking.is_heavy() {
         return wait;
     }

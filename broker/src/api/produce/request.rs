@@ -36,7 +36,7 @@ pub(crate) struct TopicResult {
     pub(crate) partitions: SmallVec<[PartitionResult; 1]>,
 }
 
-/// How the request names a topic: with an id from version 13 on.
+/// How the request identifies a topic: by name, or by id from version 13 on.
 #[derive(Clone, Debug)]
 pub(crate) enum ProducedTopic {
     Name(CompactString),

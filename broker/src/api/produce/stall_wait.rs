@@ -29,8 +29,8 @@ pub(super) fn wait(
         return None;
     }
 
-    // Close the connection instead of waiting if a directory is hung and parked requests already use much of
-    // the memory budget. The remaining memory is needed for clients of the healthy disks.
+    // Close the connection instead of waiting if a log directory is hung and waiting requests already use
+    // much of the memory budget. The remaining memory is needed for requests to the healthy disks.
     let hangs = |partition: &Arc<Partition>| {
         ctx.replicas.stall_detector().stalled_for(partition.log_dir()) >= HUNG_AFTER
     };
@@ -81,7 +81,7 @@ pub(super) fn wait(
     })))
 }
 
-/// Whether the request should wait for the partition's directory.
+/// Whether the request should wait because the partition's log directory is stalled but has not failed.
 fn must_wait(partition: &Partition) -> bool {
     partition.is_stalled() && !partition.is_offline()
 }

@@ -30,8 +30,9 @@ pub(super) fn check(
     produced: &mut Produced,
     decide: impl FnOnce() -> Vec<ErrorCode>,
 ) -> Option<RequestOutcome> {
-    // If this request has been here before and the coordinator has given a final response, the stored permits
-    // are complete, so return `None`. Otherwise keep the retry state of the earlier attempt.
+    // A request that had to wait for the coordinator is handled a second time. If the coordinator's response
+    // was final, nothing is left to verify, and the `?` returns `None`. Otherwise verify again, with the
+    // retry state of the earlier attempt.
     let earlier_retries = match &produced.permits {
         Some(permits) => Some(permits.unanswered()?),
         None => None,

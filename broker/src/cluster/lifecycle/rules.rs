@@ -304,8 +304,9 @@ mod tests {
         rules
     }
 
+    /// A fatal error, such as INCONSISTENT_CLUSTER_ID, is not retried.
     #[test]
-    fn registration_backs_off_and_fails_on_a_timeout_or_a_fatal_error() {
+    fn registration_is_retried_with_backoff_until_it_times_out() {
         let (mut rules, mut now_ms) = (registering(), 0);
         for pause_ms in [10, 20, 40, 80, 160, 200, 200] {
             rules.step(registration(ErrorCode::DUPLICATE_BROKER_REGISTRATION), now_ms);

@@ -415,8 +415,9 @@ mod tests {
         [of(local.leads), of(local.follows)]
     }
 
+    /// The configs must have been read from ZooKeeper too. The two can happen in either order.
     #[test]
-    fn no_metadata_is_published_until_the_broker_is_listed_as_live_and_configs_are_read() {
+    fn metadata_is_not_published_until_the_broker_is_listed_as_live() {
         for observed_first in [true, false] {
             let mut broker = ZkState::new(1);
             let elsewhere = UpdateMetadataRequest { live_brokers: Vec::new(), ..shown(1, (0, 0), &[1]) };
@@ -449,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn update_metadata_changes_a_local_replica_only_if_the_leader_epoch_is_the_same() {
+    fn local_replica_applies_update_metadata_only_for_its_current_leader_epoch() {
         let mut broker = ZkState::new(1);
         broker.observe(&[]);
         broker.update_metadata(&shown(1, (3, 5), &[1, 2]));

@@ -159,8 +159,9 @@ fn share_partition_scripts_produce_the_expected_output() {
     assert_eq!(seen, script, "\n{seen}");
 }
 
+/// The reduction starts once half of the delivery limit is used.
 #[test]
-fn each_redelivery_acquires_fewer_records_once_half_the_delivery_limit_is_used() {
+fn repeated_redeliveries_acquire_fewer_and_fewer_records() {
     let mut world = World::new(vec![batch(0, 15)]);
     world.records = InFlight::new(&world.kept, 0, Limits { deliveries: 6, ..LIMITS });
     let sizes = [(); 6].map(|()| {
@@ -268,8 +269,9 @@ impl Model {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
+    /// Also checks that every record is eventually processed.
     #[test]
-    fn every_record_is_processed_and_no_accepted_record_is_redelivered(
+    fn accepted_records_are_never_redelivered(
         sizes in prop::collection::vec(1_i64..6, 1..8),
         steps in prop::collection::vec(step(), 0..80),
     ) {

@@ -74,8 +74,9 @@ mod tests {
         }
     }
 
+    /// The offset advances to the leader's high watermark.
     #[test]
-    fn leader_treats_its_high_watermark_as_fully_replicated_if_all_replicas_are_in_sync() {
+    fn leader_advances_the_fully_replicated_offset_if_all_replicas_are_in_sync() {
         let mut replicated = Replicated::default();
         let leader = View { is_leader: true, ..follower(Instant::now(), 0) };
         assert_eq!(replicated.update(leader), 100);
@@ -83,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn follower_treats_a_high_watermark_as_fully_replicated_after_the_isr_has_stayed_complete() {
+    fn follower_advances_the_fully_replicated_offset_while_the_isr_stays_complete() {
         let (mut replicated, start) = (Replicated::default(), Instant::now());
         let offsets = [0, 1, 2, 3, 4].map(|second| replicated.update(follower(start, second)));
         assert_eq!(offsets, [NOTHING, NOTHING, 100, 100, 120]);

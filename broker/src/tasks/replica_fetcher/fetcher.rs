@@ -56,7 +56,8 @@ pub(crate) enum Input<L> {
     Fetched(FetchResponse),
     /// The leader's earliest and latest offsets. `None` if it returned an error.
     Offsets(Option<(i64, i64)>),
-    /// The checkpoints have been written. The set has the log directories in which that was not possible.
+    /// The result of writing the checkpoints. The set lists the log directories whose checkpoints could not
+    /// be written.
     LogStartsKept(BTreeSet<usize>),
 }
 
@@ -67,16 +68,19 @@ pub(crate) enum Action {
     /// Closes the connection. The open requests get no response.
     Disconnect,
     Fetch(FetchRequest),
-    /// Asks the leader of this epoch for its range of offsets ([`Input::Offsets`]).
+    /// Asks the leader for the partition's earliest and latest offsets. The result comes back as
+    /// [`Input::Offsets`].
     ListOffsets {
         #[cfg_attr(not(feature = "simulation"), expect(dead_code, reason = "the request has names only"))]
         key: Key,
         name: TopicPartition,
         leader_epoch: i32,
     },
-    /// Writes the checkpoints of these log directories.
+    /// Writes the checkpoints of these log directories, to make new log start offsets and truncations
+    /// durable.
     KeepLogStarts(BTreeSet<usize>),
-    /// Waits briefly for these syncs. The next request omits the partitions whose sync has not finished.
+    /// Waits briefly for these log syncs. If a partition's sync is still running afterwards, the next request
+    /// omits that partition.
     AwaitSyncs(Arc<PendingAck>),
 }
 
@@ -87,9 +91,9 @@ enum Link {
     Connecting,
     Up {
         version: i16,
-        /// Whether the next request may wait for records. This is false for the request that opens the
-        /// session. A second request cannot end that request's wait, because there is no session yet, so
-        /// newly added partitions would be delayed.
+        /// Whether the leader may delay the next request until records arrive. False for the request that
+        /// opens the fetch session. Without a session, the fetcher cannot cut the wait short with a second
+        /// request, so newly added partitions would be delayed.
         may_wait: bool,
     },
     /// The connection must be closed.
@@ -101,20 +105,20 @@ struct Followed<L> {
     leader_epoch: i32,
     backoff: Backoff,
     paused_until_ms: i64,
-    /// Notifies the fetcher of changes that it did not make itself, such as retention.
+    /// Notifies the fetcher when something else, such as retention, changes the partition.
     idle: Option<IdleRegistration>,
-    /// Set once the fetcher has started waiting for a sync of this log. It keeps later requests from waiting
-    /// for the same sync again, so that a hung disk does not delay the other partitions.
+    /// Set once the fetcher has started waiting for a sync of this log. The fetcher waits only once for each
+    /// sync, so that a hung disk does not delay the other partitions.
     sync: Option<AckPlace>,
 }
 
 /// What the next request says about a partition.
 enum NextFetch {
-    /// Fetch from this position. It stays valid until the partition is in a response or is changed by
-    /// something else.
+    /// Fetch from this position. It stays valid until the partition appears in a response, or until something
+    /// other than the fetcher changes the partition.
     At(Position),
-    /// Fetch from this position, but compute it again before every request, because it may change without a
-    /// notification.
+    /// Fetch from this position, but compute the position again before every request. It may change without
+    /// the fetcher being notified.
     AtForNow(Position),
     /// Omit the partition until this time.
     Paused(i64),
@@ -128,7 +132,7 @@ pub(crate) struct Fetcher<L> {
     link: Link,
     backoff: Backoff,
     followed: BTreeMap<Key, Followed<L>>,
-    /// The partitions whose position may differ from that in the session.
+    /// The partitions whose fetch position may differ from the position stored in the session.
     due: BTreeSet<Key>,
     idle: Arc<IdlePartitions>,
     session: FollowerSession,
@@ -138,8 +142,8 @@ pub(crate) struct Fetcher<L> {
     resume_ms: Option<i64>,
     /// The log directories whose checkpoints do not have the current log start offsets yet.
     trimmed: BTreeSet<usize>,
-    /// Whether the fetcher has tried to write the checkpoints of `trimmed` since the last response. If a disk
-    /// was too slow, the next attempt is made only after another response.
+    /// Whether the fetcher has tried to write the checkpoints of the directories in `trimmed` since the last
+    /// response. It tries only once per response, even if a disk was too slow to complete the write.
     has_tried_trimmed: bool,
     /// The partitions whose fetch offset was out of range. Each needs a ListOffsets request before the next
     /// Fetch. The last one in the list is handled first.
@@ -200,8 +204,8 @@ impl<L: ReplicaLog> Fetcher<L> {
             return Some(Action::KeepLogStarts(std::mem::take(&mut self.trimmed)));
         }
 
-        // Connect, or send a request. The two cases that do not return from the `match` close the connection,
-        // and yield the earliest time to reconnect.
+        // Connect, or send a request. If the connection has failed or has no partitions left, close it
+        // instead. `until_ms` is then the earliest time to reconnect.
         let until_ms = match self.link {
             Link::Down(until_ms) if until_ms <= now_ms && !self.followed.is_empty() => {
                 self.link = Link::Connecting;
@@ -233,7 +237,7 @@ impl<L: ReplicaLog> Fetcher<L> {
         }
     }
 
-    /// Whether another request may be sent before the response to the first one.
+    /// Whether a second request may be sent while the first is still in flight.
     fn may_overtake(&self) -> bool {
         self.session.is_open() && self.session.in_flight() < IN_FLIGHT_MAX
     }
@@ -338,8 +342,8 @@ impl<L: ReplicaLog> Fetcher<L> {
                     FetcherStep::Pause => {
                         self.resume_ms = sooner(self.resume_ms, followed.pause(now_ms, host))
                     }
-                    // The response for this partition was discarded. Reconnect to start a new session,
-                    // because a session sends each high watermark only once.
+                    // This partition's part of the response was discarded. Reconnect to start a new fetch
+                    // session, because the current session would not send the discarded high watermark again.
                     FetcherStep::Dropped => self.link = Link::Failed,
                     FetcherStep::OutOfRange => self.out_of_range.push(key),
                     FetcherStep::Stop => drop(self.followed.remove(&key)),

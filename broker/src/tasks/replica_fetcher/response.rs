@@ -97,8 +97,9 @@ pub(super) fn take<L: ReplicaLog>(
                 let step = repair(host, partition, &mut state, chosen);
 
                 let ends_at_hole = state.hole().is_none() && state.log.log_end_offset() == hole;
-                // If the repair has truncated the log to the fetch offset, apply this response right away.
-                // The session would not send its high watermark a second time.
+                // If the repair has truncated the log to the start of the hole, the records in this response
+                // now continue the log. Apply the response right away, because the session would not send its
+                // high watermark a second time.
                 if ends_at_hole { append(host, partition, state, data) } else { step }
             }
             None => append(host, partition, state, data),
@@ -134,8 +135,8 @@ enum FollowerVerdict {
     NotFollowed,
     /// The log has been truncated since the request, so the response is stale.
     Stale,
-    /// The log has grown since the request, so the records are stale. The high watermark must still be
-    /// applied, because the leader sends it only once.
+    /// Apply the leader's offsets but not its records. The records are stale, because the local log has grown
+    /// since the request. The high watermark is still needed, because the leader sends it only once.
     OffsetsOnly,
     /// The logs diverge at this offset.
     Truncate(i64),
@@ -221,7 +222,8 @@ fn append<L: ReplicaLog>(
     mut state: Locked<'_, L>,
     data: &PartitionData,
 ) -> FetcherStep {
-    // After a truncation, no records may be appended until the checkpoints have been lowered.
+    // After a truncation, append no records until the checkpoint files have been rewritten with the lower
+    // offsets.
     let must_wait = partition.unwritten_truncations() > 0;
     let records = data.records.as_deref().filter(|_| !must_wait).unwrap_or_default();
     let offered = up_to_epoch(records, state.leader_epoch);

@@ -28,17 +28,17 @@ pub(super) struct Position {
 }
 
 impl Position {
-    /// The current position of a replica whose log start offset on disk is `log_start`. A log with a hole is
-    /// reported as ending at the hole.
+    /// The current fetch position of a replica. `log_start` is its log start offset on disk. If the log has a
+    /// hole (a range of lost records), the position is the start of the hole instead of the log end.
     pub(super) fn of<L: ReplicaLog>(
         state: &PartitionState<L>,
         log_start: i64,
         is_short_of_space: bool,
     ) -> Self {
         let (offset, last_epoch) = match state.hole() {
-            // Report the epoch of the last record before the hole. If the hole is at the log start, there is
-            // no such record, so report the epoch of the records after the hole. That tells a leader with an
-            // empty log that this log is not empty.
+            // The log has a hole (a range of lost records), so fetch from the start of the hole, with the
+            // epoch of the record before it. If the hole is at the log start, use the epoch of the records
+            // after it instead. A leader with an empty log then learns that this log is not empty.
             Some(hole) => (hole, state.log.epoch_for_offset(state.log.log_start_offset().max(hole - 1))),
             None => (state.log.log_end_offset(), state.log.latest_epoch()),
         };
@@ -84,9 +84,9 @@ pub(super) struct FollowerSession {
     positions: BTreeMap<Key, Position>,
     /// The partitions that the next request must add, update or remove from the session.
     unsent: BTreeSet<Key>,
-    /// One map for each request in flight. If a partition's position has changed since that request was sent,
-    /// the map has the position at the time of the request. The response must be interpreted against that
-    /// older position.
+    /// One map for each request in flight. It holds the positions that the request was sent with, but only
+    /// for partitions whose position has changed since. A response must be interpreted with the positions of
+    /// its own request.
     in_flight: VecDeque<BTreeMap<Key, Option<Position>>>,
 }
 
@@ -119,7 +119,7 @@ impl FollowerSession {
         }
     }
 
-    /// The position of a partition in the oldest request in flight.
+    /// The position that the oldest request in flight asked for in this partition.
     pub(super) fn asked(&self, key: &Key) -> Option<Position> {
         let earlier = self.in_flight.front()?.get(key).copied();
         earlier.unwrap_or_else(|| self.positions.get(key).copied())

@@ -28,15 +28,16 @@ use crate::replica::OffsetAndEpoch;
 pub(super) struct Committed {
     /// Everything below this offset is committed.
     end: i64,
-    /// The end of the latest LeaderChange batch, and whether its leader was the sole voter.
+    /// The end offset and epoch of the latest LeaderChange batch, and whether the leader of that epoch was
+    /// the sole voter.
     epoch_start: Option<(OffsetAndEpoch, bool)>,
     /// The last epoch in which this log was compared with the leader's.
     pub(super) compared_in: Option<i32>,
 }
 
 impl Committed {
-    /// Processes the next batch of the log and its control records. `is_static` is true if the voters cannot change
-    /// within an epoch.
+    /// Updates the inferred committed offset from the next batch of the log, whose control records are in
+    /// `control`. `is_static` is true if the voters cannot change within an epoch.
     pub(super) fn note(&mut self, batch: &Batch<'_>, control: &[(i64, ControlRecord)], is_static: bool) {
         let end = OffsetAndEpoch { offset: batch.next_offset(), epoch: batch.epoch() };
         if let Some((_, ControlRecord::LeaderChange(change))) = control.first() {
@@ -48,7 +49,8 @@ impl Committed {
             // A sole voter commits each batch as it writes it.
             Some((_, true)) if is_static => self.end = self.end.max(end.offset),
 
-            // A data batch proves that the first batch of its epoch was committed.
+            // A leader appends data only after the first batch of its epoch is committed. So a data batch
+            // proves that this first batch was committed.
             Some((epoch_start, _)) if !batch.is_control() => self.end = self.end.max(epoch_start.offset),
             _ => {}
         }
@@ -61,7 +63,8 @@ impl<L: Log> Node<L> {
         self.committed.end.max(self.high_watermark.unwrap_or(0))
     }
 
-    /// Fails if the record at `offset` is committed. Called for a record that the leader does not have.
+    /// Called when the leader does not have this node's record at `offset`. Fails if that record is
+    /// committed.
     pub(super) fn check_uncommitted(&self, offset: i64) -> Result<(), Fault> {
         if offset < self.committed_end() { Err(self.other_log(offset)) } else { Ok(()) }
     }
@@ -70,7 +73,9 @@ impl<L: Log> Node<L> {
         Fault::LeaderLacksRecords { leader_id: self.leader_id().unwrap_or(-1), offset }
     }
 
-    /// The offset of the batch to compare with the leader's log, if that has not been done in this epoch yet.
+    /// Once per epoch, this node checks that the leader has the same committed records, by fetching one batch
+    /// again and comparing it. Returns the offset of that batch, or `None` if there is nothing to compare or
+    /// the check has already been done.
     pub(super) fn offset_to_compare(&self) -> Option<i64> {
         let end = self.committed_end();
         if self.committed.compared_in == Some(self.epoch) || end == 0 {
@@ -81,13 +86,14 @@ impl<L: Log> Node<L> {
         let last = self.log.read((end - 1).max(self.log.log_start_offset()), 1).ok()?;
         let last = first_batch(&last)?;
 
-        // A leader may respond to offset 0 with a snapshot id, so use the next batch in that case.
+        // Avoid fetching offset 0, because a leader may respond to it with a snapshot id instead of records.
+        // Compare the second batch in that case.
         let offset = if last.base_offset() == 0 { last.next_offset() } else { last.base_offset() };
         (offset < self.log.log_end_offset()).then_some(offset)
     }
 
-    /// Compares the batch at `offset` with the leader's. The check is skipped if either side has deleted the batch
-    /// since the request, or if it was corrupted in transit.
+    /// Compares this node's batch at `offset` with the leader's copy in `response`. The check is skipped if
+    /// either node has deleted the batch since the request, or if the leader's copy was corrupted in transit.
     pub(super) fn compare(&self, offset: i64, response: &FetchResponse) -> Result<(), Fault> {
         if let Some(leader_end) = response.diverging_epoch {
             return self.check_uncommitted(leader_end.offset);
@@ -101,8 +107,9 @@ impl<L: Log> Node<L> {
             return Ok(());
         };
 
-        // Skip the prefix, which the CRC does not cover. Different batches of the same epoch must come from different
-        // quorums. With different epochs, this is an ordinary divergence unless the batch is committed.
+        // Compare the two batches without their prefix, which the CRC does not cover. If they differ but have
+        // the same epoch, they must come from different quorums. If their epochs differ, the logs have simply
+        // diverged, which is an error only if this node's batch is committed.
         if own.bytes()[PREFIX_SIZE..] == theirs.bytes()[PREFIX_SIZE..] {
             Ok(())
         } else if own.epoch() == theirs.epoch() {
@@ -192,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_deleted_locally_before_it_is_compared_with_the_leaders_copy_is_not_a_mismatch() {
+    fn log_comparison_skips_a_batch_that_the_follower_has_deleted() {
         let (mut own, config) =
             (log("1L 1a 1S 1c"), Config { node_id: 2, listeners: Vec::new(), ..sole_config() });
         let records = own.read(1, 1).unwrap();

@@ -10,7 +10,7 @@ use crate::replica::ReplicaKey;
 pub struct QuorumDescription {
     /// The leader, which is this node.
     pub leader_id: i32,
-    /// Its epoch.
+    /// The leader's epoch.
     pub leader_epoch: i32,
     /// The high watermark, -1 if it is unknown.
     pub high_watermark: i64,
@@ -25,11 +25,11 @@ pub struct QuorumDescription {
 pub struct ReplicaDescription {
     /// The replica.
     pub key: ReplicaKey,
-    /// Its log end offset, -1 if it is unknown.
+    /// The replica's log end offset, or -1 if it is unknown.
     pub log_end_offset: i64,
-    /// Time of its last Fetch, in ms; -1 if there was none in this epoch.
+    /// The time of the replica's last Fetch, in ms, or -1 if it has not fetched in this epoch.
     pub last_fetch_timestamp_ms: i64,
-    /// When it was last fully caught up, in ms; -1 if never in this epoch.
+    /// When the replica was last fully caught up, in ms, or -1 if it has not been in this epoch.
     pub last_caught_up_timestamp_ms: i64,
 }
 

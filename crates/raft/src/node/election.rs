@@ -78,8 +78,9 @@ impl<L: Log> Node<L> {
         Ok(granted)
     }
 
-    /// Whether a binding vote can be granted. There is one vote per epoch, and none once the leader is known. A
-    /// repeated request gets the same response.
+    /// Whether this node may give `candidate` a real vote, as opposed to a pre-vote. A node votes at most
+    /// once per epoch, and not at all if it knows the epoch's leader. A candidate that already has the vote
+    /// gets it again.
     fn may_vote_for(&self, candidate: &ReplicaKey, is_up_to_date: bool) -> bool {
         if !matches!(self.role, Role::Unattached(_) | Role::Prospective(_)) || self.leader_id().is_some() {
             return false;
@@ -99,8 +100,9 @@ impl<L: Log> Node<L> {
     fn would_vote(&self) -> bool {
         match &self.role {
             Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) | Role::Resigned(_) => true,
-            // An observer remains a follower even if its leader is gone, and it may have become a voter without knowing
-            // it yet.
+            // A follower grants the pre-vote if it has never heard from its leader, or has lost contact. The
+            // fetch timeout is checked here for observers: they remain followers after the timeout, and may
+            // have become voters without knowing it yet.
             Role::Follower(state) => {
                 !state.has_fetched
                     || state.disconnects >= MAX_DISCONNECTS

@@ -23,11 +23,11 @@ pub(super) struct WaitingFetch {
 
 /// How a replica's log relates to the leader's.
 enum Position {
-    /// It is a prefix of the leader's log.
+    /// The replica's log is a prefix of the leader's log.
     Valid,
-    /// It has records that the leader does not have, and must be truncated.
+    /// The replica has records that the leader does not have, and must truncate its log.
     Diverging(OffsetAndEpoch),
-    /// It must fetch this snapshot before it can continue with the log.
+    /// The replica must fetch this snapshot before it can continue with the log.
     NeedsSnapshot(OffsetAndEpoch),
 }
 
@@ -132,7 +132,8 @@ impl<L: Log> Node<L> {
             return Position::Valid;
         }
 
-        // A snapshot is also needed if the replica's log ends before this one starts, by offset or by epoch.
+        // The replica also needs a snapshot if its log ends before the start of the leader's log, judged by
+        // offset or by epoch.
         let earliest = snapshots.first().map(|snapshot| snapshot.id);
         if let (Some(earliest), Some(latest)) = (earliest, latest)
             && (offset < log_start

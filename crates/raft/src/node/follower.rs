@@ -17,11 +17,14 @@ use protocol::ErrorCode;
 
 /// After this many consecutive lost or refused connections, a follower suspects that its leader is dead.
 pub(super) const MAX_DISCONNECTS: u32 = 2;
-/// The first such election starts after a random delay of up to the election timeout divided by this.
+/// A follower that suspects that its leader is dead starts an election after a random delay. For the first
+/// suspicion, the maximum delay is the election timeout divided by this number.
 const EARLY_ELECTION_DIVISOR: i64 = 10;
-/// Each fetch timeout is extended by a random jitter of up to the election timeout divided by this. Otherwise, all
-/// followers of a hung leader would start elections at once and split the vote. Because the hung leader never responds,
-/// they would only notice after a full election timeout.
+/// Each fetch timeout is extended by a random jitter. The maximum jitter is the election timeout divided by
+/// this number.
+///
+/// Without jitter, all followers of a hung leader would start elections at once and split the vote. They
+/// would then wait a full election timeout for the hung leader's vote before they tried again.
 const FETCH_JITTER_DIVISOR: i64 = 5;
 
 impl<L: Log> Node<L> {
@@ -59,9 +62,9 @@ impl<L: Log> Node<L> {
         Ok(())
     }
 
-    /// Brings the next election forward if the leader seems to have exited: a dead process closes its connections and
-    /// refuses new ones. A false alarm is harmless, because the other voters reject the pre-vote while they still hear
-    /// from the leader.
+    /// Schedules an early election if the leader's process seems to have exited, which shows in closed and
+    /// refused connections. A false alarm is harmless, because the other voters reject the pre-vote while
+    /// they still hear from the leader.
     fn leader_unreachable(&mut self, peer: Peer, sent: Sent) {
         let Role::Follower(follower) = &mut self.role else { return };
         let is_fetch = matches!(sent, Sent::Fetch { .. } | Sent::FetchSnapshot { .. });
@@ -128,7 +131,8 @@ impl<L: Log> Node<L> {
             return Some(true);
         }
 
-        // The callers handle their own errors. After any other error, retry immediately only if the leader has changed.
+        // Leave the errors listed here to the caller. After any other error, retry immediately only if the
+        // leader has changed.
         match error {
             ErrorCode::NONE | ErrorCode::SNAPSHOT_NOT_FOUND | ErrorCode::POSITION_OUT_OF_RANGE => None,
             ErrorCode::INVALID_VOTER_KEY => None,
@@ -142,9 +146,10 @@ impl<L: Log> Node<L> {
         }
         self.check_one_leader(response)?;
 
-        // An epoch without a leader may be known to only one candidate. If that candidate lost its disk, an observer in
-        // that epoch would be ahead of the whole quorum, and it cannot start an election. So an observer keeps its
-        // epoch and looks for a leader instead.
+        // An observer does not adopt a higher epoch that has no leader. It keeps its epoch and looks for a
+        // leader instead. The higher epoch may be known to only one candidate. If that candidate then lost
+        // its disk, the observer would be stuck ahead of the whole quorum, because an observer cannot start
+        // an election.
         let is_leaderless = response.leader.epoch > self.epoch && response.leader.id.is_none();
         if is_leaderless && !self.is_voter() {
             if let Role::Follower(follower) = &mut self.role {
@@ -172,7 +177,8 @@ impl<L: Log> Node<L> {
         self.lost_elections = 0;
         self.newcomers.forget_others();
 
-        // If the fetch offset was not the log end, this was the log comparison that starts each epoch.
+        // The first Fetch of an epoch may request a batch that this node already has. In that case, compare
+        // the batch with the leader's copy instead of appending it.
         self.committed.compared_in = Some(self.epoch);
         if offset != self.log.log_end_offset() {
             self.compare(offset, response)?;
@@ -229,7 +235,8 @@ impl<L: Log> Node<L> {
     fn truncate_after(&mut self, diverging: OffsetAndEpoch) -> Result<bool, Fault> {
         let log_start = self.log.log_start_offset();
 
-        // The logs agree at most up to the end of that epoch, in whichever log it ends first.
+        // Truncate to the end of the diverging epoch, in this log or in the leader's, whichever is lower. The
+        // logs cannot agree beyond that offset.
         let to = match self.log.end_offset_for_epoch(diverging.epoch) {
             Some(local) if local.epoch == diverging.epoch => local.offset.min(diverging.offset),
             Some(local) => local.offset,

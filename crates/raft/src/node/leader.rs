@@ -34,8 +34,8 @@ pub(super) struct Leader {
     /// Voters that have fetched since the check quorum timer was last reset.
     pub(super) fetched_voters: BTreeSet<i32>,
     pub(super) check_quorum_deadline: i64,
-    /// Voters that have yet to be sent BeginQuorumEpoch in this round. Each gets one per round, whether or not it
-    /// responds.
+    /// The voters that still need a BeginQuorumEpoch request in this round. Each voter is sent one request
+    /// per round, whether or not it responds.
     pub(super) begin_pending: BTreeSet<i32>,
     /// When the next round of BeginQuorumEpoch starts.
     pub(super) begin_deadline: i64,
@@ -183,8 +183,8 @@ impl<L: Log> Node<L> {
         self.complete_delayed_fetches()
     }
 
-    /// Records a fetch from a replica. `fetch` is `None` if it only shows that the replica is alive, and not how far
-    /// its log matches.
+    /// Records a fetch from a replica. `fetch` is `None` if the request proves only that the replica is
+    /// alive, and says nothing about how much of the log it has.
     pub(super) fn record_fetch(
         &mut self,
         replica: ReplicaKey,

@@ -328,7 +328,8 @@ impl<L: Log> Node<L> {
             return Ok(None);
         }
 
-        // Writing a voters record is subject to the same rules as adding a voter.
+        // From `kraft.version` 1 on, the update writes a voters record. That is allowed only when adding a
+        // voter would be allowed.
         if level > 0 {
             self.may_change_voters(Change::Addition).map_err(|refusal| refusal.error)?;
         }
@@ -404,7 +405,8 @@ impl<L: Log> Node<L> {
     pub(super) fn update_voter_deadline(&self, follower: &Follower) -> i64 {
         let own = self.config.replica_key();
         let differs = match self.kraft_version() {
-            // A newcomer must catch up first. Otherwise, an upgrade could make its empty directory a permanent voter.
+            // A newcomer (a voter without the quorum's log) sends no update until it has caught up.
+            // Otherwise, an upgrade could record its empty directory in the voter set.
             0 => !follower.has_sent_update && !self.is_newcomer(),
             _ => self.voters().get(own.id).is_some_and(|voter| *voter != self.own_voter()),
         };
@@ -416,7 +418,8 @@ impl<L: Log> Node<L> {
     pub(super) fn handle_update_voter_response(&mut self, response: Option<&UpdateVoterResponse>) -> bool {
         let common = response.and_then(|response| self.handle_common(response.error, &response.leader));
 
-        // Stop retrying once the leader has accepted the update, or cannot ever accept it.
+        // Stop retrying once the leader has accepted the update, or if the leader does not support
+        // UpdateRaftVoter.
         let is_final = response.is_none_or(|response| {
             matches!(response.error, ErrorCode::NONE | ErrorCode::UNSUPPORTED_VERSION)
         });
@@ -446,7 +449,8 @@ impl<L: Log> Node<L> {
         });
         self.send(leader, Sent::UpdateVoter, request);
 
-        // Retry later, in case the entry is still outdated by then.
+        // Schedule another UpdateRaftVoter request. It is sent only if this node's entry in the voter set is
+        // still outdated by then.
         let next = self.now_ms + 3 * self.config.fetch_timeout_ms;
         if let Role::Follower(follower) = &mut self.role {
             follower.update_voter_deadline = next;

@@ -37,17 +37,18 @@ use crate::log::Log;
 use crate::quorum_state::QuorumState;
 use crate::replica::ReplicaKey;
 
-/// A newcomer with a majority waits for the remaining voters for the election timeout divided by this.
+/// A newcomer (a voter without the quorum's log) that has won a majority still waits briefly for the
+/// remaining voters. The wait is the election timeout divided by this number.
 const STRAGGLER_WAIT_DIVISOR: i64 = 10;
 
-/// What this node knows about newcomers, including itself.
+/// What this node knows about newcomers, which are voters that do not have the quorum's log yet.
 #[derive(Debug, Default)]
 pub(super) struct Newcomers {
-    /// Whether this node is a newcomer.
+    /// Whether this node is a newcomer: a voter that does not have the quorum's log yet.
     pub(super) own: bool,
     /// Other voters that have requested a vote with an empty log since this node last heard from a leader.
     others: BTreeSet<i32>,
-    /// Whether this node has withheld a vote since it last heard from a leader.
+    /// Whether this node, as a newcomer, has refused a candidate its vote since it last heard from a leader.
     has_withheld: bool,
 }
 
@@ -65,18 +66,20 @@ impl<L: Log> Node<L> {
         self.newcomers.own
     }
 
-    /// Whether this node starts as a newcomer.
+    /// Whether this node starts as a newcomer: a voter that does not have the quorum's log yet.
     pub(super) fn starts_as_newcomer(&self, state: &QuorumState) -> bool {
         let lacks_log = state.is_newcomer || self.log.log_end_offset() == 0;
         lacks_log && self.kraft_version() == 0 && self.is_voter()
     }
 
-    /// The last epoch and the log end offset that this node uses in elections. A newcomer claims an empty log.
+    /// The last epoch and the log end offset that this node reports in elections. A newcomer (a voter that
+    /// has not caught up with the quorum's log yet) reports an empty log.
     pub(super) fn log_in_elections(&self) -> (i32, i64) {
         if self.newcomers.own { (0, 0) } else { (self.last_epoch(), self.log.log_end_offset()) }
     }
 
-    /// Whether this node is a newcomer that must not vote for `candidate`, whose log ends at `last_offset`.
+    /// Whether this node must refuse its vote to `candidate` because this node does not have the quorum's log
+    /// yet. `last_offset` is the candidate's log end offset.
     pub(super) fn withholds_vote(&mut self, candidate: &ReplicaKey, last_offset: i64) -> bool {
         if !self.newcomers.own {
             return false;
@@ -85,7 +88,7 @@ impl<L: Log> Node<L> {
             return false;
         }
 
-        // A candidate with an empty log is another newcomer, and may have the vote.
+        // A candidate with an empty log is a newcomer like this node, so this node may vote for it.
         if last_offset == 0 {
             if self.voters().contains(candidate) {
                 self.newcomers.others.insert(candidate.id);
@@ -94,7 +97,8 @@ impl<L: Log> Node<L> {
         }
         self.newcomers.others.remove(&candidate.id);
 
-        // If the voters with a log cannot form a majority, they need the newcomers' votes.
+        // Grant the vote if there are so many newcomers that the voters with a log cannot form a majority on
+        // their own.
         if self.newcomers.others.len() + 1 >= self.voters().len().div_ceil(2) {
             return false;
         }
@@ -106,7 +110,8 @@ impl<L: Log> Node<L> {
         true
     }
 
-    /// Called after each successful Fetch. Ends the newcomer state once this node has all committed records.
+    /// Called after each successful Fetch. Once this node has all committed records, it stops being a
+    /// newcomer and takes part in elections normally.
     pub(super) fn end_newcomer_state_if_caught_up(&mut self, high_watermark: i64) {
         if self.newcomers.own
             && self.last_epoch() == self.epoch
@@ -117,7 +122,8 @@ impl<L: Log> Node<L> {
         }
     }
 
-    /// Called after a vote response. A newcomer abandons its election if that voter rejected it and may have a log.
+    /// Called after each vote response, and only affects a newcomer (a voter without the quorum's log). The
+    /// newcomer abandons its election if it was rejected by a voter that may have the log.
     pub(super) fn yield_if_opposed(&mut self, voter_id: i32) {
         let at = self.now_ms + (self.config.election_timeout_ms / STRAGGLER_WAIT_DIVISOR).max(1);
         let (Role::Prospective(election) | Role::Candidate(election)) = &mut self.role else { return };
@@ -125,7 +131,8 @@ impl<L: Log> Node<L> {
             return;
         }
 
-        // A rejection by another newcomer proves nothing, since it may just have voted for a third one.
+        // Only a rejection by a voter that may have a log ends this election. A rejection by another newcomer
+        // (a voter without the log) does not, because that node may simply have voted for a third newcomer.
         let has_refused = election.votes.get(&voter_id) == Some(&Some(false));
         election.is_opposed |= has_refused && !self.newcomers.others.contains(&voter_id);
 
@@ -137,7 +144,8 @@ impl<L: Log> Node<L> {
 }
 
 impl Election {
-    /// Whether every voter has responded or is unreachable, and none that may have a log has rejected this node.
+    /// Whether a newcomer can stop waiting for votes: every voter has responded or is unreachable, and no
+    /// voter that may have the quorum's log has rejected this node.
     pub(super) fn is_unopposed(&self) -> bool {
         let is_heard = |(id, vote): (&i32, &Option<bool>)| vote.is_some() || self.unreachable.contains(id);
         !self.is_opposed && self.votes.iter().all(is_heard)

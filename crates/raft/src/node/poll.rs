@@ -40,8 +40,9 @@ impl<L: Log> Node<L> {
             Role::Unattached(state) if may_run && state.election_deadline <= now => self.start_pre_vote()?,
             Role::Follower(state) if may_run && state.fetch_deadline <= now => self.start_pre_vote()?,
 
-            // The pre-vote is lost or has timed out. Only a newcomer can time out with a majority, because it also
-            // waits for the remaining voters.
+            // The pre-vote is lost or has timed out. A node can time out with a majority only if it is a
+            // newcomer (a voter without the quorum's log), because a newcomer also waits for the remaining
+            // voters. It now stops waiting for them.
             Role::Prospective(state) if state.has_lost() => self.give_up_pre_vote(),
             Role::Prospective(state) if state.election_deadline <= now => {
                 if state.has_majority() {
@@ -52,7 +53,9 @@ impl<L: Log> Node<L> {
                 }
             }
 
-            // The election has timed out. Again, only a newcomer can have a majority at this point.
+            // The election has timed out. A candidate can time out with a majority only if it is a newcomer
+            // (a voter without the quorum's log), because a newcomer also waits for the remaining voters. It
+            // now stops waiting for them.
             Role::Candidate(state) if may_run && state.election_deadline <= now => {
                 if state.has_majority() && !state.has_lost() {
                     self.become_leader()?;
@@ -61,7 +64,7 @@ impl<L: Log> Node<L> {
                 }
             }
 
-            // No successor has appeared since this node resigned.
+            // This node has resigned, and no new leader has appeared within the election timeout.
             Role::Resigned(state) if state.election_deadline <= now && !self.stopping => {
                 if self.is_voter() {
                     self.start_pre_vote()?;

@@ -23,9 +23,11 @@ pub(super) struct Election {
     /// Voters whose connection was refused or lost. They are still retried.
     pub(super) unreachable: BTreeSet<i32>,
     pub(super) election_deadline: i64,
-    /// Whether this node is a [newcomer](super::newcomer), and so yields to any voter that has a log.
+    /// Whether this node is a [newcomer](super::newcomer): a voter that does not have the quorum's log yet. A
+    /// newcomer loses the election as soon as one voter that may have the log rejects it.
     pub(super) is_newcomer: bool,
-    /// Whether a voter that may have a log has rejected this newcomer.
+    /// Whether this node is a newcomer and was rejected by a voter that may have the quorum's log. The
+    /// election is then lost.
     pub(super) is_opposed: bool,
 }
 
@@ -45,8 +47,8 @@ impl Election {
             return true;
         }
 
-        // Unreachable voters may just be starting up, so they are only written off once some voter has rejected this
-        // node.
+        // Count unreachable voters as lost votes only after some voter has rejected this node. Until then,
+        // assume that they are still starting up.
         let rejected = self.votes.values().filter(|vote| **vote == Some(false)).count();
         let is_absent = |(id, vote): &(&i32, &Option<bool>)| vote.is_none() && self.unreachable.contains(id);
         let absent = if rejected > 0 { self.votes.iter().filter(is_absent).count() } else { 0 };

@@ -11,7 +11,8 @@ use crate::log::Log;
 use crate::quorum_state::QuorumState;
 use crate::replica::{Endpoint, ReplicaKey};
 
-/// In the very first election, the voters start one after another, spaced by the election timeout divided by this.
+/// In a quorum's first election, the voters start one after another. The interval between two voters is the
+/// election timeout divided by this number.
 const FIRST_ELECTION_DIVISOR: i64 = 10;
 
 impl<L: Log> Node<L> {
@@ -46,7 +47,8 @@ impl<L: Log> Node<L> {
         // A former leader comes back as resigned, a candidate resumes its election, and any other node follows the last
         // known leader.
         if state.leader_id == Some(own.id) {
-            // This applies even if the node has been removed from the voters: it must not vote in an epoch that it led.
+            // Resign even if this node is not a voter any more, so that it can never vote in an epoch that it
+            // led.
             self.role = unattached(None);
             self.resign(Vec::new());
         } else if voted_self && state.leader_id.is_none() && self.is_voter() {
@@ -113,7 +115,8 @@ impl<L: Log> Node<L> {
 
     /// Becomes prospective, to request pre-votes in the current epoch. This transition is not persisted.
     pub(super) fn become_prospective(&mut self) {
-        // Remember the leader of the epoch, even if it was this node, because no vote may be granted in that epoch.
+        // Remember the leader of the current epoch, even if it was this node. A node must not grant a vote in
+        // an epoch that already has a leader.
         let leader =
             self.leader_id().map(|id| LeaderAddress { id, endpoints: self.role.leader_endpoints().to_vec() });
         let election = self.new_election(leader);
@@ -265,8 +268,8 @@ impl<L: Log> Node<L> {
             return self.random_election_deadline();
         }
 
-        // A new quorum has no leader to wait for. The voter with the lowest id starts immediately, and each of the
-        // others a little later, to avoid a split vote.
+        // A new quorum has no leader to wait for. The voter with the lowest id starts an election
+        // immediately. The other voters follow at short intervals, to avoid a split vote.
         let own = self.config.node_id;
         let before = self.voters().ids().take_while(|id| *id != own).count() as i64;
         self.now_ms + before * self.config.election_timeout_ms / FIRST_ELECTION_DIVISOR

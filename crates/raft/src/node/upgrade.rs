@@ -47,7 +47,8 @@ impl<L: Log> Node<L> {
             return Err(UpgradeError::Fenced);
         }
 
-        // The level can only go up, and only on a leader that has committed a record and has no voter change pending.
+        // Reject a downgrade or an unsupported level. An upgrade also requires that the leader has committed
+        // a record in this epoch, and that no voter change is pending.
         let (min, max) = SUPPORTED_KRAFT_VERSIONS;
         if level < self.kraft_version() || !(min..=max).contains(&level) {
             return Err(UpgradeError::Unsupported { level });

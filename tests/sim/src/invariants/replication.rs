@@ -212,8 +212,8 @@ impl Observed {
     /// Checks that an out-of-order sequence error for `records` was justified. The producer's previous
     /// records were acknowledged up to offset `acked_to`, and `records` have the next sequence numbers.
     ///
-    /// An error from a leader that has been replaced is not checked. Such a leader may return it wrongly, in
-    /// Apache Kafka too.
+    /// The check is skipped if the error came from a leader that has since been replaced. Such a leader may
+    /// return the error wrongly, as it may in Apache Kafka.
     pub(crate) fn refused(&self, key: Key, leader_epoch: i32, records: &Records, acked_to: Option<i64>) {
         if self.registration(key).is_none_or(|newest| newest.leader_epoch > leader_epoch) {
             return;
@@ -225,7 +225,8 @@ impl Observed {
     pub(crate) fn consumed(&self, key: Key, offset: i64, header: &BatchHeader, first: u64) -> i64 {
         let next = header.next_offset();
 
-        // The batch may start after `offset` only if the leader removed corrupt records there.
+        // The batch must contain `offset`. If the leader has removed corrupt records at that offset, the
+        // batch must contain the first offset after them instead.
         let removed = self.committed.get(&key).into_iter().flatten().skip(offset as usize);
         let first_kept = offset + removed.take_while(|held| **held == REMOVED).count() as i64;
         assert!(
@@ -267,8 +268,8 @@ impl Observed {
         self.image.cluster.brokers.keys().copied().filter(in_sync).collect()
     }
 
-    /// Whether the metadata has the registration of one particular process of broker `id`. `life` identifies
-    /// the process by counting the broker's starts.
+    /// Whether the metadata has the registration that broker `id` made after one particular start. `life` is
+    /// the number of that start.
     pub(crate) fn is_registered(&self, id: i32, life: u64) -> bool {
         let registered = self.image.cluster.broker(id).map(|broker| broker.incarnation_id);
         registered == Some(incarnation(id, life))

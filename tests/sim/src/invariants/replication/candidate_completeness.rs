@@ -31,8 +31,8 @@ pub(super) fn check(
     }
 }
 
-/// Whether the replica's log is known to be possibly incomplete. If elected, such a replica compares its log
-/// with the others before it serves clients.
+/// Whether it is known that the replica's log may be incomplete. If elected, such a replica compares its log
+/// with those of the other replicas before it serves clients.
 fn gives_way(world: &World, id: i32, key: Key, registration: &PartitionRegistration) -> bool {
     let replica_knows = || world.replicas(id).iter().any(|(of, replica)| *of == key && replica.gives_way);
     registration.leader_recovery_state == LeaderRecoveryState::Recovering

@@ -8,8 +8,8 @@ use broker::simulation::ReplicaState;
 use super::{Observed, REMOVED, Seen};
 use crate::cluster::{Key, World};
 
-/// Checks the records that a replica's high watermark has passed since `before`. Returns whether any are newly
-/// committed.
+/// Checks the records between a replica's previous high watermark (in `before`) and its current one, and adds
+/// them to the known committed records. Returns whether any of them were not known yet.
 pub(super) fn extend(
     observed: &mut Observed,
     world: &World,
@@ -60,7 +60,8 @@ pub(super) fn extend(
     if is_more {
         let needed = observed.min_isr;
         assert!(
-            // The leader may have committed just before its ISR shrank.
+            // Accept the ISR size of the previous check too, because the leader may have committed just
+            // before its ISR shrank.
             state.isr.len().max(before.in_sync) >= needed || !state.leads,
             "{key:?}: leader {id} commits {old_end} with ISR {:?}, which needs at least {needed} members",
             state.isr

@@ -11,7 +11,7 @@ use crate::cluster::{Key, World};
 pub(super) struct Written {
     next: i64,
     first: u64,
-    /// The epoch of the batch before it.
+    /// The leader epoch of the preceding batch. `None` if no log has been seen with a preceding batch.
     before: Option<i32>,
 }
 
@@ -22,8 +22,8 @@ pub(super) fn check(observed: &mut Observed, world: &World, id: i32, key: Key, f
             let before = log.batch_before(batch.base).map(|before| before.epoch);
             let now = Written { next: batch.next, first: batch.first, before };
             let known = written.entry((key, batch.base, batch.epoch)).or_insert(now);
-            // If a batch is the first in its log, the epoch before it is unknown. Record that epoch as soon
-            // as the batch is seen in a log that has its predecessor.
+            // If a batch is the first in its log, the epoch of the preceding batch is unknown. Fill it in as
+            // soon as any log has both batches.
             known.before = known.before.or(before);
             assert_eq!(
                 *known,

@@ -2,7 +2,8 @@
 //!
 //! Source: STALE_CONTROLLER_EPOCH in `KafkaApis.handleLeaderAndIsrRequest` and the other control request handlers.
 
-/// Checks a request that broker `id` has accepted. `newest` is the highest controller epoch that its process has seen.
+/// Checks a control request that broker `id` has accepted. `newest` is the highest controller epoch that the
+/// broker has accepted since it last started.
 pub(crate) fn check(id: i32, newest: &mut i32, controller_epoch: i32) {
     assert!(
         *newest <= controller_epoch,
