@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-/// The clock advances so far, oldest first.
+/// The times at which a test has advanced the clock, oldest first.
 ///
-/// Each entry is a pair of values in milliseconds. The first is the time at which the advance was made. The second is
-/// the total amount of this advance and all later ones.
+/// Each entry is a pair of values in milliseconds. The first is the time of the advance. The second is how far the
+/// clock has been advanced since then, including that advance.
 #[derive(Clone, Debug, Default)]
 pub struct Advances(pub Arc<[(i64, i64)]>);
 

@@ -12,8 +12,10 @@ use std::sync::Arc;
 use crate::platform;
 use crate::segment_file::SegmentFile;
 
-/// To find out whether a range is cached, one byte is tested in each interval of this size. Each test costs a system
-/// call. Sampling is enough, because data that has not been read for a long time is evicted in larger pieces than this.
+/// The distance between the bytes that are tested to find out whether a range is in the page cache.
+///
+/// Each test costs a system call. A sample is enough, because the kernel evicts long-unused data in larger pieces than
+/// this.
 const SAMPLE_INTERVAL_BYTES: u64 = 512 * 1024;
 /// The size of each read with which [`ColdPart::load`] loads records.
 const CHUNK_BYTES: usize = 256 * 1024;
@@ -25,18 +27,18 @@ pub struct ColdPart(Part);
 #[derive(Debug)]
 enum Part {
     Records(Arc<SegmentFile>, Range<u64>),
-    /// Paths of whole, small files.
+    /// The paths of a segment's index files. They are small, so they are loaded in full.
     Indexes(Vec<PathBuf>),
 }
 
 impl ColdPart {
-    /// Returns the range `bytes` of a segment as a cold part, or `None` if that range is already in the page cache.
+    /// Returns the range `bytes` of a segment as a part to load from disk, or `None` if it is in the page cache.
     pub(crate) fn of_records(file: &Arc<SegmentFile>, bytes: Range<u64>) -> Option<Self> {
         let is_cold = file.with_file(|file| Ok(!is_in_memory(file, bytes.clone()))).unwrap_or(false);
         is_cold.then(|| Self(Part::Records(file.clone(), bytes)))
     }
 
-    /// Returns these index files as a cold part, or `None` if all of them are already in the page cache.
+    /// Returns the index files at `paths` as a part to load from disk, or `None` if they are all in the page cache.
     pub(crate) fn of_indexes(paths: Vec<PathBuf>) -> Option<Self> {
         let is_cold = |path: &PathBuf| {
             let Ok(file) = File::open(path) else { return false };
@@ -52,8 +54,8 @@ impl ColdPart {
         self.load_in_pieces(|| ());
     }
 
-    /// Like [`ColdPart::load`], but calls `begin` before each read. Even a slow disk completes a single read quickly,
-    /// so the caller can use these calls to tell a hanging disk from a slow one.
+    /// Like [`ColdPart::load`], but calls `begin` before each read, so that the caller can detect a hanging disk. Each
+    /// read is small, so the calls keep coming as long as the disk is merely slow.
     pub fn load_in_pieces(&self, mut begin: impl FnMut()) {
         match &self.0 {
             Part::Records(file, bytes) => {

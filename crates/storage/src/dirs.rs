@@ -225,7 +225,7 @@ impl LogDir {
             return Ok(None);
         }
 
-        // Only a listing shows the names in their original case.
+        // List the directory, because that is the only way to see the letter case with which a name was created.
         let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let entries = entries.map_err(StorageError::of("list", &self.path))?;
         let folders = entries.iter().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));

@@ -94,7 +94,7 @@ impl Entry for OffsetEntry {
 
 impl Entry for TimeEntry {
     const SIZE: usize = 12;
-    // Few clients search by timestamp.
+    // Lookups by timestamp are rare, so a small cache is enough.
     const CACHED_BLOCKS: usize = 4;
 
     fn encode(&self, out: &mut Vec<u8>) {
@@ -309,7 +309,7 @@ impl<E: Entry> Index<E> {
             return Ok(Some(*entry));
         }
 
-        // The entry is not in the tail, so find its block.
+        // The wanted entry is not among the newest entries (`tail`), so find the block that holds it.
         let Some(last) = self.firsts().partition_point(&below).checked_sub(1) else { return Ok(None) };
         let block = self.block(last)?;
         Ok(block[..block.partition_point(below)].last().copied())
@@ -325,8 +325,8 @@ impl<E: Entry> Index<E> {
             }
         }
 
-        // The entry is not inside that block. It is the first entry of the following block or, if there is none, in the
-        // tail.
+        // That block has no matching entry. The result is the first entry of the next block or, after the last block,
+        // an entry in `tail`.
         Ok(self.firsts().get(next).or_else(|| self.tail.get(self.tail.partition_point(below))).copied())
     }
 

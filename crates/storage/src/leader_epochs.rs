@@ -109,8 +109,8 @@ impl LeaderEpochs {
         true
     }
 
-    /// Corrects the entries so that they agree with `run`, which was read from the log. Returns whether anything
-    /// changed.
+    /// Corrects the entries so that they agree with `run`, a sequence of batches with the same leader epoch that was
+    /// read from the log. Returns whether anything changed.
     ///
     /// A correction also drops all later entries. To restore them, the caller must pass every run up to the log end, in
     /// order.
@@ -121,7 +121,8 @@ impl LeaderEpochs {
         let was_stale =
             later.is_some_and(|start| run.offsets.contains(&start) && self.truncate_from_end(start));
 
-        // Add the run's epoch if the entries assign a lower epoch, or none, to the run's first offset.
+        // Add an entry for the run's epoch if the existing entries give its first offset a lower epoch, or no epoch at
+        // all.
         let known = self.epoch_for_offset(run.offsets.start).or(self.earliest().map(|entry| entry.epoch));
         let was_missing = known < Some(run.epoch) && self.assign(run.epoch, run.offsets.start);
 

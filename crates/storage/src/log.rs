@@ -90,7 +90,7 @@ pub struct Log {
     /// Whether the log has lost records and has not recovered from that loss yet. See [`missing`].
     lacks_records: bool,
     manifest: Option<Arc<manifest::Manifest>>,
-    /// The segments below this offset have been recorded in the [`manifest`] file.
+    /// The segments below this offset have been recorded in the [`manifest`] file, with their sizes.
     listed_to: i64,
     /// Whether a valid manifest existed when the log was opened.
     had_manifest: bool,
@@ -110,7 +110,7 @@ pub struct Log {
     /// The log end offset at the last call of [`Log::release_idle`]. If it is the same at the next call, the log is
     /// idle.
     idle_end: i64,
-    /// The clock advances that apply to this log. `None` unless a test has advanced the clock.
+    /// How much the log's data has aged because a test has advanced the clock. `None` if that has not happened.
     ages: Option<Box<LogAges>>,
 }
 

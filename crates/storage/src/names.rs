@@ -110,8 +110,8 @@ pub fn marked_dir_name(partition: &TopicPartition, id: Uuid, mark: &str) -> Stri
 
 /// The name of a log's manifest, a file that Apache Kafka does not have.
 ///
-/// Apache Kafka and earlier minikafka releases do not update the manifest when they change the log, so it would become
-/// stale. The `.deleted` suffix prevents that, because it makes them remove the file when they open the log.
+/// Apache Kafka and earlier minikafka releases would not update the manifest when they change the log. The name
+/// therefore ends in `.deleted`, which makes them remove the file when they open the log.
 pub const MANIFEST_FILE: &str = "minikafka-manifest.may-be.deleted";
 
 /// Parses a file name of the form `<offset>.missing`, and returns the offset. Older releases (data formats 2 and 3)
@@ -191,8 +191,9 @@ mod tests {
         assert_eq!(marked_dir_name(&long, Uuid::nil(), "stray").len(), 255);
     }
 
+    /// Also checks that the names of other files are not parsed.
     #[test]
-    fn segment_file_names_have_a_twenty_digit_offset_and_other_names_are_not_parsed() {
+    fn segment_file_names_have_a_twenty_digit_offset() {
         assert_eq!(FileKind::TimeIndex.name(34), "00000000000000000034.timeindex");
         assert_eq!(FileKind::parse("00000000000000000034.timeindex"), Some((FileKind::TimeIndex, 34)));
         for other in [

@@ -133,8 +133,9 @@ impl CachedFile {
         let same = |path: &Path| match open(path, false) {
             Ok((file, identity)) if identity == self.identity => Ok(file),
             Err(error) if is_shortage(&error) => Err(error),
-            // The file is gone, was replaced or cannot be opened. Report that as `Closed`, which does not count as a
-            // disk failure. Only the log knows whether the file should still exist, and it reports the error if so.
+            // The file is gone, was replaced or cannot be opened. Return `Closed`, which does not count as a disk
+            // failure, because the segment may simply have been deleted. If the file should still exist, the log
+            // reports the real error.
             _ => Err(io::Error::other(Closed)),
         };
 

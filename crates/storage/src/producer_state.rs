@@ -58,9 +58,10 @@ pub struct BatchMetadata {
     pub last_sequence: i32,
     /// Offset of its last record.
     pub last_offset: i64,
-    /// Last offset minus first offset.
+    /// The batch's last offset minus its first offset.
     pub offset_delta: i32,
-    /// The largest timestamp of its records, or the time of its append (ms).
+    /// The max timestamp in the batch's header (ms). A batch loaded from a snapshot may have the producer's last append
+    /// time here instead.
     pub timestamp: i64,
 }
 
@@ -134,7 +135,7 @@ impl ProducerEntry {
         self.retained += 1;
     }
 
-    /// Applies the changes that an append has collected.
+    /// Updates this producer's state from `next`, which holds the changes made by one append.
     fn update(&mut self, next: &ProducerEntry) {
         self.set_epoch(next.producer_epoch);
         for batch in next.batches() {
@@ -173,7 +174,7 @@ pub enum ProducerError {
         offset: i64,
         /// The batch's epoch.
         epoch: i16,
-        /// The known epoch.
+        /// The producer's current epoch in this partition.
         current: i16,
     },
     /// The sequence number is not the expected one (OUT_OF_ORDER_SEQUENCE_NUMBER).
@@ -188,13 +189,15 @@ pub enum ProducerError {
         offset: i64,
         /// The batch's first sequence number.
         sequence: i32,
-        /// The sequence number that it was compared with.
+        /// The sequence number that `sequence` was checked against, usually the last one of the producer's previous
+        /// batch.
         expected_after: i32,
         /// Describes `expected_after`, for the error message.
         meaning: &'static str,
     },
-    /// The marker is a late retry from the producer's previous transaction (INVALID_PRODUCER_EPOCH, KIP-1228). It has
-    /// the same epoch as the open transaction, whose own marker would have a bumped epoch.
+    /// The marker is a late retry from the producer's previous transaction (INVALID_PRODUCER_EPOCH, KIP-1228). This is
+    /// detected from its producer epoch, which equals that of the open transaction. A marker for the open transaction
+    /// would have a higher epoch.
     #[error(
         "The marker of producer {producer_id} at offset {offset} is late: its epoch {epoch} has an open transaction"
     )]
@@ -206,7 +209,8 @@ pub enum ProducerError {
         /// The epoch of the marker and of the open transaction.
         epoch: i16,
     },
-    /// The batch is not transactional although a transaction is open, or the reverse (INVALID_TXN_STATE).
+    /// A non-transactional batch arrived during an open transaction, or a transactional batch does not belong to a
+    /// verified transaction (INVALID_TXN_STATE).
     #[error("{reason} (producer {producer_id} at offset {offset})")]
     TxnState {
         /// The producer.
@@ -226,9 +230,9 @@ pub enum ProducerError {
         producer_id: i64,
         /// The offset that the marker would have been assigned.
         offset: i64,
-        /// The marker's epoch.
+        /// The coordinator epoch in the marker.
         epoch: i32,
-        /// The known epoch.
+        /// The coordinator epoch of the producer's last accepted marker.
         current: i32,
     },
     /// A control batch with a producer id is not a transaction marker (INVALID_RECORD).
@@ -420,8 +424,8 @@ impl ProducerStates {
         Ok(self.commit(update, header.next_offset(), now_ms).pop())
     }
 
-    /// Validates a batch, and adds it to the changes that `update` collects for its producer. `origin` is `None` for a
-    /// replay.
+    /// Validates a batch, and records its effect on its producer in `update`. `origin` is `None` if the batch is being
+    /// replayed from the log.
     fn collect(
         &self,
         update: &mut ProducerUpdate,
@@ -465,8 +469,8 @@ impl ProducerStates {
             return Ok(());
         }
 
-        // The append is not verified. If its epoch is also stale, report that, because a producer can recover from
-        // INVALID_PRODUCER_EPOCH but not from INVALID_TXN_STATE.
+        // The append is rejected, because its transaction was not verified. If its producer epoch is also stale, report
+        // the epoch error instead. A producer can recover from INVALID_PRODUCER_EPOCH, but not from INVALID_TXN_STATE.
         match entry {
             Some(entry) if epoch < entry.producer_epoch => {
                 Err(ProducerError::Epoch { producer_id, offset, epoch, current: entry.producer_epoch })
@@ -551,13 +555,14 @@ impl ProducerStates {
         self.map_end_offset
     }
 
-    /// Records that the log ends at `offset`. This is needed after batches without a producer id, which bypass this
-    /// state.
+    /// Records that the log ends at `offset`. The log calls this after it appends batches without a producer id,
+    /// because those batches are not passed to the producer state.
     pub fn set_map_end_offset(&mut self, offset: i64) {
         self.map_end_offset = offset;
     }
 
-    /// The lowest first offset of a transaction that is open, or whose marker is at or above the high watermark.
+    /// The first offset of the earliest unstable transaction. A transaction is unstable while it is open, and until its
+    /// marker is below the high watermark.
     pub fn first_unstable_offset(&self) -> Option<i64> {
         let transactions = self.transactions.as_ref()?;
         let ongoing = transactions.ongoing.first_key_value().map(|(first, _)| *first);
@@ -565,7 +570,7 @@ impl ProducerStates {
         [ongoing, unreplicated].into_iter().flatten().min()
     }
 
-    /// The lowest first offset of an open transaction. Compaction stops there.
+    /// The first offset of the earliest open transaction. Compaction stops at this offset.
     pub fn first_undecided_offset(&self) -> Option<i64> {
         self.transactions.as_ref()?.ongoing.first_key_value().map(|(first, _)| *first)
     }

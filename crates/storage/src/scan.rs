@@ -42,7 +42,7 @@ pub(crate) enum Depth {
     Checked,
 }
 
-/// The result of one step.
+/// What [`BatchScan::step`] found at the current position.
 #[derive(Debug)]
 pub(crate) enum Step {
     /// A whole batch.
@@ -87,17 +87,17 @@ impl<'a> BatchScan<'a> {
         }
     }
 
-    /// Where the batch of the last step begins.
+    /// The file position of the batch that [`BatchScan::step`] last read.
     pub(crate) fn position(&self) -> u64 {
         self.position
     }
 
-    /// Where the batch of the last step ends.
+    /// The file position just after the batch that [`BatchScan::step`] last read.
     pub(crate) fn next_position(&self) -> u64 {
         self.next
     }
 
-    /// The bytes of the last step's batch. Only available with [`Depth::Checked`].
+    /// The bytes of the batch that [`BatchScan::step`] last read. Only available with [`Depth::Checked`].
     pub(crate) fn batch_bytes(&self) -> &[u8] {
         let start = self.position.saturating_sub(self.buffer_at) as usize;
         let end = self.next.saturating_sub(self.buffer_at) as usize;
@@ -174,7 +174,8 @@ impl<'a> BatchScan<'a> {
         Ok(Step::Bad(if is_old { OLD_FORMAT } else { reason }))
     }
 
-    /// Reads the batch of the last step again, as with [`Depth::Checked`].
+    /// Rereads the batch that [`BatchScan::step`] last read, this time in full and with a CRC check
+    /// ([`Depth::Checked`]).
     pub(crate) fn check_last(&self) -> io::Result<Step> {
         // If the last step returned `Step::Bad`, the end of its batch is unknown, so allow reading up to the end of the
         // scan.

@@ -33,7 +33,7 @@ use trust::Walked;
 
 pub(crate) use lookup::Found;
 
-/// A segment. Readers share it; the only writer has `&mut`.
+/// One segment of a log. Reads take `&self` and may run concurrently. Writes take `&mut self`.
 #[derive(Debug)]
 pub(crate) struct Segment {
     dir: Arc<Path>,
@@ -49,23 +49,24 @@ pub(crate) struct Segment {
     torn: bool,
     /// Disk space beyond the end of the file may be reserved for it (`preallocate`).
     reserved: bool,
-    /// All batches from this position on were written or validated since the log was opened.
+    /// The batches from this file position on need no check before they are served, because they were written or
+    /// validated after the log was opened.
     trusted_from: u64,
-    /// The range below `trusted_from` whose headers were checked most recently.
+    /// The byte range whose batch headers were most recently checked for corruption. It lies below `trusted_from`.
     walked: Mutex<Walked>,
     lazy: Mutex<Lazy>,
     tail: Tail,
 }
 
-/// The parts that are opened on first use.
+/// The parts of a segment that are opened or loaded on first use.
 #[derive(Debug, Default)]
 struct Lazy {
     file: Option<Arc<SegmentFile>>,
     indexes: Option<Box<Indexes>>,
     /// The largest timestamp, once it is known. It stays when the indexes are released.
     largest: Option<Largest>,
-    /// Whether the segment was truncated since its indexes were last completed. The truncation may have removed the
-    /// last time index entry, which holds the segment's largest timestamp.
+    /// Whether the segment has been truncated since its indexes were last written in full. If so, the time index may
+    /// lack its final entry, which holds the segment's largest timestamp.
     is_cut: bool,
     /// Ranges that were recently found in the page cache, one per reader.
     warm: Vec<Warm>,
@@ -83,7 +84,7 @@ impl Lazy {
 struct Indexes {
     offsets: OffsetIndex,
     times: TimeIndex,
-    /// Bytes from the batch of the last index entry to the end of the segment.
+    /// The number of bytes since the start of the batch that the last index entry points to.
     bytes_since_entry: u64,
 }
 
@@ -181,7 +182,7 @@ impl Segment {
         self.dir.join(kind.name(self.base_offset))
     }
 
-    /// The same path, in a form that shares the directory's allocation.
+    /// Like [`Segment::path`], but the result shares the directory's path instead of copying it.
     fn shared_path(&self, kind: FileKind) -> FilePath {
         FilePath::InFolder { dir: self.dir.clone(), base_offset: self.base_offset, kind }
     }
@@ -237,8 +238,7 @@ impl Segment {
         max_timestamp: i64,
         now_ms: i64,
     ) -> Result<bool, StorageError> {
-        // Roll if the append would exceed `segment.bytes`. An empty segment is not rolled for that reason. It is rolled
-        // only if the new offsets are too far from its base offset to be indexed.
+        // Roll if the append would exceed `segment.bytes`, unless the segment is still empty.
         if self.size + bytes as u64 > u64::from(config.segment_bytes) {
             return Ok(self.size > 0);
         }

@@ -198,8 +198,8 @@ impl TransactionIndex {
         Ok(false)
     }
 
-    /// Finds the number of the entry from which to scan for the first marker at or above `offset`. The binary search
-    /// stops early, at most [`ENTRIES_PER_READ`] entries before that marker.
+    /// Returns the index of the entry at which to start scanning for the first marker at or above `offset`. The binary
+    /// search stops early, so the result may be up to [`ENTRIES_PER_READ`] entries before that marker.
     fn near(&self, offset: i64) -> Result<u64, TxnIndexError> {
         let mut low = 0;
         let mut high = self.count();

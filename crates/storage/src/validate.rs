@@ -235,7 +235,8 @@ fn validate_batch(
     let (target, level) = args.compression.target(source);
     check_header(header, args)?;
 
-    // Avoid a rewrite if the codec stays the same. Uncompressed control batches are never compressed.
+    // Avoid a rewrite if the codec stays the same. An uncompressed control batch stays uncompressed, whatever the
+    // topic's codec.
     let keeps_codec = source == target || (source == Codec::None && header.is_control());
     if keeps_codec && source == Codec::None {
         return validate_uncompressed(batch, header, args);
@@ -375,7 +376,7 @@ struct RecordCheck<'a> {
     index: i32,
     max_timestamp: i64,
     /// The timestamp delta of the last valid record, and whether that record had a key. The checks depend only on these
-    /// two values, so a later record with the same values is valid too.
+    /// two values, so a later record with the same values can skip them.
     accepted: Option<(i64, bool)>,
     problems: Problems,
 }

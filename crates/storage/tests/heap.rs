@@ -37,8 +37,9 @@ const NOW: i64 = 1_700_000_000_000;
 /// As many index entries as a segment of 1 GB has.
 const ENTRIES: i64 = 250_000;
 
+/// Once the log is idle, the limit is 5 KiB.
 #[test]
-fn full_segment_uses_at_most_100_kib_of_heap_and_5_kib_when_idle() {
+fn full_segment_uses_at_most_100_kib_of_heap() {
     let temp = tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap());
     let config = LogConfig { index_interval_bytes: 1, ..LogConfig::default() };
     let args = AppendArgs { leader_epoch: 0, now_ms: NOW, origin: AppendOrigin::Client, guard: None };
@@ -69,8 +70,9 @@ fn full_segment_uses_at_most_100_kib_of_heap_and_5_kib_when_idle() {
     read_some(&log);
 }
 
+/// The log has released its files and indexes.
 #[test]
-fn log_uses_at_most_1200_bytes_of_memory_after_releasing_its_files_and_indexes() {
+fn idle_log_uses_at_most_1200_bytes_of_memory() {
     let temp = tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap());
     let args = AppendArgs { leader_epoch: 0, now_ms: NOW, origin: AppendOrigin::Client, guard: None };
     let config = LogConfig { index_interval_bytes: 1, ..LogConfig::default() };

@@ -46,7 +46,7 @@ pub(crate) struct Rules<'a> {
     pub(crate) producers: &'a HashMap<i64, LastOfProducer>,
     /// Batches from this offset on are not cleaned.
     pub(crate) upper_bound: i64,
-    /// See [`super::CleanArgs::replicated_offset`].
+    /// Every assigned replica has the records below this offset ([`super::CleanArgs::replicated_offset`]).
     pub(crate) replicated_offset: i64,
     pub(crate) now_ms: i64,
     pub(crate) advances: &'a Advances,
@@ -143,7 +143,7 @@ impl Rules<'_> {
         if header.is_control() {
             let marker = match EndTxn::of(header, batch) {
                 Ok(marker) => transactions.on_marker(header, marker.map(|marker| marker.aborted)),
-                // A control record that is not a transaction marker.
+                // Keep a control record that is not a transaction marker.
                 Err(_) => Marker::Needed,
             };
             if let Marker::NeededAborted(aborted) = marker {
@@ -188,7 +188,7 @@ impl Rules<'_> {
     /// Whether the tombstones or the marker in this batch may be removed. The batch's delete horizon must have passed,
     /// and every replica must have fetched the batch.
     fn is_expired(&self, header: &BatchHeader) -> bool {
-        // Take into account any clock advances since the horizon was set.
+        // If a test has advanced the clock since the delete horizon was set, the horizon is reached that much earlier.
         let older_by =
             |horizon_ms: i64| self.advances.older_by(horizon_ms.saturating_sub(self.delete_retention_ms));
         header.delete_horizon_ms().is_some_and(|at| at.saturating_sub(older_by(at)) <= self.now_ms)
@@ -211,8 +211,9 @@ fn builder(header: &BatchHeader, base_offset: i64) -> BatchBuilder {
 }
 
 fn rebuild(header: &BatchHeader, horizon_ms: Option<i64>, records: &[RecordRef<'_>]) -> BytesMut {
-    // In message formats 0 and 1, the header of a compressed wrapper message holds the offset of its last record. The
-    // offset deltas are relative to that offset, so adding the first record's negative delta gives the base offset.
+    // Find the base offset. For a compressed wrapper message of format 0 or 1, the header holds the offset of the last
+    // record, and the offset deltas count back from it. Adding the first record's delta, which is negative, gives the
+    // base offset.
     let below = records.first().filter(|_| header.is_wrapper()).map_or(0, |first| first.offset_delta);
     let mut builder = builder(header, header.base_offset + i64::from(below));
     if let Some(codec) = header.codec() {

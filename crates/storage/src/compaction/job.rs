@@ -38,8 +38,7 @@ pub(crate) struct Source {
 pub(crate) struct CleaningJob {
     pub(crate) dir: Arc<Path>,
     pub(crate) config: LogConfig,
-    /// The log's generation when the cleaning was prepared. Each truncation increments the generation, which shows that
-    /// the cleaning is stale.
+    /// The log's truncation counter when the cleaning was prepared. If the counter changes, the cleaning is stale.
     pub(crate) generation: u64,
     /// All segments from the first one up to the last one that may be cleaned.
     pub(crate) sources: Vec<Source>,
@@ -94,8 +93,8 @@ impl CleaningJob {
         let keys = u64::try_from(self.upper_bound.saturating_sub(start)).unwrap_or(0);
         let mut map = OffsetMap::new(args.memory_bytes, args.load_factor, keys, args.hashers.clone());
 
-        // Let the map cover the part of the log that was cleaned earlier. Its expired tombstones are then removed even
-        // if there are no dirty records.
+        // Count the already cleaned part of the log as covered by the offset map. Expired tombstones in that part are
+        // then removed even if there are no dirty records.
         map.set_latest_offset(start - 1);
 
         let aborted = self.aborted.iter().filter(|txn| txn.last_offset >= start).copied().collect();
@@ -264,8 +263,8 @@ impl Cleaning<'_> {
                     last_removed_marker = Some(header.last_offset());
                 }
 
-                // Write what is left of the batch. The walk would report an error from this closure as corruption, so
-                // an IO error is saved in `failed` and returned after the walk has stopped.
+                // Write what is left of the batch. An IO error is not returned from this closure, because `walk` would
+                // report it as corruption. It is saved in `failed` and returned afterwards.
                 written.set(left.map_or(0, |(_, bytes)| bytes.len()));
                 let written = left.map_or(Ok(()), |(header, bytes)| out.append(&header, bytes));
                 failed = written.and_then(|()| txn.map_or(Ok(()), |txn| out.index_aborted(&txn))).err();

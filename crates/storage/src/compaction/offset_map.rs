@@ -123,8 +123,9 @@ mod tests {
         OffsetMap::new(1 << 20, 0.9, keys, [RandomState::new(), RandomState::new()])
     }
 
+    /// Also checks that a full map rejects new keys.
     #[test]
-    fn offset_map_keeps_the_last_offset_of_each_key_and_rejects_new_keys_when_full() {
+    fn offset_map_keeps_the_last_offset_of_each_key() {
         let mut map = map(1000);
         for offset in 0..5000_i64 {
             assert!(map.put(&(offset % 1000).to_be_bytes(), offset));
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn size_is_limited_by_the_memory_budget_and_the_number_of_keys() {
+    fn offset_map_size_is_limited_by_memory_and_key_count() {
         let hashers = || [RandomState::new(), RandomState::new()];
         assert_eq!(OffsetMap::new(240_000, 0.5, u64::from(u32::MAX), hashers()).slots.len(), 240_000);
         assert!(OffsetMap::new(1 << 40, 0.9, 10, hashers()).slots.len() < 400);

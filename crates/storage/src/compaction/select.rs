@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn log_with_the_highest_dirty_ratio_is_selected_among_those_due_for_cleaning() {
+    fn cleaner_selects_the_eligible_log_with_the_highest_dirty_ratio() {
         assert!(!cleanable(0, 0, 0).is_due());
         assert!(!cleanable(0, 0, 9).is_due(), "nothing to clean");
         assert!(!cleanable(50, 50, 0).is_due(), "not above the ratio");

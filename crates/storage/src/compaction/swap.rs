@@ -27,8 +27,8 @@ pub(crate) fn begin(dir: &Path, base_offset: i64) -> Vec<Rename> {
     FileKind::SEGMENT.map(rename).into()
 }
 
-/// Renames the files of the old segments to `.deleted`. This includes their producer snapshots, except for that of the
-/// first segment, whose base offset the cleaned segment keeps.
+/// Renames the files of the old segments to `.deleted`, including their producer snapshots. The first segment's
+/// snapshot is kept, because the cleaned segment has the same base offset.
 pub(crate) fn remove_old(dir: &Path, base_offsets: &[i64]) -> Vec<Rename> {
     let mut renames = Vec::new();
     for (at, &base_offset) in base_offsets.iter().enumerate() {

@@ -487,8 +487,9 @@ fn markers_and_tombstones_are_retained_until_every_replica_has_fetched_them() {
     assert_eq!(clean_again(&mut bench, 5), [5, 6]);
 }
 
+/// A producer snapshot depends on a marker if it lists the marker's transaction as open.
 #[test]
-fn removing_a_marker_deletes_the_producer_snapshots_in_which_its_transaction_is_open() {
+fn removing_a_marker_deletes_the_snapshots_that_depend_on_it() {
     for abort in [false, true] {
         let mut bench = Bench::new();
         bench.append(TRANSACTIONAL, &[Some(1)], 0, false);
@@ -583,7 +584,7 @@ fn small_offset_map_makes_progress_within_one_large_batch() {
 }
 
 #[test]
-fn recent_unstable_and_active_segments_are_not_cleanable() {
+fn cleanable_range_excludes_recent_unstable_and_active_segments() {
     let mut bench = sealed(&[&[1], &[1]]);
     bench.append(10, &[Some(1)], 0, false);
     bench.log.borrow_mut().roll(NOW).unwrap();

@@ -11,7 +11,7 @@ use crate::txn_index::AbortedTxn;
 /// The transactions that are open at the batch that the cleaner is reading. Batches must be passed in offset order.
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
-    /// The producers that have records of a committed transaction in the log, and whose commit marker is still ahead.
+    /// The producers whose committed records the cleaner has read, but whose commit marker it has not reached yet.
     committed: HashSet<i64>,
     /// The aborted transactions that are open at the current batch, by producer id. The boolean says whether any
     /// records of the transaction have been seen.
@@ -25,8 +25,8 @@ pub(crate) struct Transactions {
 pub(crate) enum Marker {
     /// Records of the marker's transaction are still in the log, so the marker is kept.
     Needed,
-    /// The marker is an abort marker, and records of its transaction were still in the log. Both the marker and this
-    /// entry of the transaction index are kept.
+    /// The marker is an abort marker, and this cleaning has found records of its transaction. The marker is kept, and
+    /// so is its entry in the transaction index, which this variant holds.
     NeededAborted(AbortedTxn),
     /// No records of the marker's transaction are left. The marker is removed after its delete horizon.
     Idle,

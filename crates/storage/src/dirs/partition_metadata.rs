@@ -39,7 +39,8 @@ pub fn write_partition_metadata(dir: &Path, topic_id: Uuid) -> Result<(), DirErr
     Ok(durable::replace(&dir.join(FILE), text(topic_id).as_bytes())?)
 }
 
-/// Writes the file for many replicas, with two calls of `sync_all` in total instead of two syncs for each.
+/// Writes `partition.metadata` for many replicas. Instead of syncing each file and directory, it calls `sync_all`
+/// twice: after writing the temporary files, and after renaming them.
 pub(super) fn write_many(
     folders: &[(PathBuf, Uuid)],
     sync_all: impl Fn() -> Result<(), DirError>,

@@ -1,7 +1,7 @@
 //! Detects checkpoints and `meta.properties` with an unknown version, before anything in a log directory is changed.
 //!
-//! A damaged checkpoint is rebuilt from the logs. A checkpoint with an unknown version may come from a newer release,
-//! so it must not be overwritten in that way.
+//! A damaged checkpoint is normally rebuilt from the logs. A checkpoint with an unknown version must not be rebuilt,
+//! because a newer release may have written it.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -57,8 +57,9 @@ fn version_of(path: &Path) -> Option<u16> {
 mod tests {
     use super::*;
 
+    /// A damaged checkpoint passes the check.
     #[test]
-    fn version_check_rejects_an_unknown_checkpoint_version_and_ignores_a_damaged_file() {
+    fn version_check_rejects_an_unknown_checkpoint_version() {
         for name in
             ["replication-offset-checkpoint", "cleaner-offset-checkpoint", "t-0/leader-epoch-checkpoint"]
         {

@@ -80,8 +80,8 @@ impl Log {
         found: &Inventory,
         now_ms: i64,
     ) -> Result<(), StorageError> {
-        // The rebuild starts by deleting the old indexes. Mark the first segment in the manifest beforehand, so that
-        // the next startup repeats the rebuild if this one is interrupted.
+        // The rebuild starts by deleting the old transaction indexes. Before that, mark the first segment as
+        // `MUST_REBUILD` in the manifest, so that the next startup repeats an interrupted rebuild.
         self.manifest().update(|entries| _ = entries.segments.insert(from, MUST_REBUILD))?;
         self.restore_producers(from, now_ms)?;
 

@@ -7,25 +7,26 @@
 use super::Log;
 use crate::advances::Advances;
 
-/// States that the records below an offset have aged through clock advances.
+/// Says how much the records below `end_offset` have aged because a test has advanced the clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AgeNote {
-    /// The leader epoch of the last of these records. It is needed because a later leader may truncate them and write
-    /// new records at the same offsets, which have not aged.
+    /// The leader epoch of the record just before `end_offset`. After a truncation, a later leader may write new
+    /// records at the same offsets. The epoch keeps this note from applying to those new records.
     pub epoch: i32,
-    /// The offset after the last of these records.
+    /// The note applies to the records below this offset.
     pub end_offset: i64,
     /// How much older the records are than their timestamps say.
     pub older_by_ms: i64,
 }
 
-/// The clock advances that apply to one log.
+/// How much the data of one log has aged because a test has advanced the clock.
 #[derive(Clone, Debug, Default)]
 pub struct LogAges {
-    /// The clock advances. They apply to times that the broker read from its own clock, such as delete horizons.
+    /// When the clock was advanced, and by how much. This gives the age of anything that the broker stamped with its
+    /// own clock, such as a delete horizon.
     pub advances: Advances,
-    /// How much the records have aged. The notes are sorted by epoch and offset, so `older_by_ms` decreases from one to
-    /// the next.
+    /// How much each range of records has aged, sorted by leader epoch and offset. Earlier records have been through
+    /// more clock advances, so `older_by_ms` decreases along the list.
     pub notes: Vec<AgeNote>,
 }
 
@@ -66,14 +67,16 @@ impl Log {
         let before = self.producers.states.len();
         self.producers.states.remove_expired(now_ms);
 
-        // Also remove those that expire only because the clock was advanced.
+        // Also remove the producers that have expired only because a test advanced the clock.
         if let Some(ages) = &self.ages {
             let mut aged = self.producers.states.producers();
             aged.retain(|(_, entry)| {
-                // The append time may be much later than on the leader, if a follower or recovery applied the batch. So
-                // also look up the age by the offset of the producer's last batch, and use the larger age. Skip that
-                // lookup if the producer has written a transaction marker, because the offsets of markers are not
-                // tracked.
+                // Find out how much the producer has aged through clock advances. Its append time alone may understate
+                // that, because a follower or recovery applies a batch later than the leader did. So also look up the
+                // age of the producer's last batch by offset, and use the larger value.
+                //
+                // Skip the lookup by offset if the producer has a transaction marker. The marker may be newer than the
+                // last batch, and its offset is not tracked.
                 let last = entry.batches().last().filter(|_| entry.coordinator_epoch < 0);
                 let by_offset = last.map_or(0, |batch| self.older_by(batch.last_offset));
                 let older_by = ages.advances.older_by(entry.appended_ms).max(by_offset);

@@ -108,9 +108,9 @@ pub struct RecoveryReport {
 /// A damaged range of a segment that was removed from the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Quarantined {
-    /// First offset that may be missing.
+    /// The first offset that may have been lost with the damaged bytes.
     pub first_offset: i64,
-    /// First offset after the gap.
+    /// The first offset after the damaged bytes.
     pub next_offset: i64,
     /// The file that holds a copy of the damaged bytes.
     pub file: PathBuf,
@@ -127,7 +127,8 @@ pub struct AppendArgs {
     pub now_ms: i64,
     /// Where the batches come from.
     pub origin: AppendOrigin,
-    /// See [`ProducerArgs::guard`](crate::producer_state::ProducerArgs::guard).
+    /// The proof that the transaction was verified. See
+    /// [`ProducerArgs::guard`](crate::producer_state::ProducerArgs::guard).
     pub guard: Option<VerificationGuard>,
 }
 
@@ -161,8 +162,8 @@ pub struct LogSlice {
     /// The file position of the first byte. This is the start of the batch that contains the requested offset or, if
     /// that offset is in a gap, of the next batch.
     pub position: u64,
-    /// Number of bytes; 0 if there is no record between the offset and the upper bound. The
-    /// last batch may be incomplete.
+    /// The length of the slice in bytes. The slice may end in the middle of a batch. It is empty if there is no record
+    /// between the requested offset and the read's upper bound.
     pub len: usize,
     /// All offsets in the slice are below this one. If `max_bytes` ended the slice early, this bound may be higher than
     /// necessary.
@@ -205,7 +206,7 @@ pub struct TimestampOffset {
 pub struct DoomedFiles {
     /// The paths after the rename.
     pub paths: Vec<PathBuf>,
-    /// Total size of the `.log` files among them.
+    /// The total size of the `.log` files in `paths`, in bytes.
     pub log_bytes: u64,
 }
 

@@ -135,8 +135,8 @@ impl Log {
         }
         let Some(whole) = whole else { return Err(AppendError::Malformed("no complete batch".into())) };
 
-        // Drop any leader epoch that starts at the log end. Such an epoch exists if this replica was the leader but
-        // wrote nothing. The fetched records may belong to an earlier epoch.
+        // Drop any leader epoch that starts at the log end, because the fetched records may belong to an earlier epoch.
+        // Such an empty epoch exists if this replica was the leader but wrote nothing.
         self.truncate_epochs_from(self.log_end_offset)?;
         let mut latest_epoch = self.latest_epoch().unwrap_or(-1);
 
@@ -175,8 +175,11 @@ impl Log {
         })
     }
 
-    /// Whether the next batch must start a new part. `grown` is the current `part` plus that batch. A part must fit
-    /// into one segment, and its offsets must fit into the 32-bit relative offsets of the index.
+    /// Whether a follower must write the next batch separately from the batches collected in `part`. `grown` is `part`
+    /// plus that batch.
+    ///
+    /// Batches that are written together must fit into one segment, and their offsets must fit into the index's 32-bit
+    /// relative offsets.
     fn must_split(&self, part: &Summary, grown: &Summary) -> bool {
         grown.bytes > self.config.segment_bytes as usize
             || grown.last_offset - part.first_offset > i64::from(i32::MAX)
@@ -241,9 +244,9 @@ impl Log {
         mut summary: Summary,
         mut now_ms: i64,
     ) -> Result<bool, StorageError> {
-        // Account for clock advances by a test, which make the active segment older than its timestamps say. The
-        // records that a follower is appending may have aged too. So shift the times forward by how much more the
-        // segment has aged than the new records.
+        // If a test has advanced the clock, the active segment is older than its timestamps say. On a follower, the
+        // incoming records may have aged too. `segment.ms` applies to the difference in age between the two, so add
+        // that difference to the times of this append.
         if self.ages.is_some() {
             let between = self
                 .older_by(self.active().base_offset())

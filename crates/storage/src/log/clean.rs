@@ -20,7 +20,7 @@ use crate::names::FileKind;
 use crate::producer_state::ProducerStates;
 use crate::segment::Segment;
 
-/// Compacts a log. `lock` locks the log and returns it, and the lock is only held briefly each time.
+/// Compacts a log. The `lock` callback locks the log and returns the guard, which is only held briefly each time.
 ///
 /// Whenever a group of segments has been replaced, its old files are passed to `on_replaced`. The caller must flush the
 /// range to be cleaned before calling this.
@@ -105,7 +105,7 @@ fn remove_outdated_snapshots<G: DerefMut<Target = Log>>(
     outdated.into_iter().try_for_each(|offset| log.remove_snapshot(offset))?;
     drop(log);
 
-    // Without this sync, a power loss could bring the snapshots back beside the cleaned segment.
+    // Sync the deletions. Otherwise, a power loss could bring back a snapshot that needs a removed marker.
     Ok(durable::sync_dir(group.dir())?)
 }
 
@@ -164,8 +164,8 @@ impl Log {
         }))
     }
 
-    /// By how many milliseconds the oldest of the segments at the indexes `from..to` has exceeded
-    /// `max.compaction.lag.ms`. Returns 0 if none of them has.
+    /// How far (ms) the oldest segment in `self.segments[from..to]` is past `max.compaction.lag.ms`. Returns 0 if no
+    /// segment is overdue.
     fn overdue_ms(&mut self, from: usize, to: usize, now_ms: i64) -> Result<i64, StorageError> {
         let limit = self.config.max_compaction_lag_ms.max(0);
         let mut overdue = 0;
@@ -246,8 +246,8 @@ impl Log {
         self.swapping = Some(group.base_offset());
         let renamed = rename_all(&swap::begin(&group.dir, group.base_offset()))?;
 
-        // Check that the cleaned `.log` file was among the renamed files. It is not found if the log's directory has
-        // been renamed, and the old segments must then be kept.
+        // Fail unless the cleaned `.log` file was renamed. If the log's directory has been renamed in the meantime, the
+        // file was not found, and the old segments must be kept.
         let [log, ..] = swap::swap_files(&group.dir, group.base_offset());
         if renamed.first() == Some(&log) { Ok(()) } else { Err(CleanError::Stale) }
     }

@@ -76,7 +76,7 @@ impl EpochScan {
         *damaged = damaged.start.min(offsets.start)..damaged.end.max(offsets.end);
     }
 
-    /// Forgets the batches from `end` on.
+    /// Forgets the epochs of the batches at or above the offset `end`.
     pub(super) fn truncate_to(&mut self, end: i64) {
         self.damaged.take_if(|damaged| damaged.start >= end);
         self.runs.retain_mut(|run| {

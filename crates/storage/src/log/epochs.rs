@@ -64,9 +64,10 @@ impl Epochs {
         self.known.earliest().map(|entry| entry.start_offset)
     }
 
-    /// Whether the checkpoint disagrees with the leader epoch of a segment's last batch, which `end` describes.
+    /// Whether the checkpoint has a different leader epoch for a segment's last batch than the batch's own header.
+    /// `end` describes that batch.
     ///
-    /// An empty checkpoint counts as a disagreement. A checkpoint whose first epoch starts after the batch does not.
+    /// An empty checkpoint contradicts any batch that has an epoch. A checkpoint that starts after the batch does not.
     pub(super) fn contradicts(&self, end: &End) -> bool {
         let known = self.known.epoch_for_offset(end.next_offset - 1);
         end.epoch != NO_EPOCH && (self.start().is_none() || known.is_some_and(|epoch| epoch != end.epoch))
@@ -111,13 +112,14 @@ impl Log {
     pub(super) fn restore_epochs(&mut self, found: &[EpochRun]) -> Result<(), StorageError> {
         let kind = self.kind;
 
-        // Epochs that start at or after `end` are dropped below. If the replica is empty, move `end` up by one to keep
-        // the epoch at its log end. The module documentation explains why.
+        // Epochs that start at or after `end` are dropped below. An empty replica must keep the epoch at its log end,
+        // so add one to `end` in that case. Without that epoch, an outdated replica that still has records would appear
+        // to be ahead of this one.
         let was_emptied = kind == Kind::Replica && self.log_start_offset == self.log_end_offset;
         let end = self.log_end_offset + i64::from(was_emptied);
 
-        // Rewrite the checkpoint if its first epoch starts below the first segment. Startup takes that as a sign that
-        // segments are missing, and would otherwise repeat its warning every time.
+        // Rewrite the checkpoint if its first epoch starts below the first segment. Such an epoch causes a warning
+        // about missing segments, which every startup would otherwise repeat.
         let is_below = self.epochs.start().is_some_and(|start| start < self.first_segment_base_offset());
         let mut must_write = self.epochs.is_file_behind || is_below && kind == Kind::Replica;
 
@@ -169,10 +171,12 @@ impl Log {
 
     /// Whether the epoch in `entry` was really used by a leader, as opposed to being a corrupted value.
     ///
-    /// The first two batches from the entry's start offset must both have at least that epoch, since corruption is
-    /// unlikely to affect both. If the metadata was restored from a backup (`is_restored`), the first batch is enough,
-    /// provided that the checkpoint file has the same epoch. The file is not relied on in other cases, because an
-    /// earlier recovery may have copied the corrupted epoch into it.
+    /// Normally, the first two batches from the entry's start offset must both have at least that epoch. Corruption is
+    /// unlikely to affect both.
+    ///
+    /// If the metadata was restored from a backup (`is_restored`), the checkpoint file can take the place of the second
+    /// batch. The file is not relied on otherwise, because an earlier recovery may have copied a corrupted epoch into
+    /// it.
     fn is_confirmed(&self, entry: EpochEntry, is_restored: bool) -> Result<bool, StorageError> {
         let has_epoch = |batch: &StoredBatch<'_>| batch.header.partition_leader_epoch >= entry.epoch;
         let Some(first) = self.first_batch_from(entry.start_offset)?.filter(has_epoch) else {

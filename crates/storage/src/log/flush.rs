@@ -25,12 +25,12 @@ use crate::segment_file::SegmentFile;
 /// The files to sync for one flush. The job runs without the log's lock ([`Log::prepare_flush`]).
 #[derive(Debug)]
 pub struct FlushJob {
-    /// The log's directory. Moving a replica to another log directory may replace the log while the job runs. Comparing
-    /// this pointer shows whether the job still belongs to the same log.
+    /// The directory of the log being flushed. If the replica moves to another log directory while the job runs, its
+    /// log is replaced, and comparing this pointer detects that.
     dir: Arc<Path>,
     up_to: i64,
-    /// The log's generation when the job was created. If the log is truncated later, the job does not advance the
-    /// recovery point.
+    /// The log's truncation counter when the job was created. If the log is truncated later, the job does not advance
+    /// the recovery point.
     generation: u64,
     /// The log's count of directory changes when the job was created.
     dir_changes: u64,
@@ -236,8 +236,8 @@ impl Log {
     /// `snapshot_offset`.
     pub(super) fn sync_active_indexes(&mut self, snapshot_offset: i64) -> Result<(), StorageError> {
         if self.has_unsynced_indexes() {
-            // Sync the `.log` file too. A truncation may have shortened it to the recovery point, in which case a flush
-            // finds nothing to sync.
+            // Sync the `.log` file too, in case it was just truncated to the recovery point. An ordinary flush would
+            // skip the file, because it has no unsynced records.
             sync_files(&FileKind::SEGMENT.map(|kind| self.active().path(kind)))?;
             sync_files(&[self.dir.join(FileKind::Snapshot.name(snapshot_offset))])?;
             durable::sync_dir(&self.dir)?;

@@ -42,8 +42,8 @@ pub(super) struct Gap {
     pub(super) offsets: Range<i64>,
     /// Whether all segments before the gap are empty.
     pub(super) is_at_start: bool,
-    /// Whether leftover files show that compaction had reached the segment before the gap. The cleaner only works on
-    /// synced segments, so the gap then cannot be a lost write.
+    /// Whether leftover temporary files show that the cleaner had worked on the segment before the gap. The cleaner
+    /// only works on synced segments, so such a gap cannot come from a write that never reached the disk.
     pub(super) is_cleaned: bool,
 }
 

@@ -130,9 +130,9 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
         }
     }
 
-    // Find the swaps that must be rolled back. A swap renames its files from `.cleaned` to `.swap`, starting with the
-    // highest segment. So if a `.swap` file has an offset at or above that of the lowest `.cleaned` file, this renaming
-    // was interrupted.
+    // Find the `.swap` files that must be discarded. Compaction renames its output from `.cleaned` to `.swap`, starting
+    // with the highest segment. If a `.cleaned` file remains, that renaming was interrupted, and the `.swap` files at
+    // or above its offset are incomplete.
     let (dropped, mut swaps): (Vec<_>, Vec<_>) =
         swaps.into_iter().partition(|(_, offset, _)| *offset >= smallest_cleaned);
     let mut removed = dropped.len() + leftovers.len();
@@ -159,8 +159,9 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
         }
     }
 
-    // Give the `.swap` files their final names, starting with the `.log` file. If a crash left only the `.log` file as
-    // `.swap`, the next startup would mistake the renamed indexes for those of the old segment, and delete them.
+    // Give the `.swap` files their final names, starting with the `.log` file. In the opposite order, a crash could
+    // leave renamed indexes next to a `.log.swap` file. The next startup would mistake them for the old segment's
+    // indexes, and delete them.
     swaps.sort_unstable_by_key(|(kind, ..)| *kind != FileKind::Log);
     for (kind, offset, path) in swaps {
         fs::rename(&path, dir.join(kind.name(offset))).map_err(StorageError::of("rename", &path))?;

@@ -183,7 +183,8 @@ impl Manifest {
     }
 }
 
-/// The segments of a log below an offset, to be recorded in its manifest.
+/// A list of a log's segments below some offset, with their sizes. It is used to update the manifest without holding
+/// the log's lock.
 #[derive(Debug)]
 pub(super) struct Listing {
     manifest: Arc<Manifest>,
@@ -203,8 +204,8 @@ impl Listing {
     fn apply(&self, entries: &mut Entries, synced_to: i64) {
         entries.synced_to = entries.synced_to.max(synced_to);
 
-        // Remove each gap that does not end at the base offset of an existing segment, because that segment has been
-        // deleted. Gaps beyond the listed range are left alone.
+        // Forget each recorded gap whose following segment has been deleted. Gaps that end beyond `self.end` are left
+        // alone, because this listing does not cover their segments.
         entries.gaps.retain(|end, _| *end > self.end || self.logs.contains_key(end));
 
         // Replace the recorded sizes of all listed segments.
@@ -280,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn offset_range_counts_as_a_known_gap_only_if_it_lies_within_a_recorded_gap() {
+    fn known_gap_must_lie_entirely_within_a_recorded_gap() {
         let mut entries = Entries::default();
         [10..20, 20..30, 35..40].iter().for_each(|gap| entries.add_gap(gap));
         let expected = [10..30, 12..15, 35..40, 9..20, 10..40, 40..41].map(|gap| entries.has_gap(&gap));

@@ -12,21 +12,23 @@ use super::manifest::Entries;
 use crate::error::StorageError;
 use crate::names::FileKind;
 
-/// A sentinel for the missing range. It says that the log has no hole, but may have lost records after its current end.
+/// A special value for the manifest's range of missing offsets. It says that the log may have lost records after its
+/// current end, but none before.
 ///
-/// Its start is the highest offset and its end is the lowest, so merging it with a real range by `min` and `max` yields
-/// that real range.
+/// Its start is the highest offset and its end is the lowest. So merging it with a real range, by taking the lower
+/// start and the higher end, leaves the real range unchanged.
 pub(super) const AFTER_THE_END: Range<i64> = Range { start: i64::MAX, end: 0 };
 
 impl Entries {
-    /// Extends the missing range so that it covers `lost`.
+    /// Records that the offsets in `lost` were lost. The manifest holds a single range of missing offsets, which is
+    /// widened to cover them.
     pub(super) fn add_missing(&mut self, lost: &Range<i64>) {
         let known = self.missing.take().unwrap_or(AFTER_THE_END);
         self.missing = Some(known.start.min(lost.start)..known.end.max(lost.end));
     }
 
-    /// Records that the log has no hole between `offset` and the log end. If the missing range started at or above
-    /// `offset`, only records after the log end can still be missing.
+    /// Records that no records are missing between `offset` and the log end. If the recorded range of missing offsets
+    /// starts at or above `offset`, it is replaced by [`AFTER_THE_END`].
     pub(super) fn set_whole_from(&mut self, offset: i64) {
         if self.missing.as_ref().is_some_and(|missing| missing.start >= offset) {
             self.missing = Some(AFTER_THE_END);
@@ -54,7 +56,7 @@ impl Log {
         self.manifest().update(|entries| entries.add_missing(lost))
     }
 
-    /// Whether the log has a hole of lost records that lies entirely below `offset`.
+    /// Whether records were lost from the middle of the log, and all the lost offsets are below `offset`.
     pub fn lacks_only_below(&self, offset: i64) -> bool {
         let missing = self.manifest.as_ref().and_then(|file| file.get(|entries| entries.missing.clone()));
         missing.is_some_and(|missing| !missing.is_empty() && missing.end <= offset)
@@ -74,13 +76,13 @@ impl Log {
         Ok(())
     }
 
-    /// Updates the manifest after a truncation. The caller guarantees that the log has no hole between `whole_from` and
-    /// the log end.
+    /// Updates the manifest after a truncation. The caller guarantees that no records are missing between the offset
+    /// `whole_from` and the log end.
     pub(super) fn record_truncation(&mut self, whole_from: i64) -> Result<(), StorageError> {
         if self.lacks_records {
-            // The update below may remove a hole from the manifest because the truncation has cut it off. Sync the
-            // truncated file first. Otherwise, a power loss could undo the truncation and leave a hole that is not
-            // recorded.
+            // Sync the truncated file before updating the manifest. If the truncation cut off a range of lost records,
+            // the update forgets that range. A power loss could otherwise undo the truncation, and bring back a gap
+            // that the manifest does not list.
             sync_files(&[self.active().path(FileKind::Log)])?;
         }
 

@@ -50,7 +50,8 @@ impl Log {
             fs::create_dir(dir).map_err(StorageError::of("create", dir))?;
         }
 
-        // Finish a segment replacement that an older release left incomplete.
+        // An older release may have moved segments to a subdirectory while it fetched their records again. Clean that
+        // up first.
         let mut names = list(dir)?;
         if replaced::is_interrupted(&names) {
             replaced::recover(dir, &mut args)?;
@@ -86,7 +87,7 @@ impl Log {
         log.restore_epochs(&found_epochs)?;
 
         // If records were lost, producer snapshots and transaction indexes may still refer to them. In that case,
-        // rebuild the producer state from the start of the active segment at the latest.
+        // distrust those files from the active segment on, so that they are rebuilt.
         let trusted_to =
             if report.proved_loss { trusted_to.min(log.active().base_offset()) } else { trusted_to };
         log.open_producers(trusted_to, &inventory, args.now_ms)?;
@@ -110,12 +111,12 @@ struct Opening {
     segments: Vec<Segment>,
     /// Base offset of the first segment that was recovered to find the log end.
     scanned_from: Option<i64>,
-    /// See [`Inventory::cleaned_to`].
+    /// The base offset of the last segment for which compaction left temporary files ([`Inventory::cleaned_to`]).
     cleaned_to: Option<i64>,
     /// The manifest as it was on disk, if there was a valid one.
     found: Option<Entries>,
     manifest: Arc<Manifest>,
-    /// See [`holes::synced_to`].
+    /// All writes below this offset are known to have reached the disk ([`holes::synced_to`]).
     synced_to: i64,
     /// The end offset and last leader epoch of each segment that looks intact. They are later compared with the leader
     /// epoch checkpoint.
@@ -131,9 +132,9 @@ impl Opening {
     ) -> Result<Self, StorageError> {
         let found = if names.iter().any(|name| name == MANIFEST_FILE) { Entries::read(dir)? } else { None };
 
-        // If there is no manifest, start one in which all segments before the last count as synced. Gaps between them
-        // may have been left by Apache Kafka's log cleaner, and a later startup must not mistake such a gap for a lost
-        // write.
+        // If the log has no manifest, create one in memory that counts every segment except the last as synced. Apache
+        // Kafka's log cleaner may have left gaps between those segments, and a later startup must not mistake such a
+        // gap for a lost write.
         let synced_to = logs_named(names, "").last().copied().unwrap_or(0);
         let entries = found.clone().unwrap_or_else(|| Entries::synced_to(synced_to));
         let manifest = Manifest::new(dir, entries, found.is_some());
@@ -318,7 +319,7 @@ impl Opening {
             self.ends.extend(holes::end_of(active)?);
         }
 
-        // The last batch of each segment serves as a spot check of the checkpoint.
+        // Spot-check the leader epoch checkpoint against the last batch of each segment.
         let is_trusted =
             |end: &&End| end.next_offset > self.args.log_start_offset && end.next_offset <= trusted_to;
         let is_wrong = |file: &Epochs| self.ends.iter().filter(is_trusted).any(|end| file.contradicts(end));
@@ -409,7 +410,7 @@ impl Opening {
                 found => return Ok(found.is_some()),
             }
 
-            // The two segments overlap. Validate both to find out whether the last one is a stray file.
+            // The last two segments overlap. Validate both to find out whether the last one is a stray file.
             let path = last.path(FileKind::Log);
             let file = last.file()?;
             let last_checked = check_all(last, self.synced_to)?;
@@ -463,8 +464,8 @@ impl Opening {
             durable::sync_and_verify(&path).map_err(StorageError::of("verify", &path))?;
         }
 
-        // Validate the batches, and cut the result off at the first torn write. Any damage before that point is
-        // corruption.
+        // Validate the batches, and ignore everything from the first torn write on. Any invalid batch before that point
+        // counts as corruption.
         let mut checked = recovery::check(&file, Bounds { base_offset, limit }, self.synced_to)
             .map_err(StorageError::of("read", &path))?;
         let torn = checked.damage.iter().position(|damage| self.is_torn(at, damage));
@@ -590,8 +591,8 @@ impl Opening {
         if later.is_empty() { Ok(()) } else { self.drop_segments_after(at) }
     }
 
-    /// Fails if the segment has missing or damaged records, which the metadata log does not tolerate. Any torn write
-    /// has already been cut from `checked`.
+    /// Fails if the segment at index `at` has missing or damaged records, which the metadata log does not tolerate. A
+    /// torn write is allowed, and the caller has already removed it from `checked`.
     fn refuse_damage(&self, at: usize, checked: &Checked) -> Result<(), OpenError> {
         let limit = self.segments.get(at + 1).map(Segment::base_offset);
         let is_short = limit.is_some_and(|limit| checked.next_offset < limit);

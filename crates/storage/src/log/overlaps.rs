@@ -42,7 +42,8 @@ pub(super) fn fill_gaps(segments: &mut [Segment], inventory: &mut Inventory) -> 
     Ok(())
 }
 
-/// Creates a segment for `gap` from the batches that `merged` has in that range.
+/// Fills an offset gap between two segments. Copies the batches in `gap` from `merged`, an earlier segment that extends
+/// into the gap, to a new segment.
 fn fill(gap: &Range<i64>, merged: &Segment, inventory: &mut Inventory) -> Result<(), StorageError> {
     let file = merged.file()?;
     let bytes = batches_in(gap, &file, merged.size()).map_err(merged.failed("read", FileKind::Log))?;

@@ -245,8 +245,8 @@ impl Log {
             let mut index = TransactionIndex::open(path.clone()).map_err(|e| corrupt_index(&path, e))?;
             index.truncate_to(self.log_end_offset).map_err(|e| corrupt_index(&path, e))?;
             if index.is_empty() {
-                // Remove the empty file. The next startup would otherwise assume that its entries were lost, and
-                // rebuild it.
+                // The transaction index is now empty, so remove its file. The next startup would otherwise assume that
+                // the entries were lost, and rebuild the index.
                 remove(&path)?;
                 self.forget_txn_index(base_offset);
             }

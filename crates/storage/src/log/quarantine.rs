@@ -48,11 +48,11 @@ impl Log {
         durable::sync_dir(&subdir)
     }
 
-    /// Like [`Log::quarantine_from`], but only if the copy is small. This is meant for records that will be fetched
-    /// again from the leader.
+    /// Like [`Log::quarantine_from`], but skips the copy if it would take too much disk space. This is meant for
+    /// records that will be fetched again from the leader.
     ///
-    /// `kept_bytes` is the running total of all copies made in this way. No copy is made if it would raise that total
-    /// above a tenth of the free disk space.
+    /// `kept_bytes` is the total size of the copies made so far. No copy is made if it would raise that total above a
+    /// tenth of the free disk space.
     pub fn quarantine_if_small(&mut self, offset: i64, kept_bytes: &AtomicU64) -> Result<(), StorageError> {
         let bytes: u64 = self.segments[self.segment_index(offset)..].iter().map(Segment::size).sum();
         let limit = VolumeSpace::of(&self.dir).map_or(0, |space| space.usable / 10);

@@ -72,7 +72,8 @@ impl Log {
         } else if available <= limit as u64 {
             available as usize
         } else {
-            // `max_bytes` ends the slice early. Lower `upper_offset` accordingly, as far as the offset index allows.
+            // `max_bytes` ends the slice early, so lower `upper_offset` to match. The offset index is sparse, so the
+            // new bound may still be higher than necessary.
             if let Some(bound) = segment.offset_bound(found.position + limit as u64) {
                 upper_offset = upper_offset.min(bound);
             }
@@ -155,8 +156,8 @@ impl Log {
     pub fn release(&mut self) -> Result<(), StorageError> {
         self.release_sealed()?;
 
-        // Write the final index entries while the indexes are still in memory. Rolling or closing the segment does not
-        // load them again to do so.
+        // Write the active segment's final index entries now, before its indexes are freed. A later roll or close would
+        // not reload the indexes to write those entries.
         self.active_mut().complete_indexes()?;
 
         // Keep the `.log` file open if it has unsynced data, so that the next sync reports any write error. Also keep

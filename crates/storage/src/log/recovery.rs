@@ -26,13 +26,13 @@ const LATER_FORMAT: &str = "unknown magic";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Damage {
     pub(super) bytes: Range<u64>,
-    /// First offset that may be missing.
+    /// The first offset that may have been lost with these bytes.
     pub(super) first_offset: i64,
     /// The first offset after the damaged range. Equal to `first_offset` if the range extends to the end of the
     /// segment.
     pub(super) next_offset: i64,
-    /// Whether to quarantine a copy of the bytes even if they are truncated as a torn write. This is set if they may be
-    /// a complete batch, either in another message format or with a corrupted base offset.
+    /// Whether a copy of these bytes must be saved if they are truncated as a torn write. This is set if they may
+    /// really be a complete batch, which has another message format or a corrupted base offset.
     pub(super) keep: bool,
     /// Whether the range has signs of an incomplete write: the file ends in the middle of the batch, or the range
     /// contains a page of zeros.
@@ -48,14 +48,14 @@ pub(super) struct Checked {
     pub(super) damage: Vec<Damage>,
     /// The offset after the last good record, or the base offset if there is none.
     pub(super) next_offset: i64,
-    /// The first offset that is missing between two batches.
+    /// The first offset of the first gap between two batches, if there is a gap.
     pub(super) first_gap: Option<i64>,
     pub(super) epochs: EpochScan,
 }
 
 impl Checked {
-    /// Shortens this result so that the segment ends where `damage[at]` begins, and returns that damage. The file is
-    /// not changed.
+    /// Drops `damage[at]` and everything after it from this result, as if the segment ended there. Returns
+    /// `damage[at]`. The file is not changed.
     pub(super) fn cut_before(&mut self, at: usize) -> Damage {
         let torn = self.damage[at].clone();
         self.damage.truncate(at);
@@ -94,9 +94,9 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::R
         };
         let position = scan.position();
 
-        // Detect a previous batch whose base offset was corrupted upwards, which the CRC cannot reveal. The previous
-        // batch then seems to follow a gap, and the current batch starts below the previous batch's end but not below
-        // the start of that gap. In that case, record the previous batch as damage, and accept the current one.
+        // Detect that the previous batch's base offset was corrupted to a higher value, which the CRC cannot reveal.
+        // For example, the base offsets 10, 75, 12 show a gap before the second batch, and the third batch starts
+        // inside that gap. In that case, record the previous batch as damaged, and accept the current one.
         if let Some(header) = &header
             && header.base_offset < checked.next_offset
             && let Some((bytes, before)) = after_gap.take()

@@ -27,12 +27,14 @@ const MOVING: &str = "replaced.moving";
 const REPLACED: &str = "replaced";
 const DONE: &str = "replaced.done";
 
-/// Whether these directory entries show an unfinished replacement.
+/// Whether the directory listing `names` has a `replaced*` subdirectory. An older release left one behind if it stopped
+/// while a follower was fetching its records again.
 pub(super) fn is_interrupted(names: &[OsString]) -> bool {
     names.iter().any(|name| name == MOVING || name == REPLACED || name == DONE)
 }
 
-/// Completes or rolls back an interrupted replacement before the log is opened.
+/// Cleans up after an older release that stopped while a follower was fetching its records again. The old segments,
+/// which it had moved to a subdirectory, are either restored or given up. Runs before the log is opened.
 pub(super) fn recover(dir: &Path, args: &mut OpenArgs) -> Result<(), StorageError> {
     let [moving, replaced, done] = [MOVING, REPLACED, DONE].map(|name| dir.join(name));
     if done.exists() {
@@ -46,7 +48,7 @@ pub(super) fn recover(dir: &Path, args: &mut OpenArgs) -> Result<(), StorageErro
             base_offset.map_or(Ok(0), |base| next_offset_of(&dir.join(FileKind::Log.name(*base)), *base))
         };
 
-        // If the new segments have caught up, the old ones are not restored.
+        // Restore the old segments only if the newly fetched segments do not yet reach the old log end offset.
         let old_end = end(&replaced, old.last())?;
         let is_complete = end(dir, new.last())? >= old_end;
         let Some(&old_start) = old.first().filter(|_| !is_complete) else {
@@ -55,8 +57,8 @@ pub(super) fn recover(dir: &Path, args: &mut OpenArgs) -> Result<(), StorageErro
         };
 
         tracing::warn!(log = %dir.display(), "the records were not all fetched again, so the old segments are restored");
-        // Keep the log start offset at or above the first of the new segments. The checkpoint has no entry for a log
-        // that starts at its first segment, so restoring the old segments could otherwise lower the log start offset.
+        // Make sure that restoring the old segments does not lower the log start offset. The checkpoint may not prevent
+        // that, because it has no entry for a log that starts at its first segment.
         args.log_start_offset = args.log_start_offset.max(new.first().copied().unwrap_or(0));
 
         // Delete the new segments that overlap the old ones, then start moving the old ones back.
@@ -75,8 +77,10 @@ pub(super) fn recover(dir: &Path, args: &mut OpenArgs) -> Result<(), StorageErro
     Ok(())
 }
 
-/// Renames the subdirectory with the old segments, so that they are never restored. If `is_all_replaced` is set, the
-/// subdirectory is marked for deletion. Otherwise, it is kept as a quarantine directory.
+/// Renames the `replaced` subdirectory, which holds a follower's old segments, so that no later startup restores them.
+///
+/// If `is_all_replaced` is set, their records have all been fetched again and synced, and the new name marks the
+/// subdirectory for deletion. Otherwise, it is kept under a `*.quarantined` name.
 fn retire(dir: &Path, is_all_replaced: bool) -> Result<(), StorageError> {
     if is_all_replaced {
         remove_dir(&dir.join(DONE))?;

@@ -34,17 +34,18 @@ struct SearchRange {
     end: u64,
     /// Records below this offset are skipped.
     first_offset: i64,
-    /// The log's generation. If it changes, the log was truncated and the bytes may have changed.
+    /// The log's truncation counter when the search began. If the counter changes, the bytes being searched may have
+    /// been overwritten.
     generation: u64,
-    /// The log's directory. Moving a replica to another log directory may replace the log during the search. Comparing
-    /// this pointer shows whether it is still the same log.
+    /// The directory of the log being searched. If the replica moves to another log directory during the search, its
+    /// log is replaced, and comparing this pointer detects that.
     dir: Arc<Path>,
 }
 
-/// Finds the first record with a timestamp of at least `timestamp`; `None` if there is none. Decompresses
-/// one batch, up to a size limit.
+/// Finds the first record with a timestamp of at least `timestamp`; `None` if there is none. Decompresses one batch, up
+/// to a size limit.
 ///
-/// `lock` returns the log, and is only held briefly.
+/// The `lock` callback locks the log and returns the guard. The log stays unlocked while the batches are read.
 pub fn offset_for_timestamp<G, E>(
     lock: impl Fn() -> Result<G, E>,
     timestamp: i64,
@@ -67,8 +68,9 @@ where
     Ok(None)
 }
 
-/// Finds the record with the largest timestamp (ListOffsets -3), or returns `None` if the log is empty. `lock` returns
-/// the log, and is only held briefly.
+/// Finds the record with the largest timestamp (ListOffsets -3), or returns `None` if the log is empty.
+///
+/// The `lock` callback locks the log and returns the guard. The log stays unlocked while the batches are read.
 pub fn offset_of_max_timestamp<G, E>(lock: impl Fn() -> Result<G, E>) -> Result<Option<TimestampOffset>, E>
 where
     G: Deref<Target = Log>,
@@ -174,7 +176,7 @@ impl Log {
         Ok((max_timestamp, next))
     }
 
-    /// The bytes to search in the segment that contains `from`.
+    /// Determines which bytes a lookup by timestamp has to read in the segment that contains the offset `from`.
     fn search_range(
         &self,
         from: i64,
@@ -243,8 +245,8 @@ impl SearchRange {
     }
 }
 
-/// Finds the first record of a batch whose offset and timestamp satisfy `wanted`. The outer `None` means that the batch
-/// cannot be decoded.
+/// Finds the first record of a batch whose offset and timestamp satisfy `wanted`. Returns `Some(None)` if no record
+/// does, and `None` if the batch cannot be decoded.
 fn first_record(
     header: &BatchHeader,
     bytes: &[u8],

@@ -29,12 +29,14 @@ impl Log {
         self.snapshot_producers(base_offset)?;
 
         if self.flushing_to >= self.log_end_offset {
-            // A flush has already covered the whole log, so the recovery point may be at the start of the new segment.
-            // Neither a later flush nor recovery would then visit the old segment again, so sync its indexes now.
+            // Sync the old segment's indexes now. A flush up to the log end has already started, which can move the
+            // recovery point to the start of the new segment. Later flushes and recovery would both skip the old
+            // segment.
             self.sync_active_indexes(base_offset)?;
         }
 
-        // The base offset is above the log end if a follower copies a gap from its leader.
+        // Record any offset gap before the new segment in the manifest. A follower creates such a gap when the leader's
+        // log has one.
         self.record_roll(&(self.log_end_offset..base_offset))?;
         self.begin_segment(base_offset, now_ms)
     }
@@ -44,8 +46,8 @@ impl Log {
         // Create the new segment first, so that the log is unchanged if this fails.
         let segment = Segment::create(&self.dir, base_offset, &self.config, now_ms)?;
         if self.active().size() == 0 {
-            // Replace the empty active segment instead of keeping it, because its base offset differs from that of the
-            // next batch.
+            // The active segment is empty, but its base offset does not match the next batch. Replace it with the new
+            // segment.
             let empty = std::mem::replace(self.active_mut(), segment);
             for path in empty.mark_deleted()? {
                 super::inventory::remove(&path)?;
@@ -64,8 +66,8 @@ impl Log {
         self.dir_changes += 1;
         self.opened_sealed.store(true, std::sync::atomic::Ordering::Relaxed);
 
-        // If this is the only segment, drop the leader epochs below it. The next startup would take them as a sign that
-        // segments are missing, and log a warning.
+        // If this is the only segment, drop the leader epochs that start below it. Otherwise, the next startup would
+        // conclude from those epochs that segments are missing, and log a warning.
         if self.segments.len() == 1 { self.truncate_epochs_to(first) } else { Ok(()) }
     }
 
@@ -73,9 +75,9 @@ impl Log {
     /// contains `offset` is removed entirely. Returns the files of the removed segments.
     pub fn truncate_to(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
         if offset >= self.log_end_offset {
-            // There are no records to remove, but drop any leader epoch that starts at the log end. A leader assigns
-            // its epoch there before it writes anything. If it is replaced before its first write, the next leader's
-            // log may not have that epoch. Kafka's `UnifiedLog.truncateTo` does the same.
+            // There are no records to remove, but drop any leader epoch that starts at the log end, as Kafka's
+            // `UnifiedLog.truncateTo` does. Such an epoch is left if this replica was the leader but wrote nothing, and
+            // the new leader's log may not have it.
             self.truncate_epochs_from(self.log_end_offset)?;
             return Ok(DoomedFiles::default());
         }

@@ -37,7 +37,7 @@ pub(super) struct AppendState {
     known_epoch: i16,
     known_last_sequence: i32,
     verification: Option<Verification>,
-    /// `None` when replaying a batch that is already in the log, which disables the checks.
+    /// Where the batches come from. `None` if they are being replayed from the log, in which case they are not checked.
     origin: Option<AppendOrigin>,
 }
 

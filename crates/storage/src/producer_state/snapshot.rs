@@ -166,8 +166,8 @@ impl ProducerStates {
         self.map_end_offset > self.snapshot_offset
     }
 
-    /// The content of a snapshot file for [`ProducerStates::map_end_offset`]. After the file is written, the caller
-    /// calls [`ProducerStates::set_snapshot_offset`].
+    /// Encodes the current state as the content of a snapshot file, for the offset [`ProducerStates::map_end_offset`].
+    /// After writing the file, the caller calls [`ProducerStates::set_snapshot_offset`].
     pub fn snapshot(&self) -> Vec<u8> {
         encode(&self.producers())
     }

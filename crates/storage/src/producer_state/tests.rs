@@ -140,8 +140,9 @@ fn replay_continues_from_a_snapshot_written_by_kafka() {
     assert_eq!(later.first_unstable_offset(), Some(2));
 }
 
+/// This holds for a retry of any of the producer's last five batches.
 #[test]
-fn retries_of_the_last_five_batches_are_detected_as_duplicates_after_loading_a_snapshot() {
+fn duplicates_are_detected_after_loading_a_snapshot() {
     let mut log = Partition::new();
     for sequence in 0..7 {
         assert_eq!(log.send((1, 0, sequence), 1), Ok(None));
@@ -200,7 +201,7 @@ fn coordinator_appends_skip_the_sequence_check() {
 }
 
 #[test]
-fn transaction_is_unstable_until_a_valid_marker_is_replicated() {
+fn transaction_is_unstable_until_its_marker_is_replicated() {
     let mut log = Partition::new();
     assert_eq!(log.send((9, 0, 0), 1), Ok(None));
     assert_eq!(log.send_txn((1, 0, 0)), Ok(None));
@@ -241,7 +242,7 @@ fn a_late_marker_does_not_end_the_next_transaction() {
 }
 
 #[test]
-fn index_entry_of_an_aborted_transaction_holds_the_last_stable_offset_after_the_abort() {
+fn abort_records_the_new_last_stable_offset_in_the_index_entry() {
     let mut states = ProducerStates::new(0, DAY);
     let mut log = data(0, (1, 0, 0), 1, true).to_vec();
     log.extend_from_slice(&data(1, (2, 0, 0), 1, true));
@@ -276,7 +277,7 @@ fn replay_skips_epoch_and_sequence_checks() {
 }
 
 #[test]
-fn first_append_of_a_transaction_is_rejected_without_the_current_verification_guard() {
+fn first_transactional_append_requires_the_current_verification_guard() {
     let mut log = Partition::new();
     let send = |log: &mut Partition, sequence, guard| {
         let batch = data(log.end, (1, 0, sequence), 1, true);
@@ -371,8 +372,9 @@ impl Model {
 proptest! {
     /// Producers repeat batches, skip sequence numbers and increase their epochs, near the highest sequence number,
     /// where the count begins again at 0.
+    /// The random input includes retries, sequence gaps and epoch bumps.
     #[test]
-    fn sequence_checks_agree_with_a_reference_model_for_random_retries_gaps_and_epoch_bumps(
+    fn sequence_checks_agree_with_a_reference_model(
         steps in proptest::collection::vec((0i64..3, 0i16..3, -8i32..3, 1i32..4), 1..80),
     ) {
         let mut log = Partition::new();

@@ -9,7 +9,7 @@ use crate::segment_file::SegmentFile;
 
 /// Bytes that are searched in one step.
 const SEARCH_CHUNK: usize = 1 << 20;
-/// Verifying candidate batches may read at most this many times the segment's size in total.
+/// Limits the cost of a search. It may read this many times the segment's size to verify the CRCs of candidate batches.
 const MAX_READ_FACTOR: u64 = 16;
 
 /// The offsets that a segment may hold.

@@ -59,8 +59,9 @@ fn old_format_messages_are_found_by_offset_and_by_timestamp() {
     }
 }
 
+/// Such a message is appended and truncated as a whole.
 #[test]
-fn follower_appends_and_truncates_compressed_old_format_messages_as_a_whole() {
+fn follower_never_splits_a_compressed_old_format_message() {
     let dir = tempfile::tempdir().unwrap();
     let small = LogConfig { segment_bytes: 300, ..config() };
     let (mut log, _) = Log::open(dir.path(), small, args(false)).unwrap();
@@ -156,7 +157,7 @@ fn log_with_a_batch_of_an_unknown_format_fails_to_open_and_stays_unchanged() {
 }
 
 #[test]
-fn batch_with_an_unknown_magic_above_the_recovery_point_is_truncated_as_a_torn_write() {
+fn unsynced_batch_with_an_unknown_magic_is_truncated_as_a_torn_write() {
     let [(later, _), (packed, _), _] = unknown_batches();
     let dir = folder(&[batch(0), later.clone()].concat());
     let (log, report) = Log::open(dir.path(), config(), args(false)).unwrap();
@@ -186,8 +187,9 @@ fn batch_with_an_unknown_codec_and_a_wrong_crc_is_removed_as_corrupt() {
     assert_eq!((report.quarantined.len(), log.log_end_offset()), (1, 3));
 }
 
+/// The batch's CRC is still valid, but the batch must not be mistaken for a newer message format.
 #[test]
-fn batch_with_a_flipped_magic_bit_and_a_valid_crc_is_treated_as_corrupt_not_as_a_newer_format() {
+fn flipped_magic_bit_is_treated_as_corruption() {
     for (magic, has_checksum, is_damage) in
         [(6, true, true), (10, true, true), (6, false, false), (3, true, false), (4, true, false)]
     {

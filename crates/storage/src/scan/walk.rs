@@ -29,7 +29,7 @@ pub(crate) struct Plausible {
 /// The limits of a walk, as positions in the file.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct WalkEnds {
-    /// The walk ends here.
+    /// The file position at which the walk ends.
     pub(crate) size: u64,
     /// Batches from this position on are known to be valid.
     pub(crate) trusted_from: u64,
@@ -50,8 +50,11 @@ pub(crate) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// Starts a walk at the batch at `position`. If `next_offset` is given, that batch's base offset must not be below
-    /// it. Batches from the position `ends.trusted_from` on are not compared with the batch after them.
+    /// Starts a walk over the batch headers at the file position `position`. `next_offset`, if given, is the lowest
+    /// base offset that the first batch may have.
+    ///
+    /// Batches at or after `ends.trusted_from` are known to be valid, so the walk does not compare them with the
+    /// following batch.
     pub(crate) fn new(
         file: &'a SegmentFile,
         position: u64,
@@ -122,9 +125,9 @@ impl<'a> Walk<'a> {
             Step::Bad(_) => None,
         };
 
-        // Either this batch or the next one is damaged. This batch is the damaged one if it follows an offset gap and
-        // the next batch would fit there, since its base offset was then corrupted upwards. Otherwise, accept this
-        // batch if its CRC is valid, which shows that its length is correct.
+        // Either this batch or the next one is damaged. If there is an offset gap before this batch and the next batch
+        // starts inside that gap, this batch's base offset is corrupted. Otherwise, accept this batch if its CRC is
+        // valid, which shows that its length is correct.
         let fills_gap =
             following.is_some_and(|following| following >= next_offset && header.base_offset > next_offset);
         Ok(!fills_gap && good_at(self.file, position, self.size)?)

@@ -10,7 +10,7 @@ use crate::names::FileKind;
 
 /// The minimum number of bytes to check or load, since a reader usually continues sequentially.
 const READ_AHEAD_BYTES: u64 = 1 << 20;
-/// A read is assumed to start at most this many bytes after the position of the index entry that precedes it.
+/// An estimate of the largest distance, in bytes, between the start of a read and the index entry before it.
 const INDEX_SLACK_BYTES: u64 = 64 * 1024;
 /// After this many reads, a range is checked again, because it may have been evicted.
 const READS_PER_CHECK: u32 = 64;
@@ -22,7 +22,7 @@ pub(super) struct Warm {
     /// A read of at most `max_bytes` that starts at one of these offsets stays within `bytes`.
     offsets: Range<i64>,
     max_bytes: usize,
-    /// How many more reads may skip the check.
+    /// How many more reads may assume that the range is cached before the kernel is asked again.
     reads: u32,
 }
 
@@ -72,9 +72,9 @@ impl Segment {
         let cold = ColdPart::of_records(&self.file_in(&mut lazy)?, start..end);
 
         if cold.is_none() {
-            // Remember that this range is cached, so that later reads can skip the check. It applies to offsets up to
-            // `end_offset`, which belongs to the first index entry from which a read of the same size would go beyond
-            // `end`.
+            // Remember that the bytes `start..end` are cached, so that later reads can skip the check. A read may skip
+            // it only if it stays within those bytes. So find the first index entry from which a read of this size
+            // would pass `end`, and exclude the offsets from that entry on.
             let next = match &mut lazy.indexes {
                 Some(indexes) if end < self.size => {
                     let is_inside = |e: &OffsetEntry| u64::from(e.position) + wanted <= end;
@@ -84,8 +84,8 @@ impl Segment {
             };
             let end_offset = next.map_or(i64::MAX, |next| i64::from(next.relative) + self.base_offset);
 
-            // Drop the ranges that contain `start`, since they are probably this reader's previous ones. If the list is
-            // still full, drop the oldest range.
+            // Drop the remembered ranges that contain `start`, since this reader has probably moved on from them. If
+            // the list is still full, drop the oldest range.
             lazy.warm.retain(|warm| !(warm.bytes.start..=warm.bytes.end).contains(&start));
             if lazy.warm.len() == MAX_TRACKED_READERS {
                 lazy.warm.remove(0);

@@ -93,8 +93,8 @@ impl Segment {
         }
     }
 
-    /// Implements [`Segment::find`] with the offset index. Returns `None` if the index entry does not match the log,
-    /// and `Some(None)` if the segment has no such batch.
+    /// Implements [`Segment::find`] with the offset index. Returns `None` if the index entry does not match the log.
+    /// Returns `Some(None)` if the segment has no batch at or after `offset`.
     ///
     /// Fails if the batch that contains `offset` is damaged. Batches after a damaged one can still be found.
     fn find_from_index(
@@ -115,7 +115,7 @@ impl Segment {
         loop {
             let step = walk.step().map_err(self.failed("read", FileKind::Log))?;
 
-            // The first step must find the batch that the index entry describes.
+            // The first batch of the walk must be the one that the index entry points to.
             let is_mismatch = |batch: &Plausible| {
                 batch.position != start || entry.is_some_and(|e| !self.entry_fits(e, &batch.header))
             };
@@ -153,9 +153,10 @@ impl Segment {
         }
     }
 
-    /// Whether `header` is consistent with the index entry that points to it. The batch need not contain the entry's
-    /// offset, because an entry may point to the first of several batches that were appended together, and hold the
-    /// last offset of the last one.
+    /// Whether `header` is consistent with the offset index entry that points to it.
+    ///
+    /// The entry's offset may lie beyond this batch. When several batches are appended together, their index entry has
+    /// the position of the first batch but the last offset of the whole append.
     fn entry_fits(&self, entry: OffsetEntry, header: &BatchHeader) -> bool {
         let offset = i64::from(entry.relative) + self.base_offset;
         header.base_offset >= self.base_offset && header.last_offset() <= offset

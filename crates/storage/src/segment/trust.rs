@@ -23,9 +23,9 @@ pub(super) struct Walked {
 }
 
 impl Segment {
-    /// Checks the batch headers from `found` up to the position `end`, and returns the position up to which they may be
-    /// served. That is `end`, or the position of the first damaged batch. `limit` is the base offset of the next
-    /// segment.
+    /// Checks the batch headers from the batch `found` up to the file position `end`, to find out how much may be
+    /// served. Returns the position of the first damaged batch, or `end` if there is none. `limit` is the base offset
+    /// of the next segment.
     pub(crate) fn plausible_end(&self, found: &Found, end: u64, limit: i64) -> Result<u64, ReadError> {
         let to = end.min(self.trusted_from);
         if found.position >= to {

@@ -140,7 +140,7 @@ fn rewriting_keeps_the_producer_id_epoch_and_sequence() {
 }
 
 #[test]
-fn topic_with_log_append_time_overwrites_the_max_timestamp_but_not_the_records() {
+fn log_append_time_changes_only_the_batch_header() {
     let append_time = ValidateArgs { timestamp_type: TimestampType::LogAppendTime, ..args() };
     for codec in Codec::ALL {
         let mut batch = sent(codec);
@@ -310,8 +310,9 @@ fn create_time_outside_the_allowed_range_is_rejected() {
     assert_eq!(done.max_timestamp, -1);
 }
 
+/// The batch is either rejected, or its timestamp type is reset to CreateTime.
 #[test]
-fn log_append_time_set_by_a_client_is_rejected_or_cleared() {
+fn client_cannot_set_log_append_time() {
     let stamped = |timestamp| {
         let mut builder = BatchBuilder::new(0).append_time(timestamp);
         builder.push_pair(NOW, None, None);
@@ -346,7 +347,7 @@ fn compressed_batch_with_nonconsecutive_offset_deltas_is_rewritten() {
 }
 
 #[test]
-fn coordinator_append_of_a_marker_and_a_data_batch_compresses_only_the_data_batch() {
+fn coordinator_append_compresses_data_batches_but_not_markers() {
     let coordinator = ValidateArgs { origin: AppendOrigin::Coordinator, ..args() };
     let mut marker = BatchBuilder::new(0).producer(1, 0, -1).transactional(true).control();
     marker.push_pair(NOW, Some(&[0, 0, 0, 1]), Some(&[0; 6]));
@@ -361,8 +362,9 @@ fn coordinator_append_of_a_marker_and_a_data_batch_compresses_only_the_data_batc
     assert_eq!((done.records, done.len), (4, both.len()));
 }
 
+/// Also checks that zstd is rejected before Produce version 7.
 #[test]
-fn produce_request_is_rejected_without_exactly_one_v2_batch_or_with_zstd_before_version_7() {
+fn produce_request_must_have_exactly_one_v2_batch() {
     let request = |version, batch: &[u8]| check_request(version, batch).map_err(|error| error.code());
     let (plain, zstd) = (sent(Codec::None), sent(Codec::Zstd));
     assert_eq!(request(3, &plain), Ok(()));

@@ -27,7 +27,7 @@ fn epochs(log: &Log) -> Vec<(i32, i64)> {
 
 /// If the empty epoch stayed, the next leader would make this replica truncate committed records.
 #[test]
-fn empty_leader_epoch_is_dropped_when_records_of_an_earlier_epoch_arrive() {
+fn appending_an_earlier_epoch_drops_an_empty_leader_epoch() {
     for restarts_first in [false, true] {
         let temp = temp_dir();
         let (mut log, _) = open(&temp.path().join("t-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
@@ -73,7 +73,7 @@ fn a_batch_with_a_damaged_epoch_is_reported_and_left_unchanged() {
 }
 
 #[test]
-fn leader_epoch_noted_in_memory_is_written_to_the_checkpoint_by_the_first_append() {
+fn first_append_writes_a_deferred_leader_epoch_to_the_checkpoint() {
     let temp = temp_dir();
     let (mut log, _) = open(&temp.path().join("t-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
     follow(&mut log, 0);

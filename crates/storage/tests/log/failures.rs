@@ -99,7 +99,7 @@ fn flush_started_before_a_truncation_does_not_advance_the_recovery_point() {
 
 /// During the flush the log moves to another directory, and its old folder is removed.
 #[test]
-fn failed_flush_from_before_a_replica_move_does_not_affect_the_log_in_the_new_directory() {
+fn moved_replica_ignores_a_failed_flush_of_its_old_log() {
     let temp = super::temp_dir();
     let [old, new] = ["a", "b"].map(|dir| temp.path().join(dir).join("t-0"));
     let [mut before, mut log] = [&old, &new].map(|dir| {

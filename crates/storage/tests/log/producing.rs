@@ -257,7 +257,7 @@ fn active_producer_with_old_timestamps_does_not_expire() {
 
 /// Records of a follower below the log start of its new leader may never have been committed.
 #[test]
-fn producers_removed_for_having_no_records_above_the_log_start_do_not_reappear_after_a_crash() {
+fn producers_removed_below_the_log_start_stay_removed_after_a_crash() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let of = |producer_id, sequence| {

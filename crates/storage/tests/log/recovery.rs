@@ -85,7 +85,7 @@ fn appends_continue_at_the_log_end_after_recovery() {
 }
 
 #[test]
-fn only_segments_from_the_recovery_point_on_are_scanned() {
+fn recovery_skips_the_segments_below_the_recovery_point() {
     let temp = super::temp_dir();
     let (dir, ..) = written(temp.path());
     let (log, report) = crashed(&dir, 45);
@@ -135,7 +135,7 @@ fn missing_records_are_reported_at_each_startup_until_forget_missing_is_called()
 }
 
 #[test]
-fn recovery_keeps_the_later_segments_if_the_last_batch_of_a_sealed_segment_is_corrupt() {
+fn corrupt_end_of_a_sealed_segment_does_not_truncate_the_log() {
     let temp = super::temp_dir();
     let (dir, all, size) = written(temp.path());
     let first = &segments(&dir)[0];
@@ -279,7 +279,7 @@ fn metadata_log_with_missing_or_damaged_records_fails_to_open() {
 }
 
 #[test]
-fn rebuilding_the_producer_state_skips_a_corrupt_batch_and_replays_the_later_ones() {
+fn producer_state_rebuild_continues_after_a_corrupt_batch() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let (mut log, _) = open(&dir, &config(), OpenArgs::new_log(NOW));

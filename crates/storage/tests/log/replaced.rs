@@ -31,7 +31,7 @@ fn refetching(temp: &Path, subfolder: &str, fetched_to: i64) -> (PathBuf, Vec<u8
 }
 
 #[test]
-fn interrupted_refetch_restores_the_old_segments_if_the_new_ones_are_incomplete() {
+fn unfinished_refetch_restores_the_old_segments() {
     for fetched_to in [20, 23, 35] {
         let temp = temp_dir();
         let (dir, old) = refetching(temp.path(), "replaced", fetched_to);
@@ -42,7 +42,7 @@ fn interrupted_refetch_restores_the_old_segments_if_the_new_ones_are_incomplete(
 }
 
 #[test]
-fn interrupted_refetch_deletes_the_old_segments_if_the_new_ones_are_complete_and_synced() {
+fn finished_and_synced_refetch_deletes_the_old_segments() {
     for subfolder in ["replaced", "replaced.done"] {
         let temp = temp_dir();
         let (dir, old) = refetching(temp.path(), subfolder, 40);
@@ -52,7 +52,7 @@ fn interrupted_refetch_deletes_the_old_segments_if_the_new_ones_are_complete_and
 }
 
 #[test]
-fn segments_that_were_being_moved_aside_during_a_crash_are_moved_back() {
+fn interrupted_move_of_old_segments_is_rolled_back() {
     let temp = temp_dir();
     let dir = written(temp.path());
     let moving = dir.join("replaced.moving");
@@ -64,7 +64,7 @@ fn segments_that_were_being_moved_aside_during_a_crash_are_moved_back() {
 }
 
 #[test]
-fn interrupted_refetch_quarantines_the_old_segments_if_the_new_ones_are_not_synced() {
+fn finished_but_unsynced_refetch_quarantines_the_old_segments() {
     let temp = temp_dir();
     let (dir, _) = refetching(temp.path(), "replaced", 45);
     let log = assert_whole(&dir, &config(), OpenArgs { recovery_point: 0, ..stopped(false) });

@@ -7,8 +7,9 @@ use protocol::batch::BatchBuilder;
 
 use super::{LEADER, NOW, append, batch, open, read_all};
 
+/// The limits are on the segment's size, age, index size and offset range.
 #[test]
-fn segment_is_rolled_at_its_limit_for_size_age_index_size_or_offset_range() {
+fn segment_is_rolled_when_it_reaches_any_limit() {
     let temp = super::temp_dir();
     let base = LogConfig { segment_bytes: 1000, ..LogConfig::default() };
     let (mut log, _) = open(&temp.path().join("size-0"), &base, OpenArgs::new_log(NOW));
@@ -59,8 +60,9 @@ fn preallocated_space_is_freed_when_the_segment_is_rolled() {
     assert!(length() == bytes && room() < ROOM.into(), "{} on the disk", room());
 }
 
+/// Also checks that out-of-order and corrupt batches are rejected.
 #[test]
-fn follower_appends_batches_unchanged_and_rejects_out_of_order_or_corrupt_ones() {
+fn follower_appends_valid_batches_unchanged() {
     let temp = super::temp_dir();
     let config = LogConfig { segment_bytes: 1000, ..LogConfig::default() };
     let (mut leader, _) = open(&temp.path().join("leader-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
@@ -151,8 +153,9 @@ fn truncation_removes_whole_batches_with_their_epochs_and_segments() {
     assert_eq!((report, log.log_end_offset()), (Default::default(), 1001));
 }
 
+/// Covers deletion by time, by size and by log start offset.
 #[test]
-fn retention_deletes_by_time_size_and_log_start_but_only_below_the_high_watermark() {
+fn retention_deletes_only_segments_below_the_high_watermark() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
     let config = LogConfig { segment_bytes: 1000, retention_ms: 10_000, ..LogConfig::default() };

@@ -151,8 +151,9 @@ fn records_deleted_by_retention_are_not_reported_as_missing() {
     }
 }
 
+/// The log start offset advances to the first remaining segment.
 #[test]
-fn missing_oldest_segments_advance_the_log_start_without_reporting_a_loss() {
+fn deleted_oldest_segments_are_not_reported_as_missing() {
     let harms: [fn(&Path, i64); 3] = [
         remove_segment,
         |dir, base| fs::remove_file(path(dir, FileKind::Log, base)).unwrap(),
@@ -182,7 +183,7 @@ fn emptied_oldest_segments_are_not_reported_as_missing() {
 }
 
 #[test]
-fn lost_offset_range_is_not_reported_once_it_is_below_the_log_start_offset() {
+fn lost_records_below_the_log_start_offset_are_not_reported() {
     let temp = temp_dir();
     let dir = written(temp.path());
     remove_segment(&dir, 10);
@@ -342,8 +343,9 @@ fn stale_manifest_does_not_truncate_the_log() {
     }
 }
 
+/// Older releases filled gaps with empty segments, and recorded lost records in `.missing` files.
 #[test]
-fn empty_segments_and_lost_record_marker_files_from_older_releases_are_accepted() {
+fn logs_repaired_by_older_releases_can_be_opened() {
     let temp = temp_dir();
     let dir = written(temp.path());
     fs::remove_file(dir.join(MANIFEST_FILE)).unwrap();
@@ -375,7 +377,7 @@ fn epoch_checkpoint_that_contradicts_the_batches_is_rebuilt() {
 }
 
 #[test]
-fn corrupted_leader_epoch_of_a_batch_is_repaired_on_disk_only_by_forget_missing() {
+fn corrupted_leader_epoch_stays_on_disk_until_forget_missing_is_called() {
     for (base_offset, wrong, is_clean) in [(30, 258, true), (30, 258, false), (30, 0, true), (10, 258, true)]
     {
         let temp = temp_dir();
@@ -396,8 +398,9 @@ fn corrupted_leader_epoch_of_a_batch_is_repaired_on_disk_only_by_forget_missing(
     }
 }
 
+/// The epoch is kept even though it is higher than the leader epoch in the cluster metadata.
 #[test]
-fn leader_epoch_above_the_one_in_the_metadata_is_kept_if_several_batches_carry_it() {
+fn leader_epoch_shared_by_several_batches_is_not_treated_as_corrupt() {
     let temp = temp_dir();
     let mut log = assert_whole(&written(temp.path()), &config(), stopped(true));
     assert_eq!([2, 1].map(|epoch| log.check_epochs(epoch, false).unwrap()), [None, None]);
@@ -490,7 +493,7 @@ fn tidy_like_kafka(dir: &Path) {
 }
 
 #[test]
-fn gap_from_a_compaction_unknown_to_the_manifest_does_not_truncate_the_log() {
+fn compaction_gap_does_not_truncate_a_log_with_a_stale_manifest() {
     for leftover in
         [None, Some(FileKind::Log.name(10) + ".cleaned"), Some(FileKind::Log.name(0) + ".deleted")]
     {
@@ -538,7 +541,7 @@ fn transaction_indexes_are_rebuilt_in_a_backup_taken_during_compaction() {
 
 /// The second segment was copied before a cleaning merged the first three, and the first one afterwards.
 #[test]
-fn no_records_are_lost_from_a_backup_in_which_a_compacted_segment_overlaps_old_segments() {
+fn backup_with_overlapping_segments_loses_no_records() {
     for recovery_point in [0, 40] {
         let temp = temp_dir();
         let dir = written(temp.path());
