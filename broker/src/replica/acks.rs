@@ -26,7 +26,7 @@ pub(crate) struct PendingAck {
 
 #[derive(Debug, Default)]
 struct Verdicts {
-    /// In the order of the batches. `None` while a batch waits.
+    /// The result of each batch, in the order of the request. `None` while a batch is still waiting.
     by_place: SmallVec<[Option<ErrorCode>; 4]>,
     open: usize,
 }

@@ -18,7 +18,7 @@ use crate::replica::reserve::Reserve;
 /// The number of threads that read data from the disk.
 const READ_THREADS: usize = 4;
 
-/// A locked log directory.
+/// One log directory of a running node. The node holds the directory's lock file.
 pub(crate) struct DirState {
     pub(crate) dir: LogDir,
     /// `directory.id` of its meta.properties.
@@ -186,7 +186,7 @@ impl DirState {
 }
 
 impl LastState {
-    /// The logs that have or had records.
+    /// The partitions whose logs have ever had records, as shown by a checkpointed recovery point above 0.
     pub(crate) fn with_records(&self) -> impl Iterator<Item = &TopicPartition> {
         let all = self.recovery_points.iter().filter(|(_, offset)| **offset > 0);
         all.map(|(name, _)| name)

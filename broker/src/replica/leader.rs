@@ -74,8 +74,8 @@ pub(crate) struct Leadership {
     followers: BTreeMap<i32, Follower>,
     /// The ISR that was proposed to the controller, until the controller responds.
     pending_isr: Option<Vec<i32>>,
-    /// The caught-up followers in whose fetch sessions this partition is idle, so that their fetches are not
-    /// recorded here. Each has the time of the last fetch in its session.
+    /// The caught-up followers whose fetch sessions skip this partition because it is idle. Their fetches are
+    /// not recorded here, so each entry also holds the time of the latest fetch in the follower's session.
     idle: Vec<(i32, Arc<AtomicI64>)>,
 }
 
@@ -129,11 +129,11 @@ impl Leadership {
         true
     }
 
-    /// Records that this partition is idle in a follower's fetch session. From now on, every fetch in that
-    /// session counts as a report that the follower's log still has the offsets in `log`.
+    /// Records that a follower's fetch session skips this partition from now on, because the partition is idle.
+    /// Every later fetch in that session confirms that the follower's log still has the offsets in `log`.
     ///
-    /// Returns false if the last fetch that was recorded for the follower reported other offsets. That can
-    /// happen because fetches are not recorded while the log directory is stalled.
+    /// Returns false if the follower's last recorded fetch reported different offsets. That can happen because
+    /// fetches are not recorded while the log directory is stalled.
     pub(crate) fn set_idle(&mut self, id: i32, log: Range<i64>, last_fetch_ms: &Arc<AtomicI64>) -> bool {
         let Some(follower) = self.followers.get(&id) else { return false };
         if (follower.log_start_offset..follower.log_end_offset) != log {
@@ -145,8 +145,9 @@ impl Leadership {
         true
     }
 
-    /// Called after an append, which ends the idle state of all followers. Each idle follower is recorded as
-    /// having been caught up at the time of the last fetch in its session.
+    /// Called after an append, which means that no follower is caught up any more. For each follower whose
+    /// fetch session was skipping this partition, records the session's last fetch as the time at which it was
+    /// last caught up.
     pub(crate) fn appended(&mut self) {
         while let Some((id, last_fetch_ms)) = self.idle.pop() {
             if let Some(follower) = self.followers.get_mut(&id) {
@@ -367,8 +368,9 @@ mod tests {
         assert_eq!(high_watermark(&l, &[1, 2, 3], 22, LATER), 20, "the shrunk ISR is not committed yet");
     }
 
+    /// It must reach both the high watermark and the start offset of the leader epoch.
     #[test]
-    fn follower_joins_the_isr_only_after_reaching_the_high_watermark_and_the_epoch_start_offset() {
+    fn follower_must_catch_up_before_it_joins_the_isr() {
         let mut l = leadership();
         l.fetched(fetch(3, 9), 20, NOW);
         assert_eq!(l.expand(&[1, 2], 3, &(0..5), |_, _| true), None, "below the start of the epoch");

@@ -99,7 +99,7 @@ replica_log! {
         fn latest_epoch(&self) -> Option<i32>;
         /// The leader epoch of the record at `offset`.
         fn epoch_for_offset(&self, offset: i64) -> Option<i32>;
-        /// Whether the log has a hole, and all the records that are missing from it are below `offset`.
+        /// Whether the log is missing records in the middle, and all the missing records are below `offset`.
         fn lacks_only_below(&self, offset: i64) -> bool;
         /// The largest known epoch that is not above `epoch`, and its end offset.
         fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)>;
@@ -149,8 +149,8 @@ replica_log! {
         /// # Errors
         /// The disk failed.
         fn quarantine_from(&mut self, offset: i64) -> Result<(), StorageError>;
-        /// Like `quarantine_from`, but makes the copy only if there is plenty of free space. The copy is
-        /// measured together with `kept_bytes`, the size of the copies that were made earlier.
+        /// Like `quarantine_from`, but makes the copy only if the disk has plenty of free space for it and for
+        /// the earlier copies, whose total size is `kept_bytes`.
         ///
         /// # Errors
         /// The disk failed.
@@ -167,8 +167,8 @@ replica_log! {
         /// # Errors
         /// The disk failed.
         fn forget_producers_below_start(&mut self) -> Result<(), StorageError>;
-        /// Clears the log's note that records are missing. Called when the log has them again, or when no
-        /// replica has them.
+        /// Clears the marker that says that the log is missing records. Called when the records have been
+        /// refetched, or when no replica has them.
         ///
         /// # Errors
         /// The disk failed.

@@ -64,7 +64,8 @@ use crate::replica::partition::{FoundLog, NodeShared, Partition, ReplicaSet};
 use crate::replica::reserve::Reserve;
 use crate::replica::stall_detector::StallDetector;
 
-/// The suffixes for the folders of deleted replicas, and of logs that no topic in the metadata owns.
+/// The suffix that marks the folder of a deleted replica. `STRAY` marks the folder of a log that belongs to no
+/// topic in the metadata.
 pub(super) const DELETE: &str = "delete";
 pub(super) const STRAY: &str = "stray";
 
@@ -83,14 +84,14 @@ pub(crate) struct ReplicaManager {
     pub(super) dirs: Vec<DirState>,
     /// See [`crate::config::LogDirOptions::unreadable`].
     pub(crate) unreadable_dirs: Vec<String>,
-    /// A fast hash is safe here: the keys are existing topics, so clients cannot flood the maps with
-    /// colliding keys.
+    /// The hosted topics by name. A fast hash is safe here: the keys are existing topics, so clients cannot
+    /// flood the map with colliding keys.
     by_name: DashMap<Arc<str>, Arc<HostedTopic>, foldhash::fast::RandomState>,
     by_id: DashMap<Uuid, Arc<HostedTopic>, foldhash::fast::RandomState>,
     /// The logs that were found on disk and have not been matched to a replica in the metadata yet. These are
     /// called unclaimed logs.
     pub(super) found: Mutex<HashMap<TopicPartition, Vec<FoundLog>>>,
-    /// Whether the startup found that records which had been on disk are missing.
+    /// Whether any log, when it was opened at startup, had lost records that had already been synced to disk.
     pub(crate) has_lost_records: bool,
     unopened: Unopened,
     strays: Mutex<Strays>,
@@ -100,7 +101,7 @@ pub(crate) struct ReplicaManager {
     pub(crate) compacted: ReplicaSet<Partition>,
     /// The replicas with `flush.ms`.
     pub(crate) flushed_by_time: ReplicaSet<Partition>,
-    /// Set only in a `dev` cluster.
+    /// Tracks by how much tests have aged records by advancing the clock. Set only in a `dev` cluster.
     pub(crate) ages: OnceLock<Arc<Ages>>,
     unavailable: Mutex<Unavailable>,
     stall_probe: Mutex<StallProbe>,
@@ -114,7 +115,7 @@ pub(crate) struct ReplicaManager {
     pub(super) copies: Mutex<HashMap<TopicPartition, ClosedLog>>,
     /// Replicas that are moving to another directory.
     pub(super) moves: Mutex<HashMap<(Uuid, i32), Arc<Move>>>,
-    /// The chosen directories for replicas that are not on this node yet.
+    /// The log directories that AlterReplicaLogDirs has requested for replicas that are not on this node yet.
     pub(super) preferred_dirs: Mutex<HashMap<TopicPartition, usize>>,
     /// The traffic of replicas that have been removed, and of requests for partitions that are not on this
     /// node.

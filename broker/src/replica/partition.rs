@@ -100,7 +100,8 @@ pub(crate) struct PartitionState<L = Log> {
     expiring_end: i64,
     /// The records that the log may have lost. Cleared when the replica leads, or has caught up as a follower.
     loss: Loss,
-    /// Whether the replica has rejoined the ISR, but `loss` has not been cleared yet.
+    /// Whether this follower has caught up and rejoined the ISR after losing records. It is set only until
+    /// `loss` is cleared.
     has_rejoined: bool,
     /// How many times the log was truncated to repair a hole, which is a range of missing or damaged records
     /// ([`repair`]).
@@ -173,7 +174,8 @@ pub(crate) struct Partition<L = Log> {
     pub(crate) traffic: Traffic,
     /// Called after each change of the high watermark. Set only for the topics of coordinators.
     on_commit: OnceLock<OnCommit>,
-    /// Set when the node begins to host the replica.
+    /// Lets the replica add itself to the set of active replicas and to the sync queue. Set when the node
+    /// begins to host the replica.
     membership: OnceLock<Membership>,
 }
 
@@ -294,7 +296,7 @@ impl<L: ReplicaLog> Partition<L> {
 
     /// Sets a function that is called with every new high watermark. It must not block.
     pub(crate) fn on_commit(&self, on_commit: impl Fn(i64) + Send + Sync + 'static) {
-        // The applier always registers the same coordinator for a partition, so a second call can be ignored.
+        // A partition always has the same coordinator, so a second callback would be the same, and is ignored.
         let _ = self.on_commit.set(Box::new(on_commit));
     }
 
@@ -330,8 +332,8 @@ impl<L: ReplicaLog> Partition<L> {
         self.is_marked_deleted.load(Ordering::Acquire)
     }
 
-    /// Returns true if corruption in this segment should be logged, and false if it was the last one logged.
-    /// Clients keep retrying the same read, and one log line is enough.
+    /// Returns whether corruption in this segment should be logged. Returns false if the previous log line was
+    /// about the same segment, because clients keep retrying the same read.
     pub(crate) fn is_new_damage(&self, segment: i64) -> bool {
         self.logged_damage.swap(segment, Ordering::Relaxed) != segment
     }
@@ -406,7 +408,8 @@ impl<L: ReplicaLog> Partition<L> {
         state.leader_epoch = registration.leader_epoch;
         state.leader = registration.leader;
 
-        // A follower that is back in the ISR has refetched any records that it lost at the end of its log.
+        // A follower that has rejoined the ISR has refetched the records that it lost at the end of its log, so
+        // the loss can be forgotten.
         state.has_rejoined = has_caught_up || (state.has_rejoined && state.may_be_elected);
         state.clear_loss_if_rejoined()?;
 
@@ -650,7 +653,8 @@ impl<L: ReplicaLog> Partition<L> {
             state.settings = settings;
         }
 
-        // An idle leader has nothing to commit, so the replica need not be marked as active.
+        // Do not mark the replica as active. If it is idle, all its records are committed, so this changes
+        // nothing.
         self.try_commit(state.without_activating());
     }
 
@@ -692,13 +696,14 @@ impl<L: ReplicaLog> Partition<L> {
     /// Records that the checkpoints were written. `count` is what [`Partition::unwritten_truncations`]
     /// returned beforehand.
     pub(crate) fn truncations_written(&self, count: usize) {
-        // If another truncation happened meanwhile, the count stays and the checkpoints are written again.
+        // Reset the count only if no truncation has happened meanwhile. Otherwise the checkpoints must be
+        // written again.
         let _ = self.unwritten_truncations.compare_exchange(count, 0, Ordering::AcqRel, Ordering::Acquire);
     }
 
-    /// The log start offset that a restart would find on disk, which may be below the current one. A crash
-    /// would bring back the records between the two offsets, so their deletion must not be reported to anyone
-    /// yet.
+    /// The log start offset that a restart would find on disk. It may be below the current log start offset,
+    /// and a crash would then bring back the records in between. So their deletion must not be reported to
+    /// clients or followers yet.
     pub(crate) fn log_start_on_disk(&self, state: &PartitionState<L>) -> i64 {
         let in_checkpoint = self.log_start_in_checkpoint.load(Ordering::Acquire);
         // Even without a checkpoint entry, the log cannot start below the base offset in the first segment's
@@ -768,10 +773,10 @@ impl<L: ReplicaLog> PartitionState<L> {
 
 /// The recovery point to write to the checkpoint file for a log.
 ///
-/// This is normally the log's own recovery point. But if a fully synced log has lost its tail and the
-/// controller may still elect the replica, the result is one more than the log end offset. The next startup
-/// then sees that records are missing, and reports an unclean shutdown. That keeps the replica from being
-/// elected before it has caught up.
+/// This is normally the log's own recovery point. The exception is a fully synced log that has lost records at
+/// its end, while the controller may still elect its replica. For such a log, the result is deliberately one
+/// more than the log end offset. The next startup then sees that records are missing and reports an unclean
+/// shutdown, so the replica is not elected before it has caught up.
 pub(crate) fn recovery_point(log: &impl ReplicaLog, loss: Loss, may_be_elected: bool) -> i64 {
     let on_disk = log.recovery_point();
     let must_report = loss == Loss::Tail && may_be_elected && on_disk == log.log_end_offset();
@@ -792,7 +797,8 @@ impl Offsets {
     }
 }
 
-/// Which epoch a registration changes. `Leader` takes precedence if both are new.
+/// Which epoch is new in a partition registration. If the leader epoch and the partition epoch are both new,
+/// the value is `Leader`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum NewEpoch {
     None,
@@ -909,7 +915,7 @@ pub(crate) mod tests {
         assert_eq!(late.verdict(), Some(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     }
 
-    /// A coordinator may append its next record at once.
+    /// The callback may make a coordinator append to the same partition, which would deadlock under the lock.
     #[test]
     fn commit_callback_runs_without_the_partition_lock() {
         let dir = tempfile::tempdir().unwrap();

@@ -60,20 +60,21 @@ impl<L: ReplicaLog> OwnLog<'_, L> {
     /// Whether the leader's log lacks records that may be committed. The caller has found a follower whose
     /// log ends at `offset` in `epoch`, which is later than the last epoch in the leader's log.
     fn lacks_epoch(&self, epoch: i32, offset: i64) -> bool {
-        // If the leader's log listed `epoch` before the restart, the leader may have had that epoch's records
-        // and lost them.
+        // If `epoch` was in the leader's epoch checkpoint before the restart, the leader may have lost records
+        // of that epoch in the crash.
         let before = self.log.epochs_before_open().entries();
         if before.iter().any(|entry| entry.epoch == epoch) {
             return true;
         }
 
-        // If the leader's log listed a later epoch but not `epoch`, then the leader of the later epoch was
+        // If the epoch checkpoint had a later epoch but not `epoch`, then the leader of that later epoch was
         // elected without the follower's records. So those records were never committed.
         if before.iter().any(|entry| entry.epoch > epoch) {
             return false;
         }
 
-        // The last ISR member had every committed record, unless it has since lost its tail.
+        // If this replica was the last ISR member, it has every committed record, unless it has since lost
+        // records at the end of its log. Otherwise the follower's records may be committed.
         let own_end = self.log.log_end_offset();
         let has_lost_tail = self.lost_from.is_some_and(|from| from >= own_end) && offset > own_end;
         has_lost_tail || !self.was_last_in_sync
@@ -84,8 +85,8 @@ impl<L: ReplicaLog> OwnLog<'_, L> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Comparison {
     HasNoMore,
-    /// The follower has all records of the hole in the leader's log, but does not have the leader's newest
-    /// records yet.
+    /// The leader's log is missing records in the middle, and the follower has all of them. But the follower
+    /// does not have the leader's newest records yet, so it cannot take over.
     CanFillHole,
     /// The follower has records that the leader lacks, and may take over. It either has the leader's newest
     /// records too, or its log ends in a later epoch.
@@ -105,15 +106,16 @@ impl LogEnd {
             return if has_more { Comparison::HasMore } else { Comparison::HasNoMore };
         }
 
-        // If the leader has lost its whole log, any follower that reports a leader epoch has more. The
-        // follower's offset is ignored, because a follower with a hole at the start of its log reports offset
-        // 0 although it has records.
+        // If the leader has lost its whole log, any follower that reports a leader epoch has more records.
+        // Ignore the follower's offset: a follower that is missing its first records reports offset 0, although
+        // it has later ones.
         if latest.is_none() && own_end == 0 && self.epoch >= 0 && own.lost_from.is_some() {
             return Comparison::HasMore;
         }
 
-        // If the follower's log ends in an older epoch, ignore its records beyond the end of that epoch in
-        // the leader's log. Later leaders did not have them.
+        // If the follower's log ends in an older epoch than the leader's, count its records only up to where
+        // that epoch ends in the leader's log. Its further records were never committed, because later leaders
+        // did not have them.
         let mut valid_end = self.offset;
         if Some(self.epoch) < latest {
             let epoch_end = own.log.end_offset_for_epoch(self.epoch).map_or(0, |(_, end)| end);
@@ -127,8 +129,9 @@ impl LogEnd {
         } else if own.log.lacks_only_below(valid_end) {
             Comparison::CanFillHole
         } else {
-            // The follower's log ends inside the leader's hole. It could not become complete by fetching from
-            // this leader, because it would copy the rest of the hole.
+            // The leader's log is missing a range of records, and the follower's log ends inside that range. So
+            // neither has the rest of the range, and fetching from this leader would not make the follower
+            // complete.
             Comparison::HasNoMore
         }
     }
@@ -138,7 +141,7 @@ impl LogEnd {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Peer {
     pub(crate) id: i32,
-    /// Whether it could lead now.
+    /// Whether the replica's broker is alive and eligible to take over the leadership.
     pub(crate) is_alive: bool,
     /// The end of its log, and how it compares to the leader's. `None` until its first fetch.
     pub(crate) reported: Option<(LogEnd, Comparison)>,
@@ -168,7 +171,7 @@ pub(crate) fn next_action(peers: &[Peer], missing: MissingRecords, waited_ms: i6
         peers.iter().filter(|peer| peer.is_alive && comparison(peer) == Some(Comparison::HasMore));
     let best = candidates.max_by_key(|peer| peer.reported.map(|(end, _)| end));
 
-    // Wait, for a limited time, for each replica that may still become a better choice.
+    // Wait, for a limited time, for each replica that may still turn out to be a better successor.
     for peer in peers {
         let is_awaited = match comparison(peer) {
             None => true,
@@ -282,10 +285,10 @@ mod tests {
         Log::open(dir, LogConfig::default(), args).unwrap().0
     }
 
-    /// Another replica led in epoch 4 and wrote records that were never committed. After that, this replica followed
-    /// another leader, which wrote nothing.
+    /// The follower has uncommitted records from epoch 4, which this replica never fetched. This replica was
+    /// the last ISR member, so it ignores them, unless it has lost records at the end of its own log.
     #[test]
-    fn last_isr_member_ignores_a_followers_later_epoch_unless_its_own_log_tail_is_lost() {
+    fn last_isr_member_keeps_leadership_unless_it_lost_its_log_tail() {
         let dir = tempfile::tempdir().unwrap();
         let log = log(&dir.path().join("t-0"));
         let has_more = |was_last_in_sync, lost_from| {
@@ -298,9 +301,10 @@ mod tests {
         assert!(!has_more(true, Some(5)), "nobody knows whether the two logs agree on the missing record");
     }
 
-    /// The replica led in epoch 5 when its node died, and had written nothing yet.
+    /// This replica became the leader in epoch 5, and its node died before it wrote a record. Its log has no
+    /// epoch 4.
     #[test]
-    fn follower_records_from_an_epoch_that_the_leaders_log_skipped_count_as_uncommitted() {
+    fn recovering_leader_ignores_records_of_an_epoch_that_it_skipped() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("t-0");
         log(&dir).assign_leader_epoch(5, 20).unwrap();
@@ -316,7 +320,7 @@ mod tests {
 
     /// All records were deleted, and then the node died.
     #[test]
-    fn leader_whose_records_were_all_deleted_still_compares_followers_by_its_last_epoch() {
+    fn emptied_log_is_compared_by_its_last_leader_epoch() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("t-0");
         let mut emptied = log(&dir);
@@ -333,8 +337,9 @@ mod tests {
         assert!(has_more(3, 21));
     }
 
+    /// A follower that only has the records missing from the middle of the leader's log must catch up first.
     #[test]
-    fn follower_counts_as_more_complete_only_if_it_also_has_the_leaders_newest_records() {
+    fn follower_needs_the_leaders_newest_records_to_take_over() {
         let dir = tempfile::tempdir().unwrap();
         let log = log_with_hole(&dir.path().join("t-0"));
         let compare = |epoch, offset, lost_from| {
@@ -354,8 +359,9 @@ mod tests {
         assert_eq!(compare(1, 5, Some(5)), HasNoMore);
     }
 
+    /// The follower has the records that the leader has lost, so the leader waits for it until the timeout.
     #[test]
-    fn leader_waits_for_a_follower_with_its_missing_records_but_does_not_hand_over_while_it_lags() {
+    fn recovering_leader_does_not_hand_over_to_a_lagging_follower() {
         let reported = Some((LogEnd { epoch: 1, offset: 19 }, CanFillHole));
         let behind = Peer { id: 2, is_alive: true, reported };
         assert_eq!(next_action(&[behind], MissingRecords::Some, 0), RecoveryAction::Wait);

@@ -11,7 +11,7 @@ use storage::dirs::VolumeSpace;
 use crate::config::ReservedSpace;
 use crate::metadata_cache::is_internal;
 
-/// The reserve of one log directory.
+/// Tracks the free space of one log directory against `log.dir.reserved.space`.
 pub(crate) struct Reserve {
     setting: ReservedSpace,
     /// The free bytes above the reserve. Negative if a part of the reserve is in use.
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn appends_are_blocked_at_the_reserved_space_even_between_free_space_measurements() {
+    fn reserved_space_is_enforced_between_free_space_measurements() {
         let reserve = Reserve::new(ReservedSpace::Percent(10.0));
         reserve.update(Some(VolumeSpace { total: 1000, usable: 300 }));
         reserve.record_write(199);

@@ -29,17 +29,18 @@ use tokio::sync::{Notify, Semaphore, watch};
 use crate::blocking::serving_threads;
 use crate::hooks::faults::Faults;
 
-/// The interval between checks. A thread that stays in a directory for more than two intervals stalls it.
+/// The interval between stall checks. A log directory counts as stalled if a thread is blocked in it for more
+/// than two intervals.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// A directory that is stalled for this long counts as hung. Until then it may just be slow.
 pub(crate) const HUNG_AFTER: Duration = Duration::from_secs(1);
-/// See [`StallDetector::grace`].
+/// How long a directory may be stalled under `dev` before requests get errors. See [`StallDetector::grace`].
 const STEERED_GRACE: Duration = Duration::from_secs(5);
-/// If this many threads are inside one directory, it is marked as stalled without waiting for the next check.
-/// Otherwise all threads of the process could end up hung in it.
+/// If this many threads are using one log directory at once, it is marked as stalled without waiting for the
+/// next check. Otherwise all threads of the process could end up hung in it.
 const MAX_THREADS_PER_DIR: usize = 256;
-/// The maximum number of threads that wait in [`StallDetector::responds_soon`]. The others are needed for
-/// healthy directories.
+/// The maximum number of threads that may block in [`StallDetector::responds_soon`] at once. The limit keeps
+/// threads free for the healthy directories.
 const WAITING_THREADS: usize = 64;
 /// The checks pause after this many consecutive checks have found no activity, so that an idle node rarely
 /// wakes up.
@@ -75,10 +76,10 @@ pub(crate) struct StallDetector {
     /// frozen.
     awake_us: AtomicU64,
     works: Mutex<Works>,
-    /// See [`serving_threads`].
+    /// The number of threads that serve connections. See [`serving_threads`].
     serving: usize,
     waiting_threads: Semaphore,
-    /// Set only in a node of `dev`.
+    /// The fault injection hooks. Set only in a node of a `dev` cluster.
     pub(crate) faults: OnceLock<Arc<dyn Faults>>,
 }
 
@@ -129,7 +130,8 @@ impl Drop for DirGuard<'_> {
     fn drop(&mut self) {
         let before = self.progress.inside[self.generation].fetch_sub(1, Ordering::SeqCst);
         if before == 1 && self.progress.stalled_us.load(Ordering::Relaxed) > 0 {
-            // The last thread of its generation has left, so the directory may have recovered.
+            // This was the last thread in its counter. It may be the one that stalled the directory, so check
+            // now whether the directory has recovered.
             self.stall_detector.check_now.notify_one();
         }
     }
@@ -175,8 +177,8 @@ impl StallDetector {
 
     /// Runs `work`, which writes to a directory that the caller has entered.
     ///
-    /// If all other worker threads are inside directories too, another thread first takes over this worker's
-    /// connections. That way hung disks can never block all workers.
+    /// If all other worker threads of the runtime are using log directories too, this worker first passes its
+    /// connections to another thread. That way, hung disks can never block all workers.
     pub(crate) fn write_inside<T>(&self, dir: usize, work: impl FnOnce() -> T) -> T {
         // Every thread increments its counter before it reads this sum. So if two threads get here at once,
         // at least one of them sees the other.
@@ -187,15 +189,15 @@ impl StallDetector {
         }
     }
 
-    /// Runs `work`, which may hang in a directory that the caller has entered, while another thread takes
-    /// over this one's connections.
+    /// Passes this worker thread's connections to another thread, and then runs `work`, which may hang. The
+    /// caller has already entered the directory `dir`.
     pub(crate) fn hand_over<T>(&self, dir: usize, work: impl FnOnce() -> T) -> T {
         let progress = &self.dirs[dir];
 
         // If too many threads are inside the directory, mark it as stalled now. Waiting for the next check
         // would let more threads pile up.
         if progress.is_crowded() && progress.stalled_us.fetch_max(1, Ordering::Relaxed) == 0 {
-            // The next check recomputes this count.
+            // Count the directory as stalled right away. The next check recomputes this count from scratch.
             self.stalled.fetch_add(1, Ordering::Relaxed);
         }
 
@@ -232,12 +234,13 @@ impl StallDetector {
         Work { stall_detector: self, id }
     }
 
-    /// How long a directory has been stalled, or one of its long operations has made no progress, whichever is longer.
+    /// How long a directory has been unresponsive. This is the longer of two times: how long it has been
+    /// stalled, and how long any of its long file operations has made no progress.
     pub(crate) fn hangs_for(&self, dir: usize) -> Duration {
         self.longest(|operation| operation.dir == dir).max(self.stalled_for(dir))
     }
 
-    /// The longest time for which one of these operations has made no progress.
+    /// Among the long file operations that match `filter`, the longest time without progress.
     fn longest(&self, filter: impl Fn(&&Operation) -> bool) -> Duration {
         let awake_us = self.awake_us.load(Ordering::Relaxed);
         let since =
@@ -255,8 +258,9 @@ impl StallDetector {
         self.any_stalled() && self.stalled_for(dir) > self.grace()
     }
 
-    /// How long a directory may be stalled before requests get errors. It is zero except under `dev`: on a
-    /// machine that runs many tests, a slow thread is more likely waiting for a CPU than for the disk.
+    /// How long a directory may be stalled before requests get errors. This is zero except in a `dev` cluster.
+    /// Such a cluster often shares its machine with many tests, so a slow thread is more likely to be waiting
+    /// for a CPU than for the disk.
     fn grace(&self) -> Duration {
         self.faults.get().filter(|faults| !faults.is_slow()).map_or(Duration::ZERO, |_| STEERED_GRACE)
     }
@@ -327,8 +331,8 @@ impl StallDetector {
             return false;
         }
 
-        // The exchange fails, and the checks continue, if a thread has entered a directory since `is_idle`
-        // was computed.
+        // Pause the stall checks, unless a thread has entered a directory since `is_idle` was computed. Such a
+        // thread has changed `activity`, so the compare-and-swap fails.
         self.activity.compare_exchange(QUIET, ASLEEP, Ordering::SeqCst, Ordering::SeqCst).is_ok()
     }
 
@@ -365,8 +369,9 @@ impl DirProgress {
     }
 
     fn check(&self, us: u64, sync_hangs: bool) -> DirHealth {
-        // Switch generations once all threads of the older one have left. A thread that is still counted
-        // there entered before the previous check, so it has been inside for at least a whole interval.
+        // Threads are counted in one of two counters, called generations. Direct new threads to the older
+        // counter as soon as it is zero. If it is not zero, a thread that entered before the previous check is
+        // still inside, and so has been blocked for at least a whole interval.
         let generation = self.generation.load(Ordering::Relaxed);
         let before = 1 - generation;
         let have_left = self.inside[before].load(Ordering::SeqCst) == 0;

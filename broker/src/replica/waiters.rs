@@ -27,7 +27,7 @@ pub(crate) struct Wait {
     missing: AtomicI64,
     /// Whether the response must be sent now, with the available data.
     ended: AtomicBool,
-    /// Whether the client has left.
+    /// Whether the client has disconnected.
     abandoned: AtomicBool,
     after: Mutex<After>,
 }
@@ -51,7 +51,7 @@ pub(crate) fn wake_in_turn(mut waits: Vec<Arc<Wait>>) {
             continue;
         }
 
-        // This request takes over the duty of waking the rest.
+        // Wake only this request, and give it the remaining requests to wake when it runs.
         for other in waits {
             put(&mut after.waits, &other);
         }
@@ -88,7 +88,8 @@ impl Wait {
     pub(crate) async fn woken(&self) {
         self.notify.notified().await;
 
-        // Release this lock before waking the next request, which may be about to wake this one.
+        // Release the lock on `after` before waking the next request in the chain. That request may be trying
+        // to wake this one, and the two would deadlock.
         let waits = mem::take(&mut self.after.lock().waits);
         wake_in_turn(waits);
     }
@@ -99,7 +100,8 @@ impl Wait {
         Turn(self.clone())
     }
 
-    /// Leaves the wake-up chain, and wakes the requests that came after this one.
+    /// Marks this request as done waiting, and passes on the wake-up to the requests that it was supposed to
+    /// wake (see [`wake_in_turn`]).
     fn go(&self) {
         let mut after = self.after.lock();
         after.has_gone = true;
@@ -166,7 +168,8 @@ pub(crate) struct Waiters {
     /// Fetches of followers. They read up to the log end.
     follower_fetches: Mutex<Vec<Arc<Wait>>>,
     deletions: Mutex<Vec<Arc<Wait>>>,
-    /// The fetch sessions in which the partition is idle.
+    /// The fetch sessions that skip this partition until it changes, and so must be notified of its next
+    /// change.
     idle: Mutex<Vec<Arc<IdleIn>>>,
 }
 
@@ -207,11 +210,11 @@ impl Waiters {
         }
     }
 
-    /// Records that consumers can read `bytes` more, but does not wake them until [`Waiters::wake_consumers`]
-    /// is called.
+    /// Records that consumers can read `bytes` more bytes, but does not wake them until
+    /// [`Waiters::wake_consumers`] is called.
     ///
-    /// The runtime runs a woken task next on the same thread. If this thread went on to write to a hung
-    /// directory, that task would hang with it.
+    /// The delay matters because the runtime schedules a woken task on the current thread. If this thread then
+    /// blocked on a hung disk, the woken fetch would be stuck too.
     pub(crate) fn readable_soon(&self, bytes: i64) {
         if self.count.load(Ordering::SeqCst) > 0 {
             self.deferred_bytes.fetch_add(bytes.min(i64::from(i32::MAX)), Ordering::Relaxed);
@@ -255,7 +258,8 @@ impl Waiters {
         self.wake_all();
     }
 
-    /// The leadership, an epoch, the log start or the existence of the partition has changed. All requests must check it again.
+    /// Wakes all waiting requests, so that they check the partition again. Called when its leader, an epoch or
+    /// its log start offset has changed, or when it was deleted.
     pub(crate) fn wake_all(&self) {
         for list in [&self.fetches, &self.follower_fetches, &self.deletions] {
             list.lock().iter().for_each(|wait| wait.notify.notify_one());
@@ -338,7 +342,8 @@ mod tests {
         assert!(is_woken(&waits[0]));
     }
 
-    /// Two partitions may have the same followers in different orders.
+    /// Follower fetches wake each other in a chain, and two partitions may chain the same fetches in opposite
+    /// orders.
     #[test]
     fn two_follower_fetches_that_wake_each_other_do_not_deadlock() {
         let [first, second] = [(); 2].map(|()| Wait::for_bytes(0));

@@ -179,8 +179,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Whether the replica is offline although its own directory is online. That happens if a thread hung in
-    /// the target directory of a move while it held the replica's lock.
+    /// Whether the replica is offline although its own directory is online. This happens if the replica was
+    /// moving to another directory, and a thread hung there while it held the replica's lock.
     fn is_locked_out(&self, partition: &Partition) -> bool {
         partition.is_offline() && !self.dirs[partition.log_dir()].is_offline()
     }
@@ -209,7 +209,7 @@ impl ReplicaManager {
         let name = TopicPartition { topic, partition: mine.partition };
 
         // Retry later if the replica may already have a log in a stalled directory, or if a hung thread may
-        // still create a log for it. Creating another log now would leave two.
+        // still create a log for it. Otherwise the replica could end up with two logs.
         let strays = self.strays.lock().of(mine);
         let is_skipped = |log: &FoundLog| self.must_wait_for(log.log_dir);
         if self.is_reserved(&name)

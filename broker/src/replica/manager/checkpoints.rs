@@ -32,12 +32,13 @@ pub(super) const NEVER_TOO_HIGH: [Checkpoint; 3] =
 
 type Offsets = HashMap<TopicPartition, i64>;
 
-/// What a checkpoint write does if the directory is stalled. Even a healthy disk can stall for about 40 ms.
+/// What a checkpoint write does if the log directory is stalled. A stall is not necessarily a failure: even a
+/// healthy disk can stall for about 40 ms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stalled {
-    /// Skip it. Its files will be written again soon.
+    /// Skip the stalled directory. The next periodic write will cover it.
     Skip,
-    /// Wait until it responds or goes offline, because this is the final write.
+    /// Wait until the directory responds or goes offline. This is for the final write at shutdown.
     WaitFor,
 }
 
@@ -55,9 +56,9 @@ pub(super) struct File {
     offsets: Option<Offsets>,
     /// The pending changes to `offsets`. `None` removes a replica from the file.
     changes: HashMap<TopicPartition, Option<i64>>,
-    /// The value of `Checkpoints::generation` when the offsets were last collected from all replicas. As long
-    /// as the generation is the same, `offsets` and `changes` are correct for all idle replicas, and a write
-    /// needs to look only at the active ones.
+    /// The value of `Checkpoints::generation` when the offsets were last collected from all replicas. Until the
+    /// generation changes, the cached offsets of idle replicas stay correct, so a write collects offsets only
+    /// from active replicas.
     complete_in: Option<u64>,
     /// Whether this process has written the whole file.
     is_written: bool,
@@ -68,7 +69,8 @@ impl File {
         self.offsets.as_ref()?.get(name).copied()
     }
 
-    /// Records a replica's current offset, as a pending change if it differs from the one on disk.
+    /// Records a replica's current offset. If it differs from the offset on disk, it becomes a pending change
+    /// for the next write.
     fn note(&mut self, kind: Checkpoint, partition: &Partition, offset: Option<i64>) {
         if self.on_disk(&partition.name) != offset {
             self.changes.insert(partition.name.clone(), offset);
@@ -94,8 +96,8 @@ impl Checkpoints {
         self.generation.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Removes the offsets that earlier logs with these names left in directory `at`. Writes each file at
-    /// most once.
+    /// Removes the checkpoint entries for these partitions in directory `at`, so that new logs with the same
+    /// names do not inherit the offsets of deleted logs. Writes each file at most once.
     pub(super) fn forget(
         &self,
         at: usize,
@@ -118,10 +120,11 @@ impl Checkpoints {
         Ok(())
     }
 
-    /// Checks whether the replica may become idle. If so, records its offsets for the next checkpoint writes,
-    /// which will skip it, and then runs `rest` under the partition's lock.
+    /// Checks whether the replica may become idle. If so, this caches the replica's offsets, because checkpoint
+    /// writes do not visit idle replicas. It then calls `rest` under the partition's lock.
     ///
-    /// Returns `None` instead of waiting for a lock, because the lock's holder may be hung on a disk.
+    /// Returns `None` if the replica must stay active. It also returns `None` rather than wait for a lock,
+    /// because the lock's holder may be hung on a disk.
     pub(super) fn if_may_become_idle<T>(
         &self,
         partition: &Partition,
@@ -220,7 +223,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Writes all checkpoints for the last time. After this, every directory that is not offline has all of them.
+    /// Writes all checkpoint files at shutdown. Waits for stalled directories, so that afterwards the files are
+    /// current in every directory that is not offline.
     pub(crate) fn write_last_checkpoints(&self) {
         self.checkpoints.invalidate();
         for kind in Checkpoint::ALL {
@@ -314,8 +318,8 @@ impl Writer<'_> {
         written.map_err(|error| self.replicas.io_failed(self.at, &error)).ok()
     }
 
-    /// The offset of a replica for this checkpoint. Returns `Some(None)` if the replica needs no entry in the
-    /// file, and `None` if its directory does not respond.
+    /// The replica's offset to write to this checkpoint file. Returns `Some(None)` if the replica needs no
+    /// entry, and `None` if the replica's directory does not respond.
     fn offset(&self, partition: &Partition) -> Option<Option<i64>> {
         if self.kind == Checkpoint::HighWatermark {
             return Some(Some(partition.high_watermark()));
@@ -336,7 +340,8 @@ fn offset_in(partition: &Partition, state: &PartitionState, kind: Checkpoint) ->
     }
 }
 
-/// The offset of a log for a checkpoint that depends on the log alone.
+/// The log's offset to write to a checkpoint file, for the kinds of checkpoint that need no other state of the
+/// replica.
 pub(super) fn offset_of(log: &Log, kind: Checkpoint) -> Option<i64> {
     let start = log.log_start_offset();
     match kind {

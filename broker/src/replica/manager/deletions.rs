@@ -22,7 +22,8 @@ use crate::replica::partition::Partition;
 pub(super) enum Folder {
     /// The folder of a deleted replica.
     Deleted(Arc<Partition>),
-    /// The folder of a replica of an earlier topic, whose name a new topic has taken. It becomes a stray.
+    /// The folder of a replica whose topic has been replaced by a new topic with the same name. The folder is
+    /// renamed as a stray.
     Displaced(Arc<Partition>),
     /// The folder of a deleted partition whose log was found on disk, but never became an open replica.
     Unclaimed(TopicPartition, PathBuf),
@@ -109,8 +110,8 @@ impl ReplicaManager {
     fn retire(&self, topic_id: Uuid, name: &TopicPartition, folder: fn(Arc<Partition>) -> Folder) -> bool {
         let ongoing = self.moves.lock().get(&(topic_id, name.partition)).cloned();
         if let Some(ongoing) = ongoing {
-            // Only unregister the move, and leave the removal of the copy to the move's task. Removing it
-            // here could block this thread on the target directory.
+            // Only unregister the move between directories. The task that runs the move deletes the future log,
+            // because deleting it here could block this thread on a hung target directory.
             self.forget_move(&ongoing);
         }
 
@@ -189,9 +190,9 @@ impl ReplicaManager {
         let at = partition.log_dir();
         self.dirs[at].remove_replica();
 
-        // Do not rename the folder if it now belongs to a new replica of the same name. That can happen if a
-        // move completed meanwhile: creating the new log in that directory has then already turned the old
-        // folder into a stray.
+        // Do not rename the folder if a new replica with the same name now owns it. This can happen if the
+        // deleted replica finished moving into the new replica's directory. The deleted replica's folder was
+        // then already renamed as a stray when the new log was created.
         let is_replaced = self.hosted_as(name).is_some_and(|new| new.log_dir() == at);
         if partition.is_offline() || has_failed() || is_replaced {
             return;

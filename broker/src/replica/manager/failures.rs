@@ -29,7 +29,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Wakes all requests that wait for replicas in other directories.
+    /// Wakes all requests that wait for a replica outside `log_dir`.
     pub(crate) fn wake_others(&self, log_dir: usize) {
         self.all().iter().filter(|p| p.log_dir() != log_dir).for_each(|p| p.waiters.wake_all());
     }
@@ -47,8 +47,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Takes a hung directory offline, unless it is the last online directory and no other broker is alive to
-    /// take over its partitions.
+    /// Takes a hung directory offline. The exception is the last online directory, which stays online if no
+    /// other broker is alive to take over its partitions.
     pub(crate) fn give_up_dir(&self, log_dir: usize, after: Duration) {
         let image = self.home.metadata.image();
         let is_last = (0..self.dirs.len()).all(|at| at == log_dir || self.dirs[at].is_offline());
@@ -113,8 +113,9 @@ impl ReplicaManager {
         for partition in self.all().iter().filter(|p| p.log_dir() == log_dir || p.written_dir() == log_dir) {
             partition.set_offline();
             if partition.log_dir() != log_dir {
-                // This replica is in a healthy directory, but was being moved to the failed one. The thread
-                // that is hung there holds its lock, so report it as lost to make another replica lead.
+                // This replica is in a healthy directory, but was being moved to the failed directory. The
+                // thread that is hung there holds the replica's lock, so the replica is unusable. Report it to
+                // the controller as lost, so that another replica is elected.
                 self.report_lost(partition);
             }
         }

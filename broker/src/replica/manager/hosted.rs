@@ -16,7 +16,7 @@ use crate::wire::TopicKey;
 /// The replicas of one topic on this node, by partition number. `None` for a partition without a replica on this node.
 pub(super) struct HostedTopic {
     pub(super) id: Uuid,
-    /// All replicas share the memory of the name.
+    /// The topic's name. All replicas of the topic share this allocation.
     pub(super) name: Arc<str>,
     pub(super) partitions: RwLock<Vec<Option<Arc<Partition>>>>,
     /// The number of replicas. It changes only while `partitions` is locked.
@@ -37,7 +37,8 @@ impl ReplicaManager {
         active
     }
 
-    /// Marks replicas as idle if they have been unused since at least the last call and have no work pending.
+    /// Marks a replica as idle if it has not been used since the previous call and has no work pending.
+    /// Periodic tasks skip idle replicas.
     pub(crate) fn find_idle(&self) {
         for partition in self.active().iter().filter(|partition| !partition.is_offline()) {
             if let Some(Err(error)) =
@@ -122,8 +123,8 @@ impl ReplicaManager {
         self.flushed_by_time.set(&replica, is_here && settings.log.flush_ms < i64::MAX);
     }
 
-    /// Under `dev`, where tests can advance the clock: records this log's end offset for the clock advances
-    /// so far, and tells the log how much older its records have become through them.
+    /// Supports tests that advance the clock of a `dev` cluster. Records the log's end offset for each clock
+    /// advance so far, and tells the log by how much these advances have aged its records.
     pub(crate) fn note_ages(&self, partition: &Partition) {
         let Some(ages) = self.ages.get() else { return };
         let Ok(mut state) = partition.enter() else { return };
@@ -146,7 +147,8 @@ impl ReplicaManager {
 
         self.note_ages(&partition);
         self.insert(&partition);
-        // Repeat this, because a clock advance just before the insert would have missed the replica.
+        // Call `note_ages` again. If a test advanced the clock just before the replica was inserted, that
+        // advance has missed this replica.
         self.note_ages(&partition);
 
         if self.dirs[partition.log_dir()].is_offline() {

@@ -27,11 +27,10 @@ use crate::replica::partition::FoundLog;
 
 /// The folder of the metadata log. It belongs to the controller.
 const METADATA_TOPIC: &str = "__cluster_metadata";
-/// If there are fewer logs than this, the calling thread opens them alone.
+/// With fewer logs than this, the calling thread opens all of them and starts no other threads.
 const LOGS_PER_THREAD: usize = 64;
-/// Startup always opens at least this many logs, even if it could open them lazily. That takes little time.
-/// It also makes the startup fail if a newer release has written all logs in a format that this one cannot
-/// read.
+/// Startup opens at least this many logs, even if all of them could be opened lazily. This takes little time,
+/// and it detects logs that a newer release has written in an unknown format, so that the startup fails.
 pub(super) const OPENED_AT_ONCE: usize = 500;
 
 type Logs = HashMap<TopicPartition, Vec<FoundLog>>;
@@ -39,7 +38,7 @@ type Logs = HashMap<TopicPartition, Vec<FoundLog>>;
 /// The logs in the directories.
 #[derive(Default)]
 pub(crate) struct Loaded {
-    /// A partition has several logs only if someone has moved folders by hand.
+    /// The opened logs, by partition. A partition has several logs only if someone has moved folders by hand.
     pub(crate) logs: Logs,
     /// The logs that have not been opened yet. This is empty unless the node has a single log directory and
     /// was shut down cleanly.
@@ -49,14 +48,15 @@ pub(crate) struct Loaded {
     pub(super) strays: Strays,
     /// The broker epoch at the last stop, if it was clean in every directory.
     clean_epoch: Option<i64>,
-    /// Whether records are missing that had been on the disk.
+    /// Whether any log has lost records that had already been synced to disk.
     pub(super) has_lost: bool,
-    /// Describes a log with a valid batch that this version cannot read. If set, the broker must not start.
+    /// The error message for a log that has a valid batch in a format that this release cannot read. If this is
+    /// set, the broker must not start.
     pub(crate) unknown_format: Option<String>,
 }
 
 impl Loaded {
-    /// Whether the image has the partitions of all unopened logs.
+    /// Whether the metadata image contains the partition of every log that is still unopened.
     pub(crate) fn is_known_to(&self, image: &MetadataImage) -> bool {
         self.unopened.keys().rev().all(|name| registration(image, name).is_some())
     }
@@ -130,7 +130,7 @@ pub(crate) struct ClosedLog {
 }
 
 impl ClosedLog {
-    /// The log's offset in a checkpoint, as it was read at startup.
+    /// The offset that the given checkpoint file had for this log at startup.
     pub(super) fn checkpoint(&self, kind: Checkpoint) -> Option<i64> {
         match kind {
             Checkpoint::RecoveryPoint => Some(self.args.recovery_point),
@@ -159,7 +159,7 @@ pub(super) fn may_wait(image: &MetadataImage, name: &TopicPartition, node_id: i3
 struct Opened {
     logs: Logs,
     failed: Vec<(usize, Box<dyn std::error::Error + Send>)>,
-    /// Whether one of the logs lacks records that had been on the disk.
+    /// Whether any of these logs has lost records that had already been synced to disk.
     has_lost: bool,
     /// The number of logs that were checked after a crash.
     recovered: usize,
@@ -219,9 +219,11 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_
     loaded
 }
 
-/// The previous broker epoch to send with the registration. `clean` is the epoch of the last shutdown, if
-/// that was clean. The result is -1, which means an unclean shutdown, if there is none or if records have
-/// gone missing since.
+/// The previous broker epoch to send in the broker's registration (KIP-966). `clean` is the broker epoch at the
+/// last shutdown, or `None` if that shutdown was unclean.
+///
+/// Returns -1, which reports an unclean shutdown, if `clean` is `None` or if a log has lost records since the
+/// shutdown (`has_lost`).
 pub(crate) fn previous_epoch(clean: Option<i64>, has_lost: bool) -> i64 {
     let has_lost = has_lost && !planted::is(planted::Bug::LossForgotten);
     if has_lost { -1 } else { clean.unwrap_or(-1) }
@@ -253,7 +255,8 @@ fn lacks_folders(last: &LastState, found: &[(PathBuf, PartitionDir)]) -> bool {
     !missing.is_empty()
 }
 
-/// The folders in the directories, sorted by kind. No log is open yet.
+/// The partition folders found in all log directories, grouped by kind: replicas, strays and future logs. No
+/// log is open yet.
 #[derive(Default)]
 struct Folders {
     replicas: Vec<ClosedLog>,
@@ -343,7 +346,7 @@ pub(super) enum LoadError {
     Dir(#[from] storage::dirs::DirError),
 }
 
-/// Opens a log. Also returns whether records are missing that had been on the disk.
+/// Opens a log. Also returns whether it has lost records that had already been synced to disk.
 fn open(closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(FoundLog, bool), LoadError> {
     let ClosedLog { name, path, log_dir, args } = closed;
     let _wait = DiskWait::at(path);
@@ -413,9 +416,9 @@ fn others_have_records(state: &PartitionRegistration, node_id: i32) -> bool {
 
 /// Whether a replica whose log directory is missing may get a new, empty log.
 ///
-/// An empty replica must not be elected. So if the controller could still elect this one, the new log is
-/// allowed only once another replica leads. The broker then reports the new log's directory, which makes the
-/// controller stop considering this replica.
+/// An empty replica must not be elected. So if the controller could still elect this replica, the new log is
+/// allowed only while another replica leads. The broker then reports the new log's directory, and the
+/// controller stops treating this replica as a candidate.
 pub(super) fn may_get_new_log(state: &PartitionRegistration, node_id: i32) -> bool {
     let others_lead = !state.isr.is_empty() && !state.isr.contains(&node_id);
     others_lead || others_have_records(state, node_id)
@@ -445,7 +448,7 @@ impl ReplicaManager {
     }
 }
 
-/// The topic id in the folder of a copy. `None` if there is none, or if it cannot be read.
+/// Reads the topic id from the folder of a future log. `None` if the id is missing or unreadable.
 pub(super) fn topic_id_of(copy: &ClosedLog) -> Option<Uuid> {
     read_partition_metadata(&copy.path).ok().flatten()
 }
@@ -476,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn recreated_log_is_marked_incomplete_on_disk_if_it_could_be_elected_while_empty() {
+    fn recreated_log_of_an_electable_replica_is_marked_incomplete_on_disk() {
         let remembers = |leader, isr: &[i32], elr: &[i32], known: &[i32]| {
             let state = PartitionRegistration { leader, partition_epoch: 3, ..state(isr, elr, known) };
             let (loss, remembers) = loss_of_new_log(&state, 1);
@@ -491,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn other_replicas_are_assumed_complete_unless_this_is_the_last_electable_one() {
+    fn other_replicas_are_assumed_complete_if_only_they_are_electable() {
         let others_have_records =
             |isr: &[i32], elr: &[i32], known: &[i32]| others_have_records(&state(isr, elr, known), 1);
         assert!(others_have_records(&[2, 3], &[], &[]));

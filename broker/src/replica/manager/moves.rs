@@ -48,7 +48,7 @@ pub(crate) struct Move {
     pub(crate) partition: Arc<Partition>,
     /// The index of the new directory.
     pub(crate) to: usize,
-    /// `None` when the move has ended.
+    /// The future log, which is the copy in the target directory. `None` once the move has ended.
     copy: Mutex<Option<Replacement>>,
     /// The size and the log end offset of the copy, which can be read without the lock.
     size: AtomicU64,
@@ -85,9 +85,9 @@ struct FutureLog {
 /// The progress of a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// This number of bytes was copied.
+    /// This many bytes were copied to the future log.
     Copied(usize),
-    /// The copy has all records.
+    /// The future log has all records of the replica's log.
     CaughtUp,
     /// The copy has replaced the replica's log, or the move was aborted.
     Over,
@@ -198,8 +198,8 @@ impl Move {
         Ok(())
     }
 
-    /// The offset of the copy for a checkpoint of the new directory. The recovery point is known only if the copy is
-    /// closed and on the disk.
+    /// The future log's entry for a checkpoint file of the target directory, if it has one. It has a recovery
+    /// point only after it has been synced and closed.
     pub(crate) fn checkpoint(&self, kind: Checkpoint) -> Option<i64> {
         let offset = match kind {
             Checkpoint::RecoveryPoint => &self.closed_at,
@@ -211,7 +211,7 @@ impl Move {
 }
 
 impl Replacement {
-    /// The folder of the copy.
+    /// The folder of the future log.
     fn path(&self) -> &Path {
         match self {
             Self::Closed(closed) => &closed.path,
@@ -239,7 +239,8 @@ impl FutureLog {
             (partition.read(&state, offset, PIECE_BYTES, ReadBound::LogEnd, true)?, state.truncations)
         };
 
-        // Read them without the lock. If the log was truncated meanwhile, they may be invalid, so start over.
+        // Read the records without the partition's lock. If the log was truncated during the read, they may be
+        // invalid, so start over.
         let path = || PathBuf::from(partition.name.to_string());
         let records = slice.read().map_err(|e| ReadError::Io(StorageError::of("read", path())(e)))?;
         if partition.enter().is_ok_and(|state| state.truncations != truncations) {
@@ -256,8 +257,8 @@ impl FutureLog {
     fn reconcile(&mut self, partition: &Partition, state: &PartitionState) -> Result<(), MoveError> {
         let current = &state.log;
 
-        // If the replica has repaired a hole in its log, empty the copy and start over. Comparing leader
-        // epochs would not reveal which records the repair has refetched.
+        // If the replica has refetched damaged records since the last comparison, empty the future log and
+        // start over. Comparing leader epochs would not reveal which records were refetched.
         if std::mem::replace(&mut self.repairs, state.repairs) != state.repairs {
             self.log
                 .truncate_fully_and_start_at(current.log_start_offset())?
@@ -287,7 +288,7 @@ impl FutureLog {
             self.compared_at = Some(state.truncations);
         }
 
-        // Keep the copy within the replica's offsets.
+        // Make the future log end no later, and start no earlier, than the replica's log.
         let start = current.log_start_offset();
         if self.log.log_end_offset() > current.log_end_offset() {
             self.log.truncate_to(current.log_end_offset())?.remove().map_err(of(&self.log))?;
@@ -301,7 +302,8 @@ impl FutureLog {
     }
 }
 
-/// Creates an error with the name of the log whose files could not be removed.
+/// Returns a function that turns a failure to remove this log's files into a `StorageError` with the log's
+/// path.
 fn of(log: &Log) -> impl FnOnce(std::io::Error) -> StorageError {
     let dir = log.dir().to_path_buf();
     move |error| StorageError::of("remove files of", &dir)(error)
@@ -388,7 +390,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Removes copies that belong to no replica.
+    /// Removes the future logs that were found at startup but belong to no replica.
     pub(super) fn remove_stray_copies(&self) {
         let strays: Vec<_> = self.copies.lock().drain().map(|(_, found)| found).collect();
         strays
@@ -473,14 +475,15 @@ impl ReplicaManager {
             return Ok(Progress::Copied(0));
         }
 
-        // Lock out everything else that could create this folder, or touch the log's files.
+        // Take the locks that keep other threads from creating a folder with this name in the target directory,
+        // and from replacing the log's files.
         let naming = self.dirs[ending.to].naming.as_ref().map(Mutex::lock);
         if let Some(clash) = self.dirs[ending.to].name_clash(&partition.name)? {
             return Err(MoveError::NameClash(clash));
         }
         let Some(_files) = partition.files.try_lock() else { return Ok(Progress::Copied(0)) };
-        // Wait until no sync of the log is running. If one hung in the old directory, it would keep this
-        // lock, and block all later syncs of the log in the new directory.
+        // Do not swap the logs while an fsync of the old log is running. If that fsync hung, it would hold
+        // `syncing` forever, and the log could never be synced in its new directory.
         let Some(_syncing) = partition.syncing.try_lock_for(SYNC_TIMEOUT) else {
             return Ok(Progress::Copied(0));
         };
@@ -517,8 +520,8 @@ impl ReplicaManager {
         self.forget_move(ending);
 
         if partition.is_offline() {
-            // The new directory went offline meanwhile. Leave the old folder alone, because it may belong to
-            // a new topic of the same name by now.
+            // The target directory went offline during the swap. Do not delete the replica's old folder,
+            // because a new topic with the same name may own it by now.
             return Ok(Progress::Over);
         }
 
@@ -613,7 +616,8 @@ mod tests {
         assert!(partition.is_deleted() && replicas.moves().is_empty());
     }
 
-    /// The records below offset 3 are deleted. They are in the same batch as the others.
+    /// The log start offset is 3, in the middle of the only batch, so the segment's file name does not record
+    /// it.
     #[test]
     fn log_dir_move_persists_the_log_start_offset_before_it_swaps_the_logs() {
         let root = tempfile::tempdir().unwrap();
@@ -648,7 +652,7 @@ mod tests {
     }
 
     #[test]
-    fn persisting_log_start_offsets_fails_for_a_directory_whose_checkpoints_are_locked() {
+    fn log_start_offsets_are_not_persisted_while_the_checkpoints_are_locked() {
         let root = tempfile::tempdir().unwrap();
         let (manager, _inlets) = manager(root.path());
         let writing = manager.checkpoints.written[0].lock();

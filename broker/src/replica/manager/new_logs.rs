@@ -38,9 +38,8 @@ struct NewLog<'a> {
 }
 
 impl ReplicaManager {
-    /// Creates the logs of new replicas in parallel, and adds them to the unclaimed logs (`found`). If a log
-    /// cannot be created, the error is ignored here. The creation is tried again when the replica is added,
-    /// and the error is reported then.
+    /// Creates the logs of new replicas in parallel, and stores them in `found`, from where each replica later
+    /// takes its log. Errors are ignored here: adding the replica retries the creation and reports the error.
     pub(super) fn make_logs(
         &self,
         new: &[&LocalPartition],
@@ -108,7 +107,8 @@ impl ReplicaManager {
         };
 
         thread::scope(|scope| {
-            // Without individual fsyncs, more threads would only contend for the directory's lock in the kernel.
+            // If the logs are synced together instead of one by one, use only two threads. More would just
+            // contend for the kernel's lock on the directory.
             let threads = if is_together { 2 } else { CREATE_THREADS.min(orders.len()) };
             for _ in 1..threads {
                 // If no more threads can be started, the existing ones do all the work.
@@ -181,11 +181,11 @@ impl ReplicaManager {
         ids
     }
 
-    /// The online directory that the metadata assigns to a replica without a log. `None` if any directory
-    /// will do.
+    /// For a replica that has no log yet, returns the online directory that the metadata assigns to it. Returns
+    /// `None` if the log may be created in any directory.
     ///
     /// # Errors
-    /// The replica must not get a new log, because its old one is in a directory that is offline or missing.
+    /// The replica must not get a new log, because its old log is in a directory that is offline or missing.
     pub(super) fn assigned_dir(
         &self,
         mine: &LocalPartition,
@@ -197,7 +197,8 @@ impl ReplicaManager {
         if let Some(copy) = self.copies.lock().get(&name)
             && !may_get_new_log
         {
-            // The directory from which the replica was moving is missing, and the copy may lack committed records.
+            // Only the future log of an interrupted move was found. The directory with the original log is
+            // missing, and the future log cannot replace it, because it may lack committed records.
             return Err(ReplicaError::DirectoryMissing(format!("beside {}", copy.path.display())));
         }
 
@@ -209,7 +210,8 @@ impl ReplicaManager {
         if !is_reserved(assigned) && !may_get_new_log {
             return Err(ReplicaError::DirectoryMissing(protocol::base64_id(assigned)));
         }
-        // As in Kafka, the replicas of a failed disk do not move to the others, which may have no room for them.
+        // As in Kafka, do not recreate the replicas of a failed disk on the other disks, which may have no room
+        // for them.
         if (!is_reserved(assigned) || assigned == LOST) && self.has_offline_dir() {
             return Err(ReplicaError::DirectoryOffline);
         }
@@ -268,7 +270,8 @@ impl ReplicaManager {
         let dir = &self.dirs[log_dir].dir;
         let path = dir.partition_path(name);
         if path.exists() {
-            // This is the folder of an older topic with the same name. Its deletion was interrupted.
+            // A folder with this name exists already. It is left from an older topic whose deletion was
+            // interrupted, so rename it as a stray.
             dir.mark_dir(&path, name, random_uuid(), STRAY)?;
         }
 

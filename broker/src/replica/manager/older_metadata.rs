@@ -33,15 +33,16 @@ use crate::replica::partition::{FoundLog, IsrProposal, Partition};
 /// The number of producer ids in a block of the controller.
 const PRODUCER_ID_BLOCK_SIZE: i64 = 1_000;
 
-/// The file that the administrator creates in a log directory. It contains the number of the restore.
+/// The file that the administrator creates in a log directory after restoring the metadata from a backup. It
+/// contains the number of the restore.
 const SIGNAL_FILE: &str = "metadata-restored";
 
-/// A restore that the administrator has announced.
+/// A restore of the metadata from a backup, which the administrator has announced by creating [`SIGNAL_FILE`].
 pub(super) struct Announcement {
     restore: Restore,
-    /// The restore number that selects the range of new producer ids. It is normally `restore`. It is higher
-    /// if the leader epochs in the logs show that the announced number was already used for an earlier
-    /// restore.
+    /// The restore number that determines the range from which new producer ids are assigned. It normally
+    /// equals `restore`. It is higher if the administrator has reused the number of an earlier restore, which
+    /// the leader epochs in the logs reveal.
     of_producer_ids: Restore,
     /// Whether the startup has finished, but the signal file has not been removed yet.
     is_ending: AtomicBool,
@@ -59,8 +60,8 @@ impl Announcement {
         tracing::warn!("Found the file {SIGNAL_FILE}: replicas compare their logs before one of them leads");
 
         let epochs = loaded.logs.values().flatten().filter_map(|found| found.log.latest_epoch());
-        // Find the first restore number above each log's latest epoch. Ignore an epoch that is so high that
-        // no such number exists, because it must be corrupt.
+        // For each log, find the first restore number whose range of leader epochs lies above the log's latest
+        // epoch. If the log's epoch is too high for any range, it must be corrupt, so ignore it.
         let later = epochs.map(Restore::after_epoch).filter(|later| later.first_epoch() < i32::MAX);
         Some(Self {
             restore,
@@ -76,10 +77,12 @@ fn signal_files(dirs: &[DirState]) -> impl Iterator<Item = PathBuf> {
 }
 
 impl ReplicaManager {
-    /// The restore that has happened since this log was written, if any.
+    /// If the metadata has been restored from a backup since this log was written, returns the number of that
+    /// restore.
     fn restore_since(&self, log: &Log, state: &PartitionRegistration) -> Option<Restore> {
-        // Ignore the announced restore for an empty replica that a reassignment is adding. It has no records
-        // to compare, and it must not ask for the new epoch, which would get it elected.
+        // Ignore the administrator's announcement of a restore if this replica is empty and a reassignment is
+        // adding it. Such a replica must not ask the controller for a higher leader epoch, because the
+        // controller elects the first replica that asks.
         let is_added = log.latest_epoch().is_none() && state.adding_replicas.contains(&self.node_id);
         let announced = self.announcement.as_ref().filter(|_| !is_added);
 
@@ -111,8 +114,8 @@ impl ReplicaManager {
         self.raise_epoch_above(partition, leader_epoch);
     }
 
-    /// Tells the controller, with AlterPartition, that the partition may already have had `leader_epoch`. If
-    /// the partition's epoch in the metadata is lower, the controller raises it.
+    /// Asks the controller, with AlterPartition, to raise the partition's leader epoch above `leader_epoch`.
+    /// This is needed if the metadata has a lower epoch although `leader_epoch` may already have been used.
     pub(crate) fn raise_epoch_above(&self, partition: Arc<Partition>, leader_epoch: i32) {
         self.propose_isr(IsrProposal {
             partition,
@@ -155,7 +158,8 @@ impl ReplicaManager {
     ///
     /// Also records the log's producer ids, so that they are not assigned again.
     pub(super) fn compare_with_metadata(&self, found: &mut FoundLog, state: &PartitionRegistration) {
-        // A log without epochs may belong to a topic that was created after the restore.
+        // An empty log of a partition that has never changed may have been created after the metadata was
+        // restored. In that case it has lost nothing.
         let is_new = found.log.latest_epoch().is_none() && state.partition_epoch == 0;
         let restore = self.restore_since(&found.log, state);
         if restore.is_some_and(|restore| !is_new || state.leader_epoch < restore.first_epoch())

@@ -20,8 +20,8 @@ pub(super) fn is_awaited(state: &PartitionRegistration, node_id: i32) -> bool {
     state.leader == NO_LEADER && *last == [node_id]
 }
 
-/// How many other replicas are needed to be sure that one of them has every committed record. `None` if this
-/// replica may have had the only copy.
+/// How many other replicas must be alive to guarantee that at least one of them has every committed record.
+/// `None` if no number is enough, because this replica may have had the only copy.
 fn enough_others(replicas: usize, min_isr: usize) -> Option<usize> {
     let min_isr = min_isr.min(replicas);
     (min_isr > 1).then(|| replicas - min_isr + 1)
@@ -41,7 +41,8 @@ impl ReplicaManager {
         others.filter(is_alive).count() >= enough
     }
 
-    /// Whether a replica without a directory can get a new log now. Other brokers may have started since the last attempt.
+    /// Whether any replica whose log directory is missing can now get a new log. That becomes possible when
+    /// enough other brokers have started.
     pub(super) fn has_replaceable(&self) -> bool {
         let image = self.home.metadata.image();
         let without_dir = self.unavailable.lock().without_dir();
@@ -59,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leaderless_partition_waits_for_a_replica_only_if_no_other_is_electable() {
+    fn leaderless_partition_waits_for_its_only_electable_replica() {
         let is_awaited = |leader: i32, isr: &[i32], elr: &[i32], last_known_elr: &[i32]| {
             let [isr, elr, last_known_elr] = [isr, elr, last_known_elr].map(<[i32]>::to_vec);
             let state = PartitionRegistration { leader, isr, elr, last_known_elr, ..Default::default() };

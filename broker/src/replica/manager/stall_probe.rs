@@ -51,7 +51,8 @@ struct Visit {
     end: ProbeResult,
 }
 
-/// A guard that the applier holds during a file operation. Dropping it unregisters the [`Visit`].
+/// A guard that the metadata thread holds during a file operation, so that a hang can be detected. Dropping it
+/// unregisters the operation (its [`Visit`]).
 pub(super) struct Visiting<'a> {
     manager: &'a ReplicaManager,
     turn: u64,
@@ -78,7 +79,8 @@ impl Drop for Visiting<'_> {
 /// The directories that do not respond, and the work that waits for them.
 #[derive(Default)]
 pub(super) struct StallProbe {
-    /// The skipped directories, each with the probe or operation that has not returned.
+    /// The directories that metadata changes skip, each with a channel that signals when its hung probe or file
+    /// operation returns.
     dirs: Vec<(usize, ProbeResult)>,
     visit: Option<Visit>,
     /// The replicas whose latest metadata has not been applied, because their directory was skipped.
@@ -113,8 +115,8 @@ impl ReplicaManager {
         self.stall_probe.lock().has_dir(log_dir)
     }
 
-    /// Whether metadata changes skip this directory although it is not offline. It may still recover, so work
-    /// on it is postponed.
+    /// Whether work on this directory must be postponed, because the directory does not respond but may still
+    /// recover. Returns false for an offline directory.
     pub(super) fn must_wait_for(&self, log_dir: usize) -> bool {
         self.is_skipped(log_dir) && !self.dirs[log_dir].is_offline()
     }
@@ -124,16 +126,17 @@ impl ReplicaManager {
         self.stall_probe.lock().reserved.contains_key(name)
     }
 
-    /// Probes the directories that these changes affect, and updates the list of those to skip.
+    /// Tests with a small write whether the log directories that these changes affect still respond.
+    /// Directories that do not respond in time are skipped when the changes are applied.
     pub(super) fn probe_dirs(&self, changes: &LocalChanges) {
         if self.dirs.len() < 2 {
             return;
         }
 
-        // `None` stands for a replica that needs a new log.
+        // Collect the directories of the changed replicas. `None` stands for a replica that has no log yet.
         let dir_of = |mine: &LocalPartition| self.hosted(mine).map(|partition| partition.log_dir());
         let used: BTreeSet<_> = changes.leads.iter().chain(&changes.follows).map(dir_of).collect();
-        // A change that creates or deletes logs also syncs their directories.
+        // Creating or deleting a log needs an fsync of its directory, so in that case the probe does one too.
         let syncs = used.contains(&None) || !changes.deletes.is_empty();
 
         // Keep skipping the directories whose earlier probes have still not returned.
@@ -151,7 +154,8 @@ impl ReplicaManager {
         begun.iter().for_each(|(at, _)| self.log_skipped_dir(*at));
         pending.append(&mut begun);
 
-        // Release the folder names of directories that have recovered or gone offline.
+        // A hung operation reserves the names of the folders that it may create or rename. Release these names
+        // if the operation's directory has recovered or gone offline.
         let mut stall_probe = self.stall_probe.lock();
         let waits =
             |at: usize| pending.iter().any(|(skipped, _)| *skipped == at) && !self.dirs[at].is_offline();
@@ -193,8 +197,9 @@ impl ReplicaManager {
         }
     }
 
-    /// Completes when a registered file operation has made no progress for [`PROBE_TIMEOUT`]. Before it
-    /// completes, it revokes the hung thread's [`Turn`], and adds the directory to those that are skipped.
+    /// Completes when a file operation of the thread that applies metadata has made no progress for
+    /// [`PROBE_TIMEOUT`]. Before that, it revokes the thread's permission to apply metadata (its [`Turn`]), and
+    /// makes later metadata changes skip the hung directory.
     async fn visit_hangs(&self) {
         loop {
             tokio::time::sleep(PROBE_TIMEOUT / 4).await;
@@ -203,8 +208,9 @@ impl ReplicaManager {
             let current = self.turn.load(Ordering::Acquire);
             let hangs = |visit: &mut Visit| visit.turn == current && visit.since.elapsed() >= PROBE_TIMEOUT;
             if let Some(Visit { log_dir, names, end, .. }) = stall_probe.visit.take_if(hangs) {
-                // Revoke the hung thread's turn while `stall_probe` is locked. That thread takes the same
-                // lock when its operation returns, so it is sure to see that it has been replaced.
+                // Revoke the hung thread's permission to apply metadata while `stall_probe` is locked. That
+                // thread takes the same lock when its operation returns, so it is sure to see that it has been
+                // replaced.
                 self.begin_turn();
                 stall_probe.dirs.push((log_dir, end));
                 stall_probe.reserved.extend(names.into_iter().map(|name| (name, log_dir)));
@@ -236,8 +242,8 @@ impl ReplicaManager {
             let _work = stall_detector.work(log_dir);
             let touched = touch(&path, syncs);
 
-            // Do not report a result while the directory is stalled. The thread that is hung there holds a
-            // partition's lock, which the applier may need.
+            // Do not report the probe's result while the directory is stalled. The thread that is hung there
+            // holds a partition's lock, and the thread that applies metadata could block on that lock.
             while stall_detector.hangs(log_dir, PROBE_TIMEOUT) {}
             let _ = done.send(touched);
         };

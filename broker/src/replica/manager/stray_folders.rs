@@ -10,7 +10,7 @@ use storage::leader_epochs::{LEADER_EPOCH_FILE, LeaderEpochs};
 use storage::names::FileKind;
 use uuid::Uuid;
 
-/// A stray folder with records.
+/// A stray folder that contains records, and so could become a replica's log again.
 #[derive(Clone, Debug)]
 pub(super) struct Stray {
     pub(super) log_dir: usize,
@@ -21,7 +21,8 @@ pub(super) struct Stray {
 }
 
 impl Stray {
-    /// `None` if the folder has no topic id or no records.
+    /// Reads the topic id and the latest leader epoch from the stray folder at `path`. Returns `None` if the
+    /// folder has no topic id or no records, because it cannot be restored then.
     pub(super) fn read(log_dir: usize, path: PathBuf, partition: i32) -> Option<Self> {
         let topic_id = read_partition_metadata(&path).ok()??;
         let has_records = fs::read_dir(&path).ok()?.flatten().any(|file| {

@@ -48,7 +48,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Returns the log for a new replica: its stray folder if that can be restored, and otherwise `current`.
+    /// Chooses the log for a new replica. Returns the partition's stray log if that can be restored. Otherwise
+    /// returns `current`, the regular log that was found on disk, if any.
     pub(super) fn current_or_stray(
         &self,
         mine: &LocalPartition,
@@ -76,9 +77,9 @@ impl ReplicaManager {
         self.restore_stray(&stray, mine, settings).map(Some)
     }
 
-    /// Removes the topic id from the stray folders of a compacted replica, so that they are never restored.
-    /// The replica continues in another log, so the strays will miss later tombstones. Restoring one would
-    /// bring deleted keys back.
+    /// Makes the stray folders of a compacted partition impossible to restore, by removing their topic ids. The
+    /// replica is about to use another log, so the strays will miss later tombstones. Restoring a stray would
+    /// then bring deleted keys back.
     fn disown_strays(&self, mine: &LocalPartition) {
         let strays = self.strays.lock().of(mine);
         self.strays.lock().remove(mine);
@@ -102,9 +103,10 @@ impl ReplicaManager {
         }
         let stray = strays.pop()?;
 
-        // If the partition has continued on other brokers, restore the stray only if it can catch up as an
-        // ordinary follower. A compacted log cannot: the leader may have removed tombstones and transaction
-        // markers that the stray has not seen, because it keeps them only for assigned replicas.
+        // If other brokers have led the partition since this log became a stray, restore it only if it can
+        // catch up as an ordinary follower. A compacted log cannot. The leader keeps tombstones and transaction
+        // markers only until the assigned replicas have them, so it may have removed some that the stray has
+        // never seen.
         let state = &mine.state;
         let others_lead = !state.isr.is_empty() && !state.isr.contains(&self.node_id);
         let has_continued =

@@ -41,15 +41,16 @@ pub(crate) struct TaskSenders {
     /// The folders of deleted replicas, with the `file.delete.delay.ms` of their topic.
     pub(crate) removed: mpsc::UnboundedSender<Removal>,
     pub(crate) assignments: mpsc::UnboundedSender<DirAssignment>,
-    /// At most [`FLUSH_QUEUE`] requests. A later flush covers the data of dropped requests.
+    /// Requests to sync rolled segments. Requests beyond [`FLUSH_QUEUE`] are dropped, because a later flush
+    /// covers their data.
     pub(crate) flushes: mpsc::Sender<FlushRequest>,
-    /// Replicas that need a sync for `flush.messages`, each at most once.
+    /// The replicas that need a sync for `flush.messages`. A replica is in this queue at most once.
     pub(crate) syncs: mpsc::UnboundedSender<Arc<Partition>>,
-    /// At most one proposal for each led partition.
+    /// ISR changes to send to the controller. There is at most one for each partition that this broker leads.
     pub(crate) isr_proposals: mpsc::UnboundedSender<IsrProposal>,
     /// Newly elected leaders that must compare their logs with their followers' before they serve clients.
     pub(crate) recoveries: mpsc::UnboundedSender<Arc<Partition>>,
-    /// The leaders that the replicas follow.
+    /// Tells the replica fetchers which leader each replica must follow.
     pub(crate) follow_orders: mpsc::UnboundedSender<FollowOrder>,
     /// Replicas that move to another directory.
     pub(crate) moves: mpsc::UnboundedSender<Arc<Move>>,
@@ -100,7 +101,7 @@ impl ReplicaManager {
         let _ = self.task_senders.removed.send(Removal::After(path, delay_ms));
     }
 
-    /// Removes the files and folders whose delay has not ended yet.
+    /// Removes all files and folders that are scheduled for removal, without waiting for their delays.
     pub(crate) async fn remove_now(&self) {
         let (done, is_done) = oneshot::channel();
         let _ = self.task_senders.removed.send(Removal::AllNow(done));

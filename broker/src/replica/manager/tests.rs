@@ -65,7 +65,7 @@ fn checkpoints_skip_a_stalled_directory() {
 }
 
 #[test]
-fn hung_write_to_the_target_of_a_move_stalls_the_target_and_not_the_source_directory() {
+fn hung_log_dir_move_stalls_only_the_target_directory() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = manager(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &topic(1, 0));
@@ -82,8 +82,8 @@ fn hung_write_to_the_target_of_a_move_stalls_the_target_and_not_the_source_direc
     assert!(replicas.stall_detector().is_stalled(0), "the thread is back in its own directory");
 }
 
-/// Like [`manager`]. With links, the second directory acts as if it ignored letter case for `t1-0`. On macOS it really does, and
-/// the links cannot be made.
+/// Like [`manager`], but the second directory treats `t1-0` and `T1-0` as the same folder. Symbolic links
+/// simulate this, unless the file system really ignores case, as on macOS.
 fn manager_that_ignores_case(root: &Path) -> (ReplicaManager, TaskReceivers) {
     let dir = root.join("1");
     drop(LogDir::open(&dir).unwrap());
@@ -94,7 +94,7 @@ fn manager_that_ignores_case(root: &Path) -> (ReplicaManager, TaskReceivers) {
     manager(root)
 }
 
-/// The topic `T1`, with id 2.
+/// The records that create the topic `T1` with id 2. Its name differs from `t1` only in case.
 fn namesake(log_dir: u128) -> [Record; 2] {
     let [_, partition] = topic(2, log_dir);
     [Record::Topic(TopicRecord { name: "T1".into(), topic_id: Uuid::from_u128(2) }), partition]
@@ -104,8 +104,9 @@ fn owner_of(folder: PathBuf) -> Option<u128> {
     storage::dirs::read_partition_metadata(&folder).unwrap().map(|id| id.as_u128())
 }
 
+/// `T1` is created and deleted next to `t1`, in a directory that ignores letter case.
 #[test]
-fn topic_whose_name_clashes_by_case_neither_uses_nor_deletes_the_other_topics_folder() {
+fn topic_name_clash_leaves_the_existing_folder_untouched() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = manager_that_ignores_case(root.path());
     let mut image = MetadataImage::empty();
@@ -128,7 +129,7 @@ fn replica_is_created_once_the_topic_with_a_clashing_name_is_deleted() {
     assert!(!replicas.needs_retry(), "the clash lasts");
     apply(&replicas, &mut image, &[Record::RemoveTopic(RemoveTopicRecord { topic_id: Uuid::from_u128(1) })]);
     assert!(replicas.needs_retry());
-    // A link that stands in for the old folder goes with it.
+    // The folder `t1-0` is gone, so also remove the symbolic link that simulated its other spelling.
     let _ = std::fs::remove_file(root.path().join("1/T1-0"));
     // The broker then applies all metadata again.
     apply(&replicas, &mut MetadataImage::empty(), &namesake(1));
@@ -156,7 +157,8 @@ fn topic_names_may_differ_only_in_case_on_a_case_sensitive_file_system() {
     assert_eq!(working, if replicas.dirs[0].naming.is_some() { 1 } else { 2 });
 }
 
-/// Makes a stray of a log with the offsets 0 to 2 and the log start 2. Returns the manager of that start.
+/// Writes a log with the offsets 0 to 2 and the log start offset 2. Then restarts the manager without metadata,
+/// which turns the log into a stray, and returns the restarted manager.
 fn with_a_stray(root: &Path) -> (ReplicaManager, TaskReceivers) {
     let (replicas, inlets) = manager(root);
     apply(&replicas, &mut MetadataImage::empty(), &topic(1, 0));
@@ -192,8 +194,9 @@ fn restored_stray_log_keeps_its_log_start_offset() {
     assert_eq!(offsets_of_the_replica(&replicas), 2..3);
 }
 
+/// The stray log is outdated because another broker has led the partition since.
 #[test]
-fn stray_log_of_a_compacted_topic_is_never_restored_after_another_broker_has_led() {
+fn outdated_stray_log_of_a_compacted_topic_is_never_restored() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, inlets) = with_a_stray(root.path());
     let [created, Record::Partition(alone)] = topic(1, 0) else { unreachable!() };

@@ -1,4 +1,4 @@
-//! Tests that idle replicas cost no work, and that a start leaves logs closed without a loss of checks.
+//! Tests that idle replicas cause no work, and that logs left unopened at startup are still checked later.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -48,7 +48,7 @@ fn settle(replicas: &ReplicaManager) -> usize {
     replicas.active().len()
 }
 
-/// Each write gives a checkpoint another inode.
+/// The inode numbers of the checkpoint files. A write replaces the file, so a changed number reveals it.
 fn inodes(replicas: &ReplicaManager) -> [u64; 4] {
     let path = replicas.dirs[0].dir.path();
     Checkpoint::ALL.map(|kind| fs::metadata(path.join(kind.file_name())).unwrap().ino())
@@ -66,7 +66,7 @@ fn checkpoint_writes_skip_idle_replicas() {
     replicas.write_checkpoints();
     assert_eq!((replicas.active().len(), settle(&replicas)), (20, 0));
     let [hot, idle] = [3, 4].map(|at| replicas.by_name("t1", at).unwrap());
-    // A visit would wait for this lock.
+    // Hold the idle replica's lock. A checkpoint write that looked at this replica would block on it.
     let _held = idle.lock();
     let write_all = || Checkpoint::ALL.into_iter().for_each(|kind| replicas.write_checkpoint(kind));
     let before = inodes(&replicas);
@@ -102,8 +102,9 @@ fn leader_does_not_become_idle_until_its_followers_have_caught_up() {
     }
 }
 
+/// The entries stay until the file's next write, or until a topic with the same name is created.
 #[test]
-fn deleted_topics_checkpoint_entries_are_removed_lazily_but_before_it_is_recreated() {
+fn checkpoint_entries_of_a_deleted_topic_are_removed_lazily() {
     let root = temp_dir();
     let (replicas, _inlets) = manager(root.path());
     let mut image = MetadataImage::empty();
@@ -121,7 +122,7 @@ fn deleted_topics_checkpoint_entries_are_removed_lazily_but_before_it_is_recreat
     assert_eq!(on_disk(&replicas, Checkpoint::HighWatermark, &second.name), None);
 }
 
-/// The number of logs that a start with [`stopped`] leaves closed.
+/// The number of logs that stay unopened when a node starts on a directory that [`stopped`] has prepared.
 const LEFT: usize = 30;
 
 /// Starts a node with one directory, as the broker does.
@@ -145,7 +146,7 @@ fn stop(replicas: ReplicaManager) {
     replicas.dirs[0].dir.write_clean_shutdown(7).unwrap();
 }
 
-/// Leaves a directory with many logs of topic 1, each with one record.
+/// Fills a directory with many logs of topic 1, each with one record, and shuts the node down cleanly.
 fn stopped(root: &Path, assigned: &[i32]) -> MetadataImage {
     let mut delta = MetadataDelta::new(MetadataImage::empty());
     delta.replay_all(&wide_topic(1, OPENED_AT_ONCE + LEFT, assigned)).unwrap();
@@ -223,8 +224,9 @@ fn metadata_changes_apply_to_unopened_logs() {
     assert!(!first_segment(&replicas, &names[2]).exists());
 }
 
+/// The log is not modified.
 #[test]
-fn unopened_log_in_an_unknown_format_fails_its_directory_and_is_not_modified() {
+fn lazily_opened_log_in_an_unknown_format_takes_its_directory_offline() {
     let root = temp_dir();
     let image = stopped(root.path(), &[1]);
     let (replicas, _inlets) = start(root.path(), &image);

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use crate::replica::manager::ReplicaError;
 
-/// The replicas by topic id and partition number.
+/// The replicas that could not be opened, by topic id and partition number, each with the reason.
 #[derive(Default)]
 pub(super) struct Unavailable {
     replicas: HashMap<(Uuid, i32), Reason>,
@@ -17,9 +17,10 @@ pub(super) struct Unavailable {
 /// Why a replica could not be opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reason {
-    /// There were too many open files or too little memory. Another attempt may succeed.
+    /// The process ran out of file descriptors or memory while it opened the replica. A retry may succeed.
     Shortage,
-    /// Its log directory is missing. It may get a new log once other brokers are alive.
+    /// The replica's log directory is missing. The replica may get a new, empty log once enough other brokers
+    /// that have its records are alive.
     NoDir,
     /// Another topic's folder has the same name, except for case.
     NameClash,
@@ -52,8 +53,8 @@ impl Unavailable {
         self.replicas.len()
     }
 
-    /// Marks all name clashes as worth another attempt. Called after folders of replicas were deleted or
-    /// renamed.
+    /// Allows a retry for every replica that failed because another topic's folder had the same name except for
+    /// case. Called after folders were deleted or renamed, which may have freed the name.
     pub(super) fn retry_name_clashes(&mut self) {
         let clashes = self.replicas.values_mut().filter(|reason| **reason == Reason::NameClash);
         clashes.for_each(|reason| *reason = Reason::NameMayBeFree);

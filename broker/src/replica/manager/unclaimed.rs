@@ -63,7 +63,8 @@ impl ReplicaManager {
         let offsets = here.filter(|(_, log)| log.log_dir == at).filter_map(|(name, found)| {
             let offset = match kind {
                 Checkpoint::HighWatermark => Some(found.high_watermark),
-                // Without metadata, assume that the replica is electable.
+                // This log has not been matched to the metadata yet, so assume that the controller could elect
+                // its replica.
                 Checkpoint::RecoveryPoint => Some(recovery_point(&found.log, found.loss, true)),
                 Checkpoint::LogStart | Checkpoint::Cleaner => offset_of(&found.log, kind),
             };

@@ -43,7 +43,8 @@ pub(super) struct Unopened {
 
 struct State {
     logs: BTreeMap<TopicPartition, ClosedLog>,
-    /// Holds the latest image that the applier has started to apply. No log is opened while this is `None`.
+    /// The topic settings for the latest metadata image that this broker has started to apply. No log is opened
+    /// while this is `None`.
     settings: Option<SettingsOfTopics>,
 }
 
@@ -130,8 +131,8 @@ impl ReplicaManager {
                 .chain(local.deletes.iter().map(|gone| TopicPartition::new(&gone.topic, gone.partition)))
                 .collect()
         } else {
-            // This is the first delta. The startup used an earlier image to decide which logs may stay
-            // closed, so check that decision again for all of them.
+            // This is the first metadata delta since startup. An earlier image was used to decide which logs
+            // may stay unopened, so check each of them again against the new image.
             let urgent = state.logs.keys().filter(|name| !may_wait(delta.after(), name, self.node_id));
             let urgent = urgent.cloned().collect();
             state.settings = with_new_image();
@@ -147,7 +148,8 @@ impl ReplicaManager {
         }
     }
 
-    /// The offsets of the unopened logs for a checkpoint. `None` if a log takes longer than `timeout` to open.
+    /// The entries of the unopened logs for a checkpoint file. Returns `None` if the list of these logs stays
+    /// locked for `timeout`, because another thread is opening one of them.
     pub(super) fn unopened_offsets(
         &self,
         kind: Checkpoint,
@@ -218,9 +220,9 @@ impl ReplicaManager {
         }
 
         self.host(partition);
-        // The result can be ignored. `apply_partition` has reported any error, and the log is open
-        // regardless. A leadership change matters only to coordinators, and their logs are never opened
-        // lazily.
+        // The result can be ignored. `apply_partition` has already reported any error, and the log is open in
+        // either case. The leadership change that it returns matters only for the topics of coordinators, and
+        // those logs are never opened lazily.
         let _ = self.apply_partition(mine, settings);
         Ok(())
     }

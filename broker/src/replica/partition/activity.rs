@@ -21,17 +21,17 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Partition, PartitionState, ReplicaSet, Role};
 
-/// A log with a large active segment takes longer to become idle: it must be unused for one more check for
-/// each multiple of this size. Reactivating a log reloads the segment's indexes, which would be too costly if
-/// a large segment receives only an occasional record.
+/// For each multiple of this size in its active segment, a log must stay unused for one more check before it
+/// becomes idle. An idle log must reload the segment's indexes on its next use, which is costly for a large
+/// segment that receives an occasional record.
 const BYTES_PER_IDLE_CHECK: u64 = 32 << 20;
 
 /// Whether a replica is in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Activity {
-    /// It was used since the last check.
+    /// The replica has been used since the last periodic check.
     Used,
-    /// It is still active, but has been unused for this many checks.
+    /// The replica is still active, but has been unused for this many periodic checks.
     Unused(u8),
     Idle,
 }

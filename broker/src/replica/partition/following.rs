@@ -65,8 +65,8 @@ impl<L: ReplicaLog> Partition<L> {
         let has_unverified_records = is_new_leader && leader.log_start > self.high_watermark();
         state.last_matched_epoch = state.leader_epoch;
 
-        // The follower is about to refetch the tail that it has lost. So delete the damaged bytes of that
-        // tail, which log recovery has set aside.
+        // Log recovery may have cut a damaged tail off this log and kept it in a separate file. Delete that
+        // file if the leader has records beyond this log's end, because the follower now refetches them.
         let log_end = state.log.log_end_offset();
         let leader_has_more = !records.is_empty() || leader.high_watermark > log_end;
         if is_new_leader && state.loss == Loss::Tail && leader_has_more {
@@ -108,8 +108,8 @@ impl<L: ReplicaLog> Partition<L> {
             self.high_watermark.store(committed, Ordering::Release);
             self.waiters.readable(i64::MAX);
         }
-        // Pass the high watermark to the log even if it has not changed. `append_copied` lowers the log's own
-        // value when it moves an empty log back to the start of a batch.
+        // Pass the high watermark to the log even if it has not changed. `append_copied` may have restarted an
+        // empty log at a lower offset, which also lowers the high watermark that the log stores.
         state.log.set_high_watermark(self.high_watermark());
 
         // Follow the leader's log start offset up to the high watermark. Later fetches advance it further.
@@ -117,9 +117,9 @@ impl<L: ReplicaLog> Partition<L> {
             self.waiters.wake_all();
         }
 
-        // Forget the producer state below the new log start offset. Those records were never compared with
-        // the leader's and may differ. If this replica becomes the leader, it must not acknowledge a retry of
-        // them as a duplicate.
+        // Discard the producer state of the records below the new log start offset. These records were never
+        // compared with the leader's, and may never have been committed. If this replica becomes the leader, it
+        // must not treat a producer's retry of such a record as a duplicate.
         if has_unverified_records {
             let forget = || state.log.forget_producers_below_start();
             self.home.stall_detector.write_inside(self.log_dir(), forget)?;
@@ -206,7 +206,8 @@ mod tests {
         (info.duplicate, info.first_offset)
     }
 
-    /// The new leader has another record at offset 1. It deletes the record before this replica can compare it.
+    /// The new leader has a different record at offset 1, and deletes it before this replica can detect the
+    /// divergence.
     #[test]
     fn batch_below_a_new_leaders_log_start_is_not_treated_as_a_duplicate() {
         let dir = tempfile::tempdir().unwrap();
@@ -224,7 +225,8 @@ mod tests {
         assert_eq!(produce(&partition, 8), (false, 3));
     }
 
-    /// This replica already follows this leader. So it has had every record, even if the record is deleted now.
+    /// The replica was already following this leader before the deletion, so the deleted records are known to
+    /// match the leader's.
     #[test]
     fn follower_keeps_producer_state_when_its_current_leader_deletes_records() {
         let dir = tempfile::tempdir().unwrap();
@@ -240,9 +242,10 @@ mod tests {
         assert_eq!(produce(&partition, 7), (true, 0));
     }
 
-    /// The leader has deleted the records 0 to 3. It has 2 to 5 in one batch, and this replica has other records there.
+    /// The leader's log starts at offset 4, in the middle of a batch with the offsets 2 to 5. The follower has
+    /// different records at the offsets 2 and 3.
     #[test]
-    fn follower_empties_its_log_for_a_batch_that_spans_the_leaders_log_start() {
+    fn follower_truncates_fully_if_the_leaders_first_batch_overlaps_its_log() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
         lead(&partition, 1, 1);
@@ -258,7 +261,8 @@ mod tests {
         assert_eq!((state.log.log_start_offset(), state.log.log_end_offset()), (4, 6));
     }
 
-    /// The leader is below its `min.insync.replicas`, so it commits nothing before this replica has its log start.
+    /// The leader's ISR is smaller than `min.insync.replicas`, so the high watermark cannot move until this
+    /// follower joins the ISR. To join, the follower must first reach the leader's log start offset.
     #[test]
     fn follower_adopts_a_mid_batch_log_start_even_if_the_high_watermark_is_unchanged() {
         let dir = tempfile::tempdir().unwrap();
@@ -275,7 +279,8 @@ mod tests {
         assert_eq!((state.log.log_start_offset(), state.log.log_end_offset()), (2, 3));
     }
 
-    /// The leader has deleted the first nine records of a batch. The copy of the log begins with the whole batch.
+    /// The leader has deleted the first nine records of a batch. The follower receives the whole batch, so its
+    /// segment starts below the log start offset.
     #[test]
     fn mid_batch_log_start_is_durable_only_after_the_checkpoint() {
         let dir = tempfile::tempdir().unwrap();

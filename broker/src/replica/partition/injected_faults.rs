@@ -8,8 +8,8 @@ use super::Partition;
 use crate::replica::log::ReplicaLog;
 
 impl<L: ReplicaLog> Partition<L> {
-    /// Called under the partition's lock, so that an injected delay stalls the directory like a real slow
-    /// disk.
+    /// Runs the injected faults for a write. It is called under the partition's lock, so that an injected delay
+    /// stalls the directory as a slow disk would.
     pub(super) fn before_write(&self) -> Result<(), StorageError> {
         let Some(faults) = self.home.stall_detector.faults.get() else { return Ok(()) };
         faults.before_write().map_err(|error| self.disk_error("append to", error))

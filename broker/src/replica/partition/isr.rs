@@ -70,7 +70,8 @@ impl<L: ReplicaLog> Partition<L> {
             self.waiters.log_start_moved();
         }
 
-        // Expand first, so that the high watermark already waits for the proposed member.
+        // Propose the ISR expansion before advancing the high watermark, so that the high watermark already
+        // waits for the new member.
         let may_join = |id, epoch| self.may_join_isr(id, epoch);
         let proposed = leadership.expand(isr, fetch.id, &(log_start..self.high_watermark()), may_join);
         if self.advance_high_watermark(state) {
@@ -106,8 +107,8 @@ impl<L: ReplicaLog> Partition<L> {
         }
     }
 
-    /// Handles the controller's response to a proposal that was made in these epochs. `committed` is the new
-    /// ISR, or `None` if the controller rejected the proposal.
+    /// Handles the controller's response to an ISR change that was proposed in the given leader epoch and
+    /// partition epoch. `committed` is the new ISR, or `None` if the controller rejected the change.
     pub(crate) fn handle_isr_response(
         &self,
         leader_epoch: i32,
@@ -118,8 +119,8 @@ impl<L: ReplicaLog> Partition<L> {
         let state = &mut *state;
         let Role::Leader(leadership) = &mut state.role else { return };
 
-        // If newer metadata arrived first, it has cancelled this proposal. Another one may be pending by
-        // now, and must not be cleared.
+        // Ignore the response if newer metadata has arrived first and cancelled this proposal. A newer proposal
+        // may be pending by now, and must not be cleared.
         let is_stale = state.partition_epoch != partition_epoch && !planted::is(planted::Bug::StaleIsrAnswer);
         if state.leader_epoch != leader_epoch || is_stale {
             return;

@@ -24,7 +24,7 @@ pub(crate) struct Locked<'a, L = Log> {
     state: MutexGuard<'a, PartitionState<L>>,
     inside: DirGuard<'a>,
     membership: &'a OnceLock<Membership>,
-    // Dropped last.
+    // Dropped last, so that the commit callback runs after the lock has been released.
     committed: Committed<'a>,
 }
 
@@ -177,11 +177,11 @@ impl<L: ReplicaLog> Partition<L> {
         Locked { state, inside, membership: &self.membership, committed }
     }
 
-    /// Takes the lock if it is free within a short, bounded wait.
+    /// Takes the lock if it becomes free within a short time.
     ///
     /// The thread registers with the stall detector only after it has got the lock. If waiting threads were
-    /// registered too, a contended partition would make all workers look blocked in the directory. Every
-    /// append would then start another thread to take over its connections.
+    /// registered too, lock contention would look like a disk that blocks all worker threads. Every append
+    /// would then needlessly move its worker's connections to another thread.
     fn lock_soon(&self) -> Option<Locked<'_, L>> {
         let state = lock::soon(&self.state)?;
         Some(self.locked(state, self.home.stall_detector.enter(self.written_dir())))
@@ -199,8 +199,8 @@ impl<L: ReplicaLog> Partition<L> {
             // worker's connections.
             let dir = self.written_dir();
             let inside = stall_detector.enter(dir);
-            // Stop waiting if the lock's holder starts writing to another directory. The next iteration then
-            // registers this thread in that directory too.
+            // Stop waiting if the lock's holder starts writing to another directory, as during a move. The next
+            // iteration of the loop registers this thread as waiting for that directory.
             let is_here = || may_wait() && self.written_dir() == dir;
             match stall_detector.hand_over(dir, || lock::late(&self.state, is_here)) {
                 Some(state) => return Some(self.locked(state, inside)),

@@ -32,7 +32,7 @@ pub(crate) struct Recovery {
     reported: BTreeMap<i32, (LogEnd, i64)>,
     /// The partition epoch and the time of the last proposal.
     proposed: Option<(i32, i64)>,
-    /// When the replica was last reported as lost.
+    /// When this replica was last reported to the controller as lost, in order to hand over the leadership.
     left_ms: Option<i64>,
     /// Whether the partition's leader recovery state in the metadata is RECOVERING. If so, the controller
     /// must be told when the recovery ends.
@@ -48,7 +48,7 @@ pub(crate) enum RecoveryStep<L = Log> {
     Lead,
     /// Send this ISR to the controller, to end the recovery or to start a handover.
     Propose(IsrProposal<L>),
-    /// Report the replica as lost, so that the other replica leads.
+    /// Report this replica to the controller as lost, so that the controller elects the chosen successor.
     Leave,
 }
 
@@ -88,17 +88,17 @@ impl Recovery {
         }
     }
 
-    /// Whether the recovery goes on after this metadata change. A recovery that is marked in the metadata
-    /// ends when the controller clears the mark. The caller has checked that this replica is the only ISR
-    /// member.
+    /// Whether the recovery continues after this metadata change. If the metadata marked the leader as
+    /// RECOVERING, the recovery ends when the controller clears that state. The caller has checked that this
+    /// replica is the only ISR member.
     pub(super) fn continues(&self, registration: &PartitionRegistration) -> bool {
         !self.is_declared || registration.leader_recovery_state == LeaderRecoveryState::Recovering
     }
 }
 
 impl<L: ReplicaLog> PartitionState<L> {
-    /// Whether this replica would compare its log with the others before serving as the leader. The
-    /// controller may not know this, and consider the log complete.
+    /// Whether this replica, if elected, would first check whether another replica has more records. That can
+    /// be true even if the controller considers this replica's log complete.
     #[cfg(feature = "simulation")]
     pub(crate) fn gives_way(&self) -> bool {
         matches!(self.role, Role::Recovering(_)) || self.loss.is_known()
@@ -121,18 +121,17 @@ impl<L: ReplicaLog> PartitionState<L> {
             return true;
         }
 
-        // This replica is the leader and the only ISR member, but it may still have caught up. That happens
-        // if a reassignment replaces the old leader with it while the other replicas are down. The sign of
-        // this case is that the replica was not electable before, and yet the election is not marked as
-        // unclean.
+        // This replica is the leader and the only ISR member. It has still caught up in one case: a
+        // reassignment has made it the leader while the other replicas are down. That case is recognized by a
+        // clean election of a replica that was being added and was not electable before.
         self.is_being_added
             && !self.may_be_elected
             && registration.leader_recovery_state == LeaderRecoveryState::Recovered
     }
 
-    /// Whether this replica is a recovering leader that should serve the reader anyway. That is so for a
-    /// follower that has the records missing from this log, but lacks this log's newest records. It must
-    /// fetch those before it can take over the leadership.
+    /// Whether this leader should serve the reader although it is still recovering. It serves only a follower
+    /// that has the records missing from the leader's log, but lacks the leader's newest records. That follower
+    /// must fetch them before it can take over the leadership.
     pub(super) fn is_catching_up_to_lead(&self, reader: &Reader) -> bool {
         let Role::Recovering(recovery) = &self.role else { return false };
         let end = LogEnd { epoch: reader.last_fetched_epoch, offset: reader.fetch_offset };
@@ -274,8 +273,9 @@ mod tests {
         }
     }
 
+    /// The leader may have lost records, and the controller has not removed it from the ISR.
     #[test]
-    fn new_leader_starts_recovery_if_it_may_have_lost_records_unnoticed_by_the_controller() {
+    fn new_leader_starts_recovery_after_an_undetected_crash() {
         let is_needed = |isr: &[i32], loss, is_zookeeper_mode| {
             Recovery::needed(&registration(&[2, 1], isr, 1), loss, is_zookeeper_mode, 0).is_some()
         };
@@ -296,7 +296,8 @@ mod tests {
         );
     }
 
-    /// The record that adds the last new replica ends the reassignment. It removes replica 3, so it raises the leader epoch.
+    /// One metadata record adds this replica to the ISR and completes the reassignment. The record also removes
+    /// replica 3, so it has a new leader epoch.
     #[test]
     fn new_replica_counts_as_complete_once_its_reassignment_finishes() {
         let dir = tempfile::tempdir().unwrap();
@@ -309,9 +310,10 @@ mod tests {
         assert!(!partition.is_electable_despite_loss(&ended));
     }
 
-    /// The replica is still in the ISR from before its loss.
+    /// The replica has never left the ISR, so its membership does not show that it has refetched the lost
+    /// records.
     #[test]
-    fn isr_member_that_lost_records_still_counts_as_incomplete_in_a_new_leader_epoch() {
+    fn new_leader_epoch_does_not_clear_the_data_loss_of_an_isr_member() {
         let dir = tempfile::tempdir().unwrap();
         let partition = partition(&dir.path().join("t-0"), i64::MAX);
         partition.lock().role = Role::None;
@@ -347,8 +349,10 @@ mod tests {
         partition.lock().choose_repair(1, 3, LeaderOffsets { high_watermark, log_start: 0 }, &[])
     }
 
+    /// It keeps the records before the damage if the damage starts at the high watermark, or if it has rejoined
+    /// the ISR.
     #[test]
-    fn follower_refetches_a_damaged_compacted_log_fully_unless_it_is_joining_the_isr() {
+    fn follower_refetches_a_damaged_compacted_log_from_the_start() {
         let dir = tempfile::tempdir().unwrap();
         let partition = following_after_loss(dir.path(), 3);
         assert_eq!(repair_at_3(&partition, 4), Repair::Truncate(Truncation::FullyAndStartAt(0)));
@@ -369,8 +373,9 @@ mod tests {
         assert_eq!(repair_at_3(&partition, 5), Repair::Wait);
     }
 
+    /// The wait has a timeout, unless the replica has lost all its records.
     #[test]
-    fn replica_elected_while_refetching_lost_records_waits_for_its_followers_before_leading() {
+    fn replica_elected_during_a_log_repair_waits_for_its_followers() {
         for (lost_from, waited_ms, leads) in [(3, 10_000, false), (3, 60_000, true), (0, 60_000, false)] {
             let dir = tempfile::tempdir().unwrap();
             let partition = following_after_loss(dir.path(), lost_from);

@@ -17,10 +17,10 @@ use storage::StorageError;
 use super::{LeaderOffsets, Partition, PartitionState, Truncation};
 use crate::replica::log::{Loss, ReplicaLog};
 
-/// What a follower does about the hole in its log.
+/// What a follower does about a hole in its log, which is a range of missing or damaged records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repair {
-    /// The replica must leave the ISR first.
+    /// Do nothing yet, because the replica must leave the ISR before it truncates its log.
     Wait,
     /// The leader does not have the missing records either, so the log stays as it is.
     Accept,
@@ -45,8 +45,8 @@ impl<L: ReplicaLog> PartitionState<L> {
             return Repair::Wait;
         }
 
-        // Keep the log as it is if the leader's records start only after the hole, because refetching would
-        // not fill it.
+        // Keep the log as it is if the leader is missing the same records, because refetching would not restore
+        // them.
         let is_compacted = self.settings.log.cleanup_compact;
         let first_batch = batches(records).flatten().next().and_then(|batch| batch.exact_header().ok());
         let leader_has_from = match first_batch {
@@ -57,13 +57,13 @@ impl<L: ReplicaLog> PartitionState<L> {
             return Repair::Accept;
         }
 
-        // In a compacted log, the hole may have contained a tombstone or a transaction marker for an earlier
-        // record, and the leader's cleaner may have removed it since. The follower would then keep that
-        // earlier record forever, so it must refetch the whole log.
+        // In a compacted log, the missing range may have contained a tombstone or a transaction marker for an
+        // earlier record. If the leader's cleaner has removed it since, the follower would keep that earlier
+        // record forever. So the follower must refetch the whole log.
         //
-        // This is not done if the hole starts at or above the leader's high watermark, because the cleaner
-        // does not go that far. Nor is it done if the follower has rejoined the ISR. In both cases the leader
-        // may rely on the follower having the records before the hole.
+        // There are two exceptions, in which the leader may rely on the follower to have the records before the
+        // missing range. The first is a range that starts at or above the leader's high watermark, where the
+        // cleaner has removed nothing. The second is a follower that has already rejoined the ISR.
         let may_be_cleaned = is_compacted && hole < leader.high_watermark && !self.has_rejoined;
         if may_be_cleaned || hole < leader.log_start {
             return Repair::Truncate(Truncation::FullyAndStartAt(leader.log_start));
@@ -103,8 +103,8 @@ impl<L: ReplicaLog> Partition<L> {
         }
     }
 
-    /// Saves a copy of the records that are about to be truncated, because they may exist nowhere else. The
-    /// leader may have lost some of them too, and its response would not show that.
+    /// Saves a copy of the records that a repair is about to truncate, because they may exist nowhere else. The
+    /// leader may have lost some of these records too, and its fetch response would not reveal that.
     ///
     /// No copy is needed if the ISR has a member other than the leader and this replica.
     fn keep_possible_last_copy(

@@ -27,13 +27,14 @@ use super::{Partition, PartitionState};
 use crate::replica::acks::{AckPlace, PendingAck};
 use crate::replica::log::ReplicaLog;
 
-/// The shortest time that a sync lingers to wait for more appends, which is the resolution of the timers. On
-/// a fast disk the computed time is shorter than this, and the sync does not linger at all.
+/// The shortest delay of a sync that waits for more appends. This is the resolution of the timers. If the
+/// computed delay is shorter, as on a fast disk, the sync starts at once.
 const MIN_LINGER: Duration = Duration::from_millis(1);
 /// The longest wait for more appends, however slow the disk is.
 const MAX_LINGER: Duration = Duration::from_millis(5);
 
-/// The kernel is trusted to write records back within this time. Linux takes about 35 s by default.
+/// The time within which the kernel is assumed to write data to disk without an fsync. Linux takes about 35 s
+/// by default.
 const WRITEBACK_MS: i64 = 60_000;
 
 /// The progress of a partition's group commit.
@@ -67,10 +68,10 @@ impl SyncState {
     /// Decides when to start the next sync. The previous sync covered `released` appends, and lasted for
     /// `took`.
     ///
-    /// The producers of those appends have just got their responses, and are likely to send again at once.
-    /// They would narrowly miss a sync that started now, and would have to wait for it and then for another
-    /// one. So the next sync is delayed until as many new appends have arrived, but for at most half of
-    /// `took`. A single producer never causes such a delay.
+    /// The producers of those appends have just got their responses, and are likely to send again at once. If
+    /// the next sync started now, they would narrowly miss it, and would have to wait for two syncs. So the
+    /// next sync waits for `released` new appends, but for at most half of `took`. With a single producer,
+    /// there is no such delay.
     fn next(&mut self, released: usize, took: Duration, needs_sync: bool) -> NextSync {
         let expected = released + self.appends;
         let limit = MAX_LINGER.min(took / 2);
@@ -120,16 +121,17 @@ impl<L: ReplicaLog> PartitionState<L> {
         }
     }
 
-    /// The offset below which no record waits for a sync.
+    /// The highest offset to which the high watermark may advance: the recovery point if the log needs a sync,
+    /// and otherwise unlimited.
     pub(super) fn sync_limit(&self) -> i64 {
         if self.needs_sync() { self.log.recovery_point() } else { i64::MAX }
     }
 }
 
 impl<L: ReplicaLog> Partition<L> {
-    /// Syncs a log that was recovered after a crash, if it needs a sync. The high watermark cannot pass
-    /// records that wait for a sync, so this lets a partition with one replica serve all its records as soon
-    /// as it leads.
+    /// After crash recovery, syncs the log right away if it needs a sync. The high watermark cannot pass
+    /// records that wait for a sync, so otherwise a sole replica could not serve all its records as soon as it
+    /// leads.
     pub(crate) fn sync_recovered(&mut self) -> Result<(), StorageError> {
         let state = self.state.get_mut();
         if !state.needs_sync() {
@@ -222,8 +224,9 @@ mod tests {
 
     const SLOW: Duration = Duration::from_millis(6);
 
+    /// Other replicas could remove such a tombstone before the kernel has written it to this replica's disk.
     #[test]
-    fn tombstone_is_fsynced_if_it_may_expire_before_the_kernel_writes_it_to_disk() {
+    fn follower_fsyncs_a_tombstone_that_expires_soon() {
         const DAY: i64 = 86_400_000;
         for (retention_ms, horizon, expected) in
             [(DAY, None, false), (DAY, Some(DAY), false), (DAY, Some(1), true), (20, None, true)]
@@ -251,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn next_fsync_is_delayed_until_the_producers_just_acknowledged_append_again() {
+    fn next_fsync_waits_for_the_acknowledged_producers_to_append_again() {
         let mut sync = SyncState::default();
         sync.appended();
         let NextSync::Linger(mut over, limit) = sync.next(2, SLOW, true) else { panic!("it lingers") };

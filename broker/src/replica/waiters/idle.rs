@@ -96,8 +96,9 @@ mod tests {
         (TopicKey::Name("t".into()), index)
     }
 
+    /// A follower's session is notified of an append, and a consumer's session of a new high watermark.
     #[test]
-    fn idle_partition_notifies_a_session_once_and_only_of_the_event_it_waits_for() {
+    fn idle_partition_notifies_each_fetch_session_once() {
         let (waiters, wait) = (Arc::new(Waiters::default()), Wait::for_bytes(100));
         let [consumer, follower] = [(); 2].map(|()| Arc::new(IdlePartitions::default()));
         let _places = [(&consumer, WaitsFor::Commits), (&follower, WaitsFor::Appends)]
