@@ -82,7 +82,7 @@ pub struct ActiveController {
 /// How client requests are sent to a controller on another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Forwarding {
-    /// In an Envelope, to a listener for controllers.
+    /// In an Envelope request, to a controller listener.
     Enveloped,
     /// Without an Envelope. This is for ZooKeeper mode, where the controller's listener also serves clients.
     Plain,
@@ -148,8 +148,9 @@ impl ActiveController {
         Self { forwarding: Forwarding::Plain, ..self }
     }
 
-    /// Completes when the leader has changed, or the connection to it has closed, since the last heartbeat. The active
-    /// controller may then suspect that this node is dead, so the caller should send a heartbeat immediately.
+    /// Completes when a heartbeat should be sent immediately, because the active controller may suspect that this node
+    /// is dead. That is the case if, since the last heartbeat, the quorum's leader has changed or the connection to the
+    /// leader has closed.
     pub async fn lost_touch(&self) {
         let mut leader = self.handle.leader();
         let last_heartbeat_to = *self.last_heartbeat_to.lock();
@@ -302,8 +303,8 @@ impl ActiveController {
         let header = RequestHeader::parse(request).map_err(|_| Failed::Final(Unavailable::Refused))?;
         match self.handle.handle_local(client, &header, request.slice(header.body_start..)).await {
             Ok(response) if response.is_refused => Err(Failed::Retry),
-            // In ZooKeeper mode, the controller and the broker number their metadata independently. Drop the
-            // controller's offset, so that the broker does not wait for it.
+            // In ZooKeeper mode, the controller's metadata offsets are unrelated to the broker's. Remove the offset
+            // from the response, so that the broker does not wait to reach it.
             Ok(response) if self.forwarding == Forwarding::Plain => {
                 Ok(EncodedResponse { committed_offset: -1, ..response })
             }
@@ -321,8 +322,9 @@ impl ActiveController {
         message: &Message,
     ) -> Result<Result<EncodedResponse, Failed>, ClientError> {
         let link = match message {
-            // This node's own CreateTopics requests use the connection for forwarded requests. The controller delays
-            // their responses until it gets a heartbeat, so they must not block the heartbeat connection.
+            // Send this node's own CreateTopics requests on the connection for forwarded requests. The controller
+            // delays a CreateTopics response until it gets this node's next heartbeat. On the same connection, that
+            // heartbeat would be stuck behind the request.
             Message::Own(_) if !message.is_own(ApiKey::CREATE_TOPICS) => &self.own,
             Message::Own(_) | Message::Forwarded(..) => &self.forwarded,
         };
@@ -421,9 +423,9 @@ async fn send_own(
     Ok(Ok(EncodedResponse { bytes: bytes.freeze(), committed_offset, is_refused: false }))
 }
 
-/// Sends DescribeQuorum to learn the last committed offset. The controller handles it after the preceding request on
-/// this connection, so the offset covers that request's changes. Returns -1 if `may_write` is false, or if the offset
-/// is not available.
+/// Sends DescribeQuorum to learn the last committed offset. The controller handles the requests of a connection in
+/// order, so this offset includes the changes of the request that was sent just before. Returns -1 if `may_write` is
+/// false, or if the offset is not available.
 async fn committed_offset(connection: &Connection, may_write: bool) -> i64 {
     let version = connection.versions().best(DescribeQuorumRequest::KEY, 0..=2);
     let Some(version) = version.filter(|_| may_write) else { return -1 };
@@ -515,8 +517,9 @@ mod tests {
         }
     }
 
+    /// UNSUPPORTED_VERSION closes the client's connection. An authorization error becomes UNKNOWN_SERVER_ERROR.
     #[tokio::test]
-    async fn envelope_error_closes_the_client_connection_or_becomes_unknown_server_error() {
+    async fn envelope_errors_are_not_passed_on_to_the_client() {
         let mut request = BytesMut::new();
         RequestHeader::put(CreateTopicsRequest::KEY, 7, 1, Some("client"), &mut request);
         let topic = protocol::messages::create_topics_request::CreatableTopic::default();

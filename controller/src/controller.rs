@@ -174,11 +174,11 @@ struct Active {
     tip: Loader,
     liveness: Liveness,
     pending: VecDeque<Pending>,
-    /// The large changes that are in progress. A change to many partitions is split into several decisions, called
-    /// steps. Each entry has the event for the next step, and the channel for the response.
+    /// The changes in progress that affect too many partitions to be written at once. Such a change is made in steps.
+    /// Each entry has the event that triggers the next step, and the channel for the response.
     ///
-    /// One change finishes before another resumes. Otherwise one of them could elect the same leaders that the other is
-    /// removing.
+    /// The changes are completed one at a time. If their steps were interleaved, one change could elect a broker as
+    /// leader while another change is removing that broker's leaderships.
     unfinished: VecDeque<(Event, Option<oneshot::Sender<DecidedResponse>>)>,
     /// See [`crate::decide::View::resume_at`].
     resume_at: Option<(uuid::Uuid, i32)>,
@@ -492,7 +492,7 @@ impl<S: MetadataStore> Controller<S> {
         self.decide(&Event::Request { version: 0, request: registration.into() }, None)
     }
 
-    /// Decides `command` and the other queued requests, up to [`GROUP_MAX`] in total. The caller then flushes the
+    /// Handles `command` and the other queued requests, up to [`GROUP_MAX`] in total. The caller then flushes the
     /// records of all of them at once.
     pub(crate) fn on_commands(&mut self, command: Command) -> Result<(), String> {
         let mut next = Some(command);
@@ -591,8 +591,8 @@ impl<S: MetadataStore> Controller<S> {
 
     /// Sends the delayed responses whose metadata has reached every live broker.
     ///
-    /// In KRaft mode, this node's own broker always knows what is committed. If it is the only live broker, the
-    /// responses do not wait at all, because a broker applies the records before it passes a response on to its client.
+    /// In KRaft mode, no response is delayed if this node's own broker is the only live one. That broker learns of
+    /// commits without fetching, and applies the records before it passes a response on to its client.
     fn release_delayed_responses(&mut self) {
         let now_ms = self.now_ms();
         let Some(active) = self.active.as_mut().filter(|active| !active.delayed.is_empty()) else { return };
@@ -605,8 +605,9 @@ impl<S: MetadataStore> Controller<S> {
             live.clear();
         }
 
-        // Responses do not wait for a broker that is marked as late. In ZooKeeper mode, all brokers report their
-        // progress promptly, so clear the mark of those that have caught up.
+        // A broker that was too slow to apply metadata is marked as late, and responses stop waiting for it. In
+        // ZooKeeper mode, clear that mark as soon as the broker has caught up, because all brokers report their
+        // progress promptly in this mode.
         let liveness = &active.liveness;
         if store.kraft().is_none() {
             active.delayed.forget_lateness(|broker| liveness.metadata_offset(broker));
@@ -642,7 +643,7 @@ impl<S: MetadataStore> Controller<S> {
     /// When [`Controller::on_timer`] is due.
     pub(crate) fn next_deadline(&self) -> Option<i64> {
         let active = self.active.as_ref()?;
-        // If a change to many partitions is in progress, its next step is due immediately.
+        // If a change to many partitions is in progress, wake up immediately to process its next batch of partitions.
         if !active.unfinished.is_empty() {
             return Some(self.now_ms());
         }
@@ -676,8 +677,8 @@ impl<S: MetadataStore> Controller<S> {
         self.renew_connected_sessions();
         self.probe_silent_brokers();
 
-        // If a change to many partitions is in progress, decide its next step. Otherwise check for expired broker
-        // sessions.
+        // If a change to many partitions is in progress, process its next batch of partitions. Otherwise check for
+        // expired broker sessions.
         let now_ms = self.now_ms();
         let unfinished = self.active.as_mut().and_then(|active| active.unfinished.pop_front());
         match unfinished {
@@ -784,7 +785,7 @@ pub(crate) fn refusal(version: i16, request: &Request) -> DecidedResponse {
     DecidedResponse { response, committed_offset: -1, is_refused: true }
 }
 
-/// The error for a request that only the active controller may decide.
+/// The error for a request that only the active controller may handle.
 fn not_controller() -> ApiError {
     ApiError::new(ErrorCode::NOT_CONTROLLER, "This controller is not the active controller.")
 }

@@ -54,7 +54,7 @@ use crate::liveness::Liveness;
 /// The state that a decision is based on.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
-    /// The newest image, uncommitted records included.
+    /// The latest metadata image, including uncommitted records.
     pub image: &'a MetadataImage,
     /// Sessions of the brokers.
     pub liveness: &'a Liveness,
@@ -62,8 +62,8 @@ pub struct View<'a> {
     pub rules: &'a Rules,
     /// The current time in ms.
     pub now_ms: i64,
-    /// The topic id and partition where the previous step of a change to many partitions stopped. The next step resumes
-    /// after that partition.
+    /// If a change to many partitions is in progress: the topic id and index of the last partition that was changed.
+    /// The change continues after that partition.
     pub resume_at: Option<(uuid::Uuid, i32)>,
 }
 

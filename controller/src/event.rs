@@ -24,7 +24,7 @@ use uuid::Uuid;
 use crate::api_error::ApiError;
 use crate::liveness::LivenessUpdate;
 
-/// A reason for the controller to act.
+/// An input that the active controller reacts to, such as a request or a timer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
     /// This node has become the active controller.
@@ -43,7 +43,8 @@ pub enum Event {
     },
     /// A broker's session may have expired.
     SessionsDue,
-    /// Continues to fence a broker whose session has expired, if it has too many partitions for one decision.
+    /// Continues to fence a broker whose session has expired. This is the follow-up event for a broker with too many
+    /// partitions to change at once.
     SessionExpired {
         /// Broker id.
         broker: i32,
@@ -81,7 +82,7 @@ pub enum Event {
     RestartedUnnoticed {
         /// Broker id.
         broker: i32,
-        /// The partitions whose ISR still contains the broker.
+        /// The partitions whose ISR the broker must leave.
         replicas: Vec<(Uuid, i32)>,
     },
     /// It is time to move leaders back to the preferred replicas.
@@ -143,14 +144,15 @@ pub struct Decision {
     pub atomic: bool,
     /// Updates to the broker sessions, which are not stored in the metadata log.
     pub liveness: Vec<LivenessUpdate>,
-    /// Set if the request upgrades `kraft.version`. Has the new level, and the request's `validate_only` flag. The
-    /// store performs the upgrade before `records` are appended.
+    /// Set if the request upgrades `kraft.version`. The fields are the new level and the request's `validate_only`
+    /// flag. The store performs the upgrade before `records` are appended.
     pub kraft_version: Option<(i16, bool)>,
-    /// The response, which the loop sends when the records are committed. `None` if no caller waits for this event, or
-    /// if a later step (see `rest`) produces the response.
+    /// The response, which the loop sends once the records are committed. `None` if no caller is waiting for a
+    /// response, or if the change is not complete yet and the follow-up event in `rest` will produce the response.
     pub reply: Option<Response>,
-    /// Set if the change is too large for one decision, and this is only one step of it. The loop handles other events
-    /// first, and then decides this event on the new image to get the next step.
+    /// The follow-up event, if the change affects too many partitions to be written at once. `records` then covers only
+    /// some of the partitions. The loop handles other waiting events first, and then the follow-up event, which
+    /// produces the records for the next partitions.
     pub rest: Option<Event>,
 }
 
@@ -165,8 +167,8 @@ impl Decision {
         Self { records, atomic: true, reply: Some(reply.into()), ..Self::default() }
     }
 
-    /// One step of a change that is too large for one decision. The loop decides the event `again` later to get the
-    /// next step. Only the last step has a response.
+    /// Creates the decision for one step of a change that affects too many partitions to be written at once. `again` is
+    /// the follow-up event, which the loop handles later to produce the next step. Only the last step has a response.
     pub fn step(records: Vec<Record>, again: Event) -> Self {
         Self { records, rest: Some(again), ..Self::default() }
     }

@@ -50,7 +50,7 @@ pub struct InvalidRequest {
     pub api_key: i16,
     /// Version of the API.
     pub api_version: i16,
-    /// What is wrong.
+    /// Why the request is invalid.
     pub reason: String,
 }
 

@@ -38,7 +38,7 @@ impl Contact {
         Self { last_contact_ms: now_ms, metadata_offset: -1, shutdown_offset: None, suspected_at: None }
     }
 
-    /// The last millisecond of the session.
+    /// The last time, in ms, at which the broker's session is still valid.
     fn session_end(&self, session_timeout_ms: i64) -> i64 {
         let whole = self.last_contact_ms.saturating_add(session_timeout_ms);
         self.suspected_at.map_or(whole, |at| whole.min(at + SUSPECT_TIMEOUT_MS))

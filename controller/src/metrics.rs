@@ -45,9 +45,9 @@ pub(crate) struct Times {
 pub struct TimesSnapshot {
     /// Number of measured durations.
     pub count: u64,
-    /// Their sum.
+    /// The sum of the measured durations.
     pub sum: Duration,
-    /// The longest one.
+    /// The longest measured duration.
     pub max: Duration,
 }
 

@@ -31,8 +31,8 @@ pub(crate) struct MutationQuotas {
     buckets: Mutex<HashMap<Sharers, TokenBucket>>,
 }
 
-/// What a request was charged. It is passed to [`MutationQuotas::settle`] with the response, which refunds the topics
-/// that failed.
+/// The partitions that were charged to the client's quota for one request. Once the response is known,
+/// [`MutationQuotas::settle`] uses this to refund the charges for the topics that failed.
 pub(crate) struct Charged {
     refused: Option<Response>,
     is_throttled: bool,
@@ -255,8 +255,10 @@ mod tests {
 
     /// Matches what Apache Kafka 4.1.2 does with a limit of 1, for requests of 12 partitions, 1, 1 in an old version,
     /// and 1.
+    ///
+    /// The request that exceeds the quota still succeeds.
     #[test]
-    fn request_that_exceeds_the_mutation_quota_succeeds_and_later_requests_are_throttled() {
+    fn exceeding_the_mutation_quota_throttles_later_requests() {
         let mut image = MetadataImage::empty();
         let entity = QuotaEntity::new(vec![("user".to_owned(), Some("ann".to_owned()))]);
         image.quotas.insert(entity, [(KEY.to_owned(), 1.0)].into_iter().collect());

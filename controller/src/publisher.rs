@@ -160,8 +160,9 @@ mod tests {
 
     use super::*;
 
+    /// The deltas are merged when the subscriber's queue is full.
     #[test]
-    fn deltas_are_merged_without_gaps_when_the_queue_of_a_slow_subscriber_is_full() {
+    fn slow_subscriber_receives_merged_deltas_without_gaps() {
         let publisher = Publisher::new();
         let mut slow = publisher.subscribe();
         for id in 1..=(QUEUE_MAX as i64 + 5) {

@@ -21,8 +21,10 @@ pub struct ResetEpochs {
     /// The lowest leader epoch for new partitions, so that clients never see an epoch decrease.
     pub leader_epoch: i32,
     /// The ids of the topics that the reset has removed, by topic name. When such a topic is created again, it gets its
-    /// old id back. The code that reset the cluster then removes the entry, so that the topic gets a new id if it is
-    /// deleted and created once more.
+    /// old id back.
+    ///
+    /// An entry is meant to be used only once. The code that reset the cluster removes the entry after the topic has
+    /// been recreated.
     pub topic_ids: Arc<Mutex<BTreeMap<String, Uuid>>>,
     /// Set if all brokers start at the same time as this node. In ZooKeeper mode, each node waits at this barrier once
     /// its broker has registered.
@@ -34,8 +36,8 @@ impl ResetEpochs {
         self.topic_ids.lock().get(name).copied()
     }
 
-    /// Waits until all brokers are registered, if they start together. A controller that was elected before then would
-    /// treat the missing brokers as down, and move their leaderships.
+    /// If all brokers are starting together, waits until all of them have registered. A controller that was elected
+    /// earlier would treat the missing brokers as down, and elect other leaders for their partitions.
     pub(crate) async fn wait_for_all_brokers(&self, mut own_epoch: watch::Receiver<i64>) {
         let Some(together) = &self.together else { return };
         let registered = async {

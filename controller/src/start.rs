@@ -64,7 +64,7 @@ pub struct StartArgs<'a> {
     pub security: ClientSecurity,
     /// The leader epoch and the topic ids that clients may remember from before the cluster was reset.
     pub reset_epochs: ResetEpochs,
-    /// Whether slow brokers keep their sessions.
+    /// Whether a broker that is slow but still connected is spared from being fenced.
     pub leniency: net::Leniency,
 }
 
@@ -80,7 +80,7 @@ pub enum StartError {
     /// The node cannot join the quorum.
     #[error("{0}")]
     Raft(String),
-    /// A thread could not be started, or there are no random numbers.
+    /// A thread could not be started, or the operating system could not provide a random seed.
     #[error(transparent)]
     Io(#[from] std::io::Error),
 }
@@ -153,8 +153,8 @@ fn raft_peers(
     RaftPeers::new(limits, &config.listener_name, runtime)
 }
 
-/// Starts the task that keeps this controller registered. If auto-join is enabled, also starts the task that adds this
-/// controller to the voters with the request `joins`.
+/// Starts the task that keeps this controller registered. If auto-join is enabled, `joins` has an AddRaftVoter request
+/// for this controller, and a second task sends it.
 fn keep_registered(
     handle: &ControllerHandle,
     runtime: Handle,
@@ -249,7 +249,7 @@ fn millis(ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 
-/// The rules of KRaft mode, for a node that hosts no broker.
+/// The settings for decisions in KRaft mode. They do not include the incarnation id of a broker in the same process.
 pub(crate) fn rules(node: &NodeConfig, cluster_id: &str, config: &BrokerConfig) -> Rules {
     Rules {
         node_id: node.node_id,

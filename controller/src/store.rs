@@ -73,9 +73,9 @@ pub struct CommittedBatch {
 pub enum StoreEvent {
     /// Committed records that another leader wrote, or that were in the log at startup.
     ///
-    /// In ZooKeeper mode, tools and brokers write to the store too, so the active controller also gets this event, with
-    /// their changes. Those records are ordered after all earlier appends. They may be published only once
-    /// [`StoreEvent::Committed`] reports a higher offset.
+    /// In ZooKeeper mode, the active controller gets this event too, for the changes that tools and brokers write to
+    /// ZooKeeper. Their records come after all records that the controller has appended so far. The controller must not
+    /// publish them until [`StoreEvent::Committed`] covers their offsets.
     Observed(Vec<CommittedBatch>),
     /// This snapshot replaces the committed state.
     Snapshot(Box<MetadataImage>),

@@ -128,8 +128,9 @@ fn raft_messages_recorded_from_kafka_decode_and_encode_to_the_same_bytes() {
     assert!(least.iter().all(|frame| seen.contains(frame)), "{seen:?}");
 }
 
+/// Truncated copies of these responses are rejected.
 #[test]
-fn validation_accepts_raft_responses_recorded_from_kafka_and_rejects_truncated_ones() {
+fn raft_responses_recorded_from_kafka_pass_validation() {
     for frame in frames() {
         let checked = guard::check_response(frame.key, frame.version, &frame.response);
         let checked = checked.unwrap_or_else(|error| panic!("{}: {error}", frame.name));

@@ -13,8 +13,8 @@ pub(super) fn grace_ms(leniency: &Leniency) -> i64 {
 }
 
 impl<S: MetadataStore> Controller<S> {
-    /// Renews the session of every broker with an open connection, as if it had sent a heartbeat. This applies only
-    /// while the cluster is configured to wait for slow nodes.
+    /// Renews the session of every broker with an open connection, as if it had sent a heartbeat. This happens only
+    /// while the cluster is configured to tolerate slow nodes instead of fencing them.
     pub(super) fn renew_connected_sessions(&mut self) {
         let Some(until_ms) = self.setup.leniency.silence_excused_until(self.now_ms()) else { return };
         let own_id = self.setup.rules.node_id;
@@ -24,8 +24,9 @@ impl<S: MetadataStore> Controller<S> {
         }
     }
 
-    /// Probes each broker that `is_selected` accepts, if it is unfenced and has no connection to this controller. This
-    /// node's own broker is never probed, because it runs in the same process as the controller.
+    /// Probes the brokers that `is_selected` accepts, to find out whether they are alive. Fenced brokers and brokers
+    /// with a connection to this controller are skipped. So is this node's own broker, because it runs in the same
+    /// process as the controller.
     pub(super) fn start_probe(&mut self, is_selected: impl Fn(i32) -> bool) {
         let now_ms = self.now_ms();
         let Some(active) = &mut self.active else { return };
@@ -52,7 +53,7 @@ impl<S: MetadataStore> Controller<S> {
             return;
         }
 
-        // A heartbeat, a metadata fetch and a successful probe all count as contact.
+        // Compute when each broker was last heard from. A heartbeat, a metadata fetch and a successful probe all count.
         let mut next = now_ms + quiet_ms;
         for broker in active.tip.image().cluster.brokers.values().filter(|b| !b.fenced && b.id != own_id) {
             let contact = active.liveness.last_contact(broker.id).max(heard_at(broker.id));
@@ -77,7 +78,8 @@ impl<S: MetadataStore> Controller<S> {
             ProbeResult::Silent if self.setup.leniency.waits_for_slow_nodes() => {}
             ProbeResult::Gone => return self.suspect(broker, epoch),
             ProbeResult::Silent => {
-                // Ignore the timeout if the broker has made contact since the probe began.
+                // The probe has timed out. Ignore that if the broker has sent a heartbeat or fetched metadata since the
+                // probe began.
                 let Some(active) = &self.active else { return Ok(()) };
                 let heard_at = active.liveness.last_contact(broker).max(self.heard_at(broker));
                 if heard_at <= since_ms {

@@ -1,5 +1,5 @@
-//! How the controller's loop carries out one decision. It decides on the latest image (the "tip", which includes
-//! uncommitted records), appends the resulting records, replays them on that image, and queues the response.
+//! How the controller's loop handles one event. It computes a decision from the latest image (the "tip", which includes
+//! uncommitted records). It then appends the decision's records, replays them on that image, and queues the response.
 
 use std::time::Instant;
 
@@ -16,15 +16,16 @@ use crate::liveness::LivenessUpdate;
 use crate::store::{AppendError, MAX_RECORDS_PER_BATCH, MetadataStore, UpgradeError};
 
 impl<S: MetadataStore> Controller<S> {
-    /// Decides on `event`, appends the resulting records, and replays them on the latest image. The response is sent to
-    /// `reply` once the records are committed.
+    /// Computes the decision for `event`, appends its records to the store, and replays them on the latest image. The
+    /// response is sent to `reply` once the records are committed.
     pub(super) fn decide(
         &mut self,
         event: &Event,
         reply: Option<oneshot::Sender<DecidedResponse>>,
     ) -> Result<(), String> {
         loop {
-            // Bring the latest image up to the end of the log, and decide on it.
+            // Compute the decision from the latest metadata image. First advance that image past any control records,
+            // so that it ends at the log end offset.
             self.skip_control_records();
             let now_ms = self.now_ms();
             let Some(active) = &self.active else { return Ok(()) };
@@ -51,8 +52,9 @@ impl<S: MetadataStore> Controller<S> {
             let batches = split(std::mem::take(&mut decision.records), decision.atomic);
             match self.append(&batches) {
                 Ok(()) => return self.apply_decision(event, decision, &batches, reply),
-                // The store has written control records since the decision, so the offsets have shifted. Decide again,
-                // because a record may contain its own offset, as a broker registration does.
+                // The store has written control records since the decision was computed, so the decision's records
+                // would get different offsets. Compute the decision again, because a record may contain its own offset,
+                // as a broker registration does.
                 Err(AppendError::Overtaken) if decision.kraft_version.is_none() => {}
                 Err(error) => {
                     refuse_unwritten(event, error, reply);
@@ -131,15 +133,15 @@ impl<S: MetadataStore> Controller<S> {
             active.liveness.retain(active.tip.image());
             active.idle_at = self.setup.periods.idle_ms.map(|period| now_ms + period);
             if rest.is_some() {
-                // The change affects more partitions than one decision may. Remember the last partition that was
+                // The change affects too many partitions to be written at once. Remember the last partition that was
                 // changed, so that the next step resumes after it.
                 active.resume_at = last_changed(batches);
             }
             log_decision(event, batches.iter().flatten(), first_offset);
         }
 
-        // If the change needs another step, queue that step. The response channel goes with it, unless this step has
-        // already produced the response.
+        // If the change has more partitions to process, queue its follow-up event. Queue the response channel along
+        // with that event, unless the response has already been produced.
         let outgoing = match (rest, response) {
             (None, response) => reply.zip(response),
             (Some(rest), Some(response)) => {
@@ -171,7 +173,7 @@ impl<S: MetadataStore> Controller<S> {
             });
         }
 
-        // If there are no uncommitted records, the response is sent right away.
+        // Send the response right away if all records are already committed.
         let committed = self.committed.image().next_offset();
         self.on_committed(committed);
         Ok(())
@@ -239,8 +241,9 @@ mod tests {
 
     use super::*;
 
+    /// An atomic write is never split.
     #[test]
-    fn records_over_the_batch_limit_are_split_into_batches_unless_they_are_atomic() {
+    fn large_non_atomic_write_is_split_into_batches() {
         let records = vec![Record::NoOp(NoOpRecord::default()); MAX_RECORDS_PER_BATCH + 5];
         let sizes = |atomic| split(records.clone(), atomic).iter().map(Vec::len).collect::<Vec<_>>();
         assert_eq!(sizes(false), [MAX_RECORDS_PER_BATCH, 5]);

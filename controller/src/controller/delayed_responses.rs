@@ -58,11 +58,12 @@ impl DelayedResponse {
 #[derive(Default)]
 pub(crate) struct DelayedResponses {
     responses: VecDeque<DelayedResponse>,
-    /// The offset of the last change that added or removed partitions. Responses never wait for a later offset, because
-    /// only such a change makes brokers report their progress immediately.
+    /// The offset of the last change that added or removed partitions. Brokers send a heartbeat immediately after they
+    /// apply such a change, but not after other records. Responses therefore never wait for a later offset than this
+    /// one.
     last_change: i64,
-    /// The brokers that did not apply some records within [`APPLY_TIMEOUT_MS`], each with the offset of those records.
-    /// Responses do not wait for these brokers to apply records.
+    /// The brokers that are marked as late, because they took longer than [`APPLY_TIMEOUT_MS`] to apply some records.
+    /// The value is the offset of those records. Responses do not wait for a late broker to apply records.
     late: BTreeMap<i32, i64>,
 }
 
@@ -92,15 +93,16 @@ impl DelayedResponses {
         self.responses.push_back(DelayedResponse { last_offset, since_ms: now_ms, reply, response });
     }
 
-    /// Sends the responses that need not wait any longer. `progress(broker, offset)` returns how far a live broker has
-    /// got with the records up to `offset`.
+    /// Sends the delayed responses whose records have reached the live brokers, or whose wait has timed out.
+    /// `progress(broker, offset)` says whether a broker has fetched or applied the records up to `offset`.
     pub(crate) fn release(
         &mut self,
         now_ms: i64,
         live: &[i32],
         mut progress: impl FnMut(i32, i64) -> Progress,
     ) {
-        // Forget that a broker was late once it is fenced, so that responses wait for it again when it comes back.
+        // Responses do not wait for a broker that is marked as late. Clear that mark once the broker is fenced, so that
+        // responses wait for the broker again when it comes back.
         self.late.retain(|broker, _| live.contains(broker));
 
         // Responses are sent in order, so the first one that must wait holds back the rest.
@@ -184,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn responses_wait_for_a_lagging_broker_again_once_it_has_caught_up() {
+    fn responses_resume_waiting_for_a_broker_that_is_no_longer_slow() {
         let mut delayed = DelayedResponses::default();
         assert!(is_sent(&mut delayed, APPLY_TIMEOUT_MS, Progress::Known));
         delayed.forget_lateness(|_| 6);
@@ -194,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn create_topics_response_does_not_wait_for_brokers_to_apply_later_unrelated_records() {
+    fn unrelated_records_do_not_delay_a_create_topics_response() {
         let mut delayed = DelayedResponses::default();
         delayed.partitions_changed(7);
         let (reply, mut response) = oneshot::channel();

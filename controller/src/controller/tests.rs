@@ -36,8 +36,9 @@ pub(super) async fn ask(commands: &mpsc::Sender<Command>, request: Request) -> D
     answer.await.unwrap()
 }
 
+/// A tool has written the topic directly to the store, without a request to the controller.
 #[tokio::test]
-async fn topic_that_a_tool_wrote_directly_to_the_store_can_be_deleted_with_a_request() {
+async fn externally_created_topic_can_be_deleted() {
     let Bench { setup, publisher, commands, stop } = bench();
     let (store, writer) = MemoryStore::shared();
     let running = async { run(setup, store).await.unwrap() };

@@ -51,12 +51,12 @@ pub(super) fn alter(view: View<'_>, version: i16, request: &AlterPartitionReques
     Decision::write(records, response)
 }
 
-/// Returns a record that advances the next producer id after the metadata was restored from a backup, so that no id is
+/// After the metadata was restored from a backup, returns a record that advances the next producer id, so that no id is
 /// allocated twice.
 ///
-/// Each restore has its own range of leader epochs and of producer ids. The highest leader epoch that the request
-/// reports with partition epoch -1 identifies the restore. Returns `None` if there is no such report, or if the next
-/// producer id has already reached that restore's range.
+/// Each restore has its own range of leader epochs, and its own range of producer ids. A broker reports the leader
+/// epochs in its logs with partition epoch -1, and the highest of these epochs shows which restore applies. Returns
+/// `None` if the request has no such report, or if the next producer id has already reached that restore's range.
 fn skip_producer_ids(view: View<'_>, request: &AlterPartitionRequest) -> Option<Record> {
     let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
     let reports =
@@ -83,8 +83,8 @@ fn alter_one(
     let id = request.partition_index;
     let partition = rules.topic.partition(id).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
 
-    // Partition epoch -1 is not an ISR change. It reports that the broker has seen a higher leader epoch than the
-    // metadata has, because the metadata was restored from a backup.
+    // A request with partition epoch -1 does not change the ISR. A broker sends it to report that its log has a higher
+    // leader epoch than the metadata, which happens after the metadata was restored from a backup.
     if request.partition_epoch == -1 && request.leader_epoch > partition.leader_epoch {
         let after = exceed_reported_epoch(view, broker, partition, request.leader_epoch)
             .ok_or(ErrorCode::INVALID_REQUEST)?;
@@ -122,11 +122,12 @@ fn alter_one(
     Ok(state_of(&after))
 }
 
-/// Returns the partition's new state, with a leader epoch above the one that `broker` has reported.
+/// Returns the partition's new state after `broker` has reported a leader epoch that is higher than the one in the
+/// metadata. The new state has a leader epoch above `reported`.
 ///
-/// The ISR comes from a backup, and does not show which replicas have the records written since then. This is therefore
-/// an unclean election of `broker`. If another replica turns out to have more records, `broker` hands the leadership
-/// over to it.
+/// The metadata was restored from a backup, so its ISR does not show which replicas have the newest records. `broker`
+/// is therefore elected as in an unclean election. If another replica turns out to have more records, `broker` hands
+/// the leadership over to that replica.
 fn exceed_reported_epoch(
     view: View<'_>,
     broker: i32,

@@ -63,9 +63,9 @@ pub(super) fn restarted(view: View<'_>, broker: i32, replicas: &[(Uuid, i32)]) -
     Decision { records: replicas.iter().filter_map(change).collect(), ..Decision::default() }
 }
 
-/// Bumps the leader epochs of partitions after a broker has rejected their LeaderAndIsr request, so that the request is
-/// sent again with new epochs. The broker may have recorded the old epochs before it failed, and would then ignore a
-/// plain retry.
+/// Bumps the leader epochs of the partitions in a LeaderAndIsr request that a broker has rejected. The controller then
+/// sends those partitions again, with the new epochs. A plain retry would not work: the broker may have recorded the
+/// old epochs before it failed, and ignores epochs that it already knows.
 pub(super) fn renew_roles(view: View<'_>, (broker, epoch): (i32, i64), replicas: &[(Uuid, i32)]) -> Decision {
     if view.broker_with_epoch(broker, epoch).is_err() {
         return Decision::default();
@@ -88,8 +88,8 @@ pub(super) fn renew_roles(view: View<'_>, (broker, epoch): (i32, i64), replicas:
 
 /// The outcome of a valid registration request.
 enum Registration {
-    /// Records that remove the broker's previous process from some of its partitions. There are too many partitions for
-    /// one decision, so the request is decided again after these records are appended.
+    /// Records that remove the broker's previous process from some of its partitions. There are too many partitions to
+    /// change at once, so the controller appends these records, and then handles the same request again.
     CleanupStep(Vec<Record>),
     /// The records that complete the registration, and the broker epoch. The records remove the previous process from
     /// its remaining partitions, and end with the RegisterBrokerRecord.
@@ -109,9 +109,9 @@ fn registration_records(
         return Err(ApiError::new(ErrorCode::INCONSISTENT_CLUSTER_ID, message));
     }
 
-    // Reject a new process while the previous process with this broker id is unfenced and has a session. The broker in
-    // the controller's own process is exempt: it holds the lock on the log directories, which proves that its
-    // predecessor is gone.
+    // Reject the registration if another process with this broker id is unfenced and still has a session. The broker in
+    // the controller's own process is never rejected for this reason. It holds the lock on the log directories, which
+    // proves that the previous process is gone.
     let existing = view.image.cluster.broker(broker);
     let same_process = existing.is_some_and(|old| old.incarnation_id == request.incarnation_id);
     let alive = existing.is_some_and(|old| !old.fenced)

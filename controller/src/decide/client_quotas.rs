@@ -50,12 +50,12 @@ pub struct AcceptedQuotas {
     not_an_address: &'static str,
     /// Whether a quota of 0 is accepted.
     zero: bool,
-    /// Whether values are converted as by a Java cast to an integer, for the quotas that must be whole numbers. Such a
-    /// cast turns NaN into 0. If this is false, NaN and infinite values are rejected.
+    /// Whether a quota that must be a whole number is converted like a Java cast to an integer, which turns NaN into 0.
+    /// If this is false, NaN and infinite values are rejected.
     converted: bool,
 }
 
-/// What Apache Kafka accepts in KRaft mode.
+/// The quotas that Apache Kafka accepts in KRaft mode.
 pub(super) const OF_ANY_HOST: AcceptedQuotas = AcceptedQuotas {
     is_address: is_host,
     not_an_address: "is not a valid IP or resolvable host.",
@@ -76,7 +76,7 @@ pub(super) const OF_IPV4_ADDRESSES: AcceptedQuotas = AcceptedQuotas {
 };
 
 pub(super) fn alter(view: View<'_>, request: &AlterClientQuotasRequest) -> Decision {
-    // Decide each entry, and merge the results of entries for the same entity.
+    // Validate each entry and build its records. Merge the results of entries for the same entity.
     let mut results: Vec<(QuotaEntity, Result<Vec<Record>, ApiError>)> = Vec::new();
     for entry in &request.entries {
         let entity = entity_of(entry);

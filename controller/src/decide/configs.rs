@@ -183,8 +183,8 @@ fn replace(view: View<'_>, request: &LegacyResource) -> Result<Vec<Record>, ApiE
     check_and_write(view, kind, &resource, &current, changes)
 }
 
-/// Validates the resource's configuration as it would be after `changes`, and returns the records for those changes. If
-/// a value is invalid and the resource does not exist either, the error is about the value.
+/// Validates the resource's configuration as it would be after `changes`, and returns the records for those changes.
+/// The values are validated first. Only then does this check that the topic or broker exists.
 fn check_and_write(
     view: View<'_>,
     kind: ResourceType,
@@ -206,8 +206,9 @@ fn check_and_write(
     let name = resource.name.as_str();
     with_layers(view, |layers| {
         alter::validate(kind, name, &all, layers)?;
-        // A broker validates a change to its own configuration before it forwards the request. A request can also come
-        // directly to the controller, so repeat that validation if the change applies to this node.
+        // For a change to this node's own broker configuration or to the cluster-wide defaults, also run the broker's
+        // validation. A broker does that before it forwards a request, but this request may have come directly to the
+        // controller.
         let own = name.is_empty() || name == view.rules.node_id.to_string();
         match kind {
             ResourceType::Broker if own => alter::broker_change(view.rules.node_id, name, &all, layers),

@@ -200,8 +200,8 @@ fn with_election<'a>(
     change
 }
 
-/// Builds the decision for one batch of elections. If more partitions need an election, the controller's loop decides
-/// the event `again` later, which elects the next batch.
+/// Builds the decision for one batch of elections. If more partitions need an election, `again` becomes the follow-up
+/// event, which the controller's loop handles later to elect the next batch.
 fn one_round(Changes { records, is_last }: Changes, again: Event) -> Decision {
     Decision { records, rest: (!is_last).then_some(again), ..Decision::default() }
 }

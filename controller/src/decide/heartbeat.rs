@@ -59,7 +59,8 @@ pub(super) fn heartbeat(view: View<'_>, version: i16, request: &BrokerHeartbeatR
         };
     }
 
-    // Handle failed and cordoned log directories, but only once all partition changes of the state transition are done.
+    // Handle failed and cordoned log directories. If fencing or shutting down the broker still has partitions left to
+    // change, this is postponed until those are done.
     let has_directories = view.image.features.metadata_version().is_directory_assignment_supported();
     if has_directories && changes.is_last && !request.offline_log_dirs.is_empty() {
         let offline = take_directories_offline(view, broker, &request.offline_log_dirs);
@@ -70,8 +71,8 @@ pub(super) fn heartbeat(view: View<'_>, version: i16, request: &BrokerHeartbeatR
         changes.records.extend(cordon(view, broker, request.cordoned_log_dirs.clone()));
     }
 
-    // If more partitions must change than fit into this decision, have the loop decide the same request again later,
-    // and respond then. The broker's session is renewed now.
+    // If there are too many partitions to change at once, have the loop handle the same heartbeat again later, and
+    // respond only then. Renew the broker's session now.
     let metadata_offset = request.current_metadata_offset;
     let touch = |fenced| LivenessUpdate::Touch { broker: id, fenced, metadata_offset };
     if !changes.is_last {
@@ -283,10 +284,10 @@ pub(super) fn fence_one_silent_broker(view: View<'_>) -> Decision {
     broker.map_or_else(Decision::default, |broker| expire(view, broker.id, broker.epoch))
 }
 
-/// Fences a broker whose session has expired. With many partitions, this takes several decisions.
+/// Fences a broker whose session has expired. If the broker has many partitions, they are updated in several steps.
 ///
-/// A heartbeat between those decisions does not cancel the fencing. Some partitions may already have lost the broker as
-/// their leader, and they elect it again only when it goes from fenced to unfenced.
+/// The fencing is completed even if the broker sends a heartbeat between two steps. Earlier steps may have left
+/// partitions without a leader, and the broker is elected for those only when it changes from fenced to unfenced.
 pub(super) fn expire(view: View<'_>, broker: i32, epoch: i64) -> Decision {
     let Some(registered) = view.broker_with_epoch(broker, epoch).ok().filter(|known| !known.fenced) else {
         return Decision::default();

@@ -136,7 +136,7 @@ impl<'a> PartitionChange<'a> {
         Some(Record::PartitionChange(record))
     }
 
-    /// Whether the leader learns of the change even without a new leader epoch.
+    /// Whether the partition's leader learns of this change even if the leader epoch stays the same.
     fn is_seen_by_leader(&self, record: &PartitionChangeRecord) -> bool {
         let changes_assignment = record.replicas.is_some()
             || record.adding_replicas.is_some()
@@ -177,12 +177,11 @@ impl<'a> PartitionChange<'a> {
         let isr = staying(&self.isr);
         let replicas = staying(&self.replicas);
 
-        // Normally, all target replicas must be in sync. But the reassignment can complete earlier if all added
-        // replicas are in sync, and there are at least as many of them as removed ones, because the ISR then does not
-        // shrink.
+        // Normally, a reassignment completes when all target replicas are in sync. It can complete earlier if that does
+        // not shrink the ISR: all added replicas are in sync, and at least as many replicas are added as removed.
         //
-        // This shortcut is not taken while the leader is recovering from an unclean election. That leader may still
-        // have to hand over to one of the removed replicas, if that replica has more records.
+        // It never completes early while the leader is recovering from an unclean election. One of the replicas being
+        // removed may have more records, and would then have to take over as the leader.
         let is_replaced = !self.view.rules.reassignments_await_all_replicas
             && self.adding.len() >= self.removing.len()
             && contains_all(&isr, &self.adding)

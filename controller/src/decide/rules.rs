@@ -15,8 +15,8 @@ use crate::store::MAX_RECORDS_PER_BATCH;
 /// record limit of a batch, to leave room for a final record such as a broker's registration.
 const PARTITIONS_PER_STEP: usize = 9_000;
 
-/// A session timeout that never expires, for ZooKeeper mode. There, ZooKeeper expires the broker sessions, and the
-/// controller fences a broker on its own only after a failed liveness probe.
+/// A session timeout that never expires, for ZooKeeper mode. In that mode, broker sessions are expired by ZooKeeper.
+/// The controller itself fences a broker only if a probe of the broker's listeners fails.
 const NO_SESSION_TIMEOUT_MS: i64 = i64::MAX / 4;
 
 /// The maximum number of records in an atomic write in ZooKeeper mode. That mode has no log whose batch size would
@@ -101,24 +101,24 @@ pub struct Rules {
 }
 
 impl Rules {
-    /// The same rules for a node that hosts a broker with this incarnation.
+    /// Returns these rules with the incarnation id of the broker that runs in this process.
     pub(crate) fn with_incarnation(self, incarnation: Option<Uuid>) -> Self {
         Self { local_incarnation: incarnation, ..self }
     }
 
-    /// The same rules for a cluster that was reset while its clients kept running.
+    /// Returns these rules with the leader epoch and the topic ids that must be preserved across a cluster reset.
     pub(crate) fn with_floors(self, reset_epochs: &ResetEpochs) -> Self {
         Self { reset_epochs: reset_epochs.clone(), ..self }
     }
 
-    /// Whether unregistered brokers keep their leaderships and ISR membership. This is true in KRaft mode after a
-    /// cluster reset that restarts all brokers together. The metadata log then has no registrations, but every broker
-    /// is about to register.
+    /// Whether all brokers are about to register, so that an unregistered broker must not lose its leaderships or be
+    /// removed from ISRs. This is true in KRaft mode after a cluster reset that restarts all brokers together, because
+    /// the metadata log then has no registrations yet.
     pub(crate) fn awaits_all_brokers(&self) -> bool {
         self.broker_epochs_are_offsets && self.reset_epochs.together.is_some()
     }
 
-    /// The same rules for ZooKeeper mode.
+    /// Returns these rules with the values of ZooKeeper mode.
     #[must_use]
     pub fn in_zookeeper_mode(self) -> Self {
         Self {

@@ -43,8 +43,9 @@ fn change(
         forced.map(Election::Forced).or(request.leader.map(Election::Chosen)).unwrap_or(Election::Online);
     change.isr.retain(|id| request.isr.as_ref().is_none_or(|isr| isr.contains(id)));
 
-    // If the requested ISR excludes some replicas, write a record even if the ISR stays the same. The new partition
-    // epoch fences any AlterPartition request in flight that would add one of them.
+    // If the requested ISR excludes some replicas, write a record even if the ISR stays the same. The record bumps the
+    // partition epoch. That fences any AlterPartition request in flight, which might add an excluded replica to the
+    // ISR.
     let keeps_out = request.isr.as_ref().is_some_and(|isr| isr.len() < state.replicas.len());
     let record = change.build().or_else(|| keeps_out.then(|| bump_partition_epoch(view, request, state)));
     let after = match &record {

@@ -155,8 +155,9 @@ mod tests {
         delta
     }
 
+    /// Within a batch, the change is computed only once for partitions with the same state and configuration.
     #[test]
-    fn large_change_resumes_after_each_batch_and_reuses_the_result_for_identical_partitions() {
+    fn change_to_many_partitions_resumes_where_the_previous_batch_ended() {
         let (mut delta, rules) = (cluster(), Rules::default());
         let liveness = Liveness::new(delta.after(), 0);
         let (visits, decisions, mut steps) = (Cell::new(0), Cell::new(0), 0);

@@ -257,8 +257,9 @@ mod tests {
         assert!(bench.image.tokens.is_empty());
     }
 
+    /// The cases are a renewer that is not a user, a missing secret key, and an old `metadata.version`.
     #[test]
-    fn token_creation_fails_with_a_non_user_renewer_no_secret_key_or_an_old_metadata_version() {
+    fn invalid_or_unsupported_token_creation_is_rejected() {
         let mut bench = Bench::new(MetadataVersion::LATEST_PRODUCTION);
         let code = |bench: &mut Bench, kind| {
             let made: CreateDelegationTokenResponse = bench.ask("ann", 0, renewer(kind));

@@ -134,7 +134,7 @@ fn create_topic(view: View<'_>, entropy: &mut Entropy, topic: &CreatableTopic) -
         if topic.assignments.is_empty() { placed(view, entropy, topic)? } else { assigned(view, topic)? };
 
     // If a cluster reset has removed a topic with this name, reuse that topic's id. Clients keep running during a
-    // reset, and some never accept a new id for a topic that they know.
+    // reset, and some clients cannot handle a known topic name with a new topic id.
     let former = view.rules.reset_epochs.topic_id(name).filter(|id| view.image.topics.by_id(*id).is_none());
     let id = former.unwrap_or_else(|| entropy.id());
 
@@ -255,9 +255,9 @@ pub(super) fn new_partition(view: View<'_>, replicas: Vec<i32>) -> Option<Partit
     let isr: Vec<i32> = replicas.iter().copied().filter(|id| view.image.cluster.is_active(*id)).collect();
     let directories = replicas.iter().map(|id| partition_change::default_directory(view, *id)).collect();
 
-    // Choose the first leader epoch, which is normally 0. If the metadata was restored from a backup, a broker that is
-    // down may still have an old log for this partition, so start above any epoch in such a log. After a cluster reset,
-    // clients may remember old epochs too.
+    // The first leader epoch is normally 0. It must be higher in two cases. If the metadata was restored from a backup,
+    // the epoch must exceed those in any old log of this partition that a broker still has. After a cluster reset, it
+    // must not be below the epochs that clients remember.
     let first_epoch = Restore::of_producer_id(view.image.next_producer_id).first_epoch();
     let leader = *isr.first()?;
     let leader_epoch = first_epoch.max(view.rules.reset_epochs.leader_epoch);
@@ -348,8 +348,8 @@ pub(super) fn delete(view: View<'_>, version: i16, request: &DeleteTopicsRequest
     let repeats = view.rules.deletes_repeated_topics;
     for ((name, id), times) in asked {
         let mut id = id;
-        // If the mode allows a topic to be listed repeatedly, check it as if it were listed once, and repeat its result
-        // for each entry. Otherwise the repetition is an error, which is reported once.
+        // A topic may be listed more than once. In ZooKeeper mode, the topic is then checked once, and the result is
+        // repeated for each entry. In KRaft mode, the topic gets a single error.
         let (times, result_count) = if repeats { (1, times) } else { (times, 1) };
         let result = check_deletion(view, version, name, id, times).and_then(|topic| {
             if deleted.insert(topic.id) || repeats {

@@ -22,7 +22,7 @@ pub enum BootstrapError {
     File {
         /// The file, relative to the directory.
         file: String,
-        /// What is wrong with it.
+        /// Why the file cannot be read.
         source: SnapshotError,
     },
 }

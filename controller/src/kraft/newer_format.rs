@@ -34,7 +34,7 @@ pub enum Unreadable {
         dir: PathBuf,
         /// The features with their levels.
         levels: String,
-        /// `downgrade` or `upgrade`.
+        /// The word for the error message: `downgrade` or `upgrade`.
         change: &'static str,
     },
     /// The directory was formatted with unsupported feature levels, and has no records yet.
@@ -53,7 +53,7 @@ pub enum Unreadable {
     Content {
         /// The file, or the folder of the log.
         path: PathBuf,
-        /// What is unknown.
+        /// A description of the record, batch or version that this release does not know.
         what: String,
     },
 }
@@ -105,7 +105,7 @@ fn may_be_torn(folder: &Path, offset: i64) -> bool {
         && matches!(SyncedEnd::read(folder), Ok(Some(end)) if offset >= end)
 }
 
-/// The findings from the records read so far.
+/// The feature levels and unknown formats that the check has found so far.
 #[derive(Default)]
 struct Found {
     /// The latest level of each feature. Earlier levels do not matter.
@@ -228,8 +228,9 @@ mod tests {
         check_readable(dir.path(), is_controller).err().map(|error| error.to_string()).unwrap_or_default()
     }
 
+    /// This applies to both logs and snapshots.
     #[test]
-    fn unknown_feature_level_or_format_in_a_log_or_snapshot_is_named_in_the_error() {
+    fn error_names_the_unknown_feature_level_or_format() {
         let control = |key: &'static [u8], value: &'static [u8]| {
             batch::encode(1, 1, 0, true, &[(Some(Bytes::from_static(key)), Bytes::from_static(value))])
                 .to_vec()
@@ -259,8 +260,9 @@ mod tests {
         assert!(state.contains("quorum-state: data_version 2"), "{state}");
     }
 
+    /// An unknown magic byte indicates a newer format only if the batch was synced, or the shutdown was clean.
     #[test]
-    fn unknown_magic_byte_in_an_unsynced_batch_after_a_crash_is_not_reported_as_a_newer_format() {
+    fn torn_write_is_not_reported_as_a_newer_format() {
         const END: &str = "__cluster_metadata-0/recovery-point-offset-checkpoint";
         let mut second = value(1, b"");
         second[16] = 3;

@@ -125,7 +125,7 @@ struct Link {
     connection: Option<Connection>,
     backoff: Backoff,
     not_before: Option<Instant>,
-    /// The top-level error of the last response to a vote or a fetch.
+    /// The top-level error code in the peer's last Vote or Fetch response.
     refusal: ErrorCode,
     other_quorum: OtherQuorumWarning,
 }
@@ -133,12 +133,14 @@ struct Link {
 /// Decides when to log that a peer is in another quorum.
 #[derive(Default)]
 struct OtherQuorumWarning {
-    /// When the next warning is due. `None` unless the peer's latest response indicated another quorum.
+    /// When to log the next warning. `None` unless the peer's latest response had a leader that conflicts with this
+    /// node's quorum.
     due: Option<Instant>,
 }
 
 impl OtherQuorumWarning {
-    /// Records whether a response indicates another quorum. Returns whether a warning is due.
+    /// Records whether the peer's latest response suggests that the peer belongs to a different quorum. Returns true if
+    /// a warning should be logged now.
     fn note(&mut self, is_other_quorum: bool, now: Instant) -> bool {
         if !is_other_quorum {
             self.due = None;
@@ -350,8 +352,9 @@ mod tests {
             .collect()
     }
 
+    /// The warning is logged after five seconds, and then once a minute.
     #[test]
-    fn peer_with_a_conflicting_leader_is_logged_after_five_seconds_and_then_every_minute() {
+    fn warning_about_a_conflicting_leader_is_delayed_and_rate_limited() {
         assert_eq!(lines(None), [5, 65, 125]);
         assert_eq!(lines(Some(4)), [10, 70, 130], "a peer may need a moment to hear of a new leader");
     }

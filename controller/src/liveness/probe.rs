@@ -27,8 +27,8 @@ use tokio::task::JoinSet;
 
 /// How long a broker has to respond.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(600);
-/// The capacity of the queue of brokers whose last connection has closed. If it is full, further brokers are not probed
-/// for that reason.
+/// The capacity of the queue of brokers that must be probed because their last connection has closed. While the queue
+/// is full, a closed connection does not trigger a probe.
 const HINTS_MAX: usize = 256;
 
 /// The connections on which brokers send their heartbeats to this controller.

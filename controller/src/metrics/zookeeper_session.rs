@@ -28,7 +28,7 @@ impl SessionSnapshot {
     }
 }
 
-/// What is known of the session.
+/// The state of a broker's ZooKeeper session.
 #[derive(Debug)]
 pub(crate) struct SessionHealth {
     session_timeout: Duration,
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn broker_counts_as_registered_until_the_session_timeout_after_a_disconnect() {
+    fn disconnected_broker_counts_as_registered_until_its_session_times_out() {
         let (health, start) = (SessionHealth::new(Duration::from_secs(18)), Instant::now());
         let at = |second| start + Duration::from_secs(second);
         health.set_connected(true, at(0));

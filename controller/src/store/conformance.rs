@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::{AppendError, MetadataStore, StoreEvent};
 
-/// `metadata.version` of the records.
+/// The `metadata.version` that the tests write their records in.
 pub(crate) const VERSION: i16 = 27;
 
 pub(crate) fn topics(ids: std::ops::Range<u128>) -> Vec<Record> {

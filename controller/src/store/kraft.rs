@@ -146,7 +146,7 @@ pub(crate) struct KraftStore<A> {
 }
 
 impl<A: Access> KraftStore<A> {
-    /// A store for a loop that has no records yet.
+    /// Creates a store that has not reported any records to the controller's loop yet.
     pub(crate) fn new(quorum: A) -> Self {
         let wake = quorum.read().event_wake();
         Self { quorum, wake, observed: 0, leading: None, bytes_written: 0 }

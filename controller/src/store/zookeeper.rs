@@ -61,8 +61,9 @@ use super::{AppendError, CommittedBatch, MetadataStore, StoreEvent};
 use crate::entropy::Entropy;
 use crate::event::Event;
 
-/// The `metadata.version` of ZooKeeper mode: 3.7-IV2, the first version with the log directories of replicas. ZooKeeper
-/// does not store those directories, but the controller uses them in its image to remember which replicas are offline.
+/// The `metadata.version` that ZooKeeper mode uses: 3.7-IV2, the first version that records each replica's log
+/// directory. ZooKeeper does not store log directories, but the controller needs that field in its image to mark
+/// replicas as offline.
 pub(crate) const LEVEL: MetadataVersion = MetadataVersion(17);
 
 /// The parent znode of all topics.
@@ -71,7 +72,8 @@ const TOPICS: &str = "/brokers/topics";
 /// The number of log directory failures that each broker has reported.
 type FailedDirs = BTreeMap<i32, u32>;
 
-/// The identity of this node, its connection to ZooKeeper, and the store's ends of the [`Links`].
+/// The settings of the ZooKeeper store: this node's identity, its connection to ZooKeeper, and the store's side of the
+/// channels in [`Links`].
 #[derive(Debug)]
 pub struct Settings {
     candidate: Candidate,
@@ -83,7 +85,7 @@ pub struct Settings {
     failed_dirs: watch::Sender<FailedDirs>,
 }
 
-/// What the store shares with the senders of control requests.
+/// The state that the ZooKeeper store shares with the tasks that send control requests to brokers.
 #[derive(Debug)]
 pub(crate) struct Links {
     /// The controller epoch while this node is the active controller.
@@ -139,16 +141,16 @@ pub struct ZooKeeperStore {
     /// Reads that are queued or in flight.
     pending_reads: BTreeSet<Target>,
     /// The znodes to delete at the next flush: expired notifications, and admin znodes that have been read. The loop
-    /// decides on an admin znode's request before that flush, so the resulting records are written before the znode is
-    /// deleted.
+    /// handles the request in an admin znode before that flush, so the request's changes are written before its znode
+    /// is deleted.
     to_delete: Vec<String>,
     events: VecDeque<StoreEvent>,
     /// Sends commands to the keeper, the task that talks to ZooKeeper. Each command comes with its controller epoch.
     commands: mpsc::UnboundedSender<(i32, Command)>,
     keeper_events: mpsc::UnboundedReceiver<KeeperEvent>,
     leads: watch::Sender<Option<i32>>,
-    /// Set to the controller epoch right after an election, while the new controller's first changes (such as leader
-    /// elections) are still being written. No control requests are sent to brokers during that time.
+    /// The controller epoch, while a newly elected controller is still writing its first changes, such as leader
+    /// elections. No control requests are sent to brokers during that time. `None` at all other times.
     starting_epoch: Option<i32>,
     deletions: Deletions,
     /// The names of topics whose replicas are all gone.
@@ -162,7 +164,7 @@ pub struct ZooKeeperStore {
     _guard: DropGuard,
 }
 
-/// The effects of one batch of reads.
+/// The follow-up work that results from comparing a batch of ZooKeeper reads with the metadata image.
 #[derive(Default)]
 struct ReadEffects {
     observed: Vec<CommittedBatch>,
@@ -250,8 +252,8 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Flushes when the loop has handled all events. For a newly elected controller, this also enables the control
-    /// requests to brokers, as soon as ZooKeeper has confirmed all of its first writes.
+    /// Called when the loop has handled all events. Flushes the queued writes. If this controller was just elected and
+    /// ZooKeeper has confirmed all of its writes, this also starts sending control requests to brokers.
     fn on_idle(&mut self) {
         self.flush();
         if self.pending_writes.is_empty()
@@ -324,15 +326,17 @@ impl ZooKeeperStore {
             without_id.iter().filter_map(|path| id_op(self.tip.image(), path, tree.get(path)?)).collect();
         self.write_ids(self.tip.image().next_offset(), ids);
 
-        // Report the image first, because the loop needs it when it becomes active. Then report the brokers that
-        // restarted while there was no controller, and read the admin znodes that were written in that time.
+        // Queue the loaded image before the `Leading` event, because the loop needs the image when it becomes active.
+        // Then catch up on what happened while there was no controller: report the brokers that restarted, and read the
+        // admin znodes.
         self.events.push_back(loaded);
         self.events.push_back(StoreEvent::Leading { epoch });
         self.events.extend(restarted.into_iter().map(StoreEvent::Asked));
         admin_znodes::initial_reads().into_iter().for_each(|place| self.read(vec![place]));
     }
 
-    /// Chooses the id for a topic whose znode has none, when this node is elected in `epoch`.
+    /// Chooses a topic id for a topic whose znode has none. This runs while the metadata is loaded, after this node was
+    /// elected with the controller epoch `epoch`.
     fn missing_id(&mut self, tree: &Tree, name: &str, epoch: i32) -> Uuid {
         let partitions = format!("{}/partitions/", TopicZnode::path(name));
         if !tree.has_prefix(&partitions) {
@@ -340,11 +344,11 @@ impl ZooKeeperStore {
             return self.entropy.id();
         }
 
-        // If this node was also the previous controller, reuse the id from its old image. If another controller was
-        // active in between, that id cannot be trusted, because the topic may have been recreated.
+        // If this node was also the previous controller, its old image still has the topic's id. That image is not used
+        // if another controller was active in between, because the topic may have been recreated in that time.
         let previous = Some(self.tip.image()).filter(|image| image.provenance.last_epoch == epoch - 1);
-        // Otherwise derive the id from the topic name. Brokers recognize a derived id, and keep their existing logs
-        // even if those have a different topic id.
+        // If the old image cannot provide the id, derive one from the topic name. Brokers normally take a new topic id
+        // to mean that the topic was recreated. But they recognize a derived id, and keep their existing logs.
         previous
             .and_then(|image| image.topics.by_name(name))
             .map_or_else(|| derived_topic_id(name), |topic| topic.id)
@@ -358,8 +362,8 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Compares the results of a batch of reads with the image, and reports the differences to the loop as records. A
-    /// batch with an admin znode never contains other znodes.
+    /// Compares the results of a batch of reads with the image, and reports the differences to the loop as records. An
+    /// admin znode is always read on its own, so it is never mixed with metadata in `all`.
     fn compare_all(&mut self, all: &[(Target, Found)]) {
         let first_offset = self.tip.image().next_offset();
         let mut effects = ReadEffects::default();
@@ -379,8 +383,8 @@ impl ZooKeeperStore {
 
     /// Compares the result of one read with the image.
     fn compare(&mut self, target: &Target, found: &Found, effects: &mut ReadEffects) {
-        // If an unconfirmed write changes what was read, the result is already outdated. Ignore it, and read again
-        // after that write.
+        // A write that ZooKeeper has not confirmed yet is about to change this znode, so the result of the read is
+        // outdated. Ignore the result, and read the znode again after that write.
         if self.pending_writes.iter().any(|write| is_overwritten(target, &write.multis)) {
             return effects.read.push(target.clone());
         }
@@ -397,8 +401,8 @@ impl ZooKeeperStore {
             return;
         }
 
-        // Ignore the remaining topic deletion markers, which all belong to deletions in progress. Also ignore the znode
-        // of a topic that is being deleted.
+        // No topic deletion marker is new at this point, so there is nothing to do for the list of markers. Also ignore
+        // the znode of a topic that is being deleted.
         if target.path() == admin_znodes::DELETIONS {
             return;
         }
@@ -444,9 +448,9 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Applies the records for a change that a tool or a broker made in ZooKeeper to the store's latest image, and
-    /// returns them as a batch. If any record conflicts with the image, the whole change is ignored, and this returns
-    /// `None`.
+    /// Handles the records for a change that a tool or a broker made in ZooKeeper. Applies them to the store's latest
+    /// image, and returns them as a batch. If any record conflicts with the image, the whole change is ignored, and
+    /// this returns `None`.
     fn observe(&mut self, records: Vec<Record>) -> Option<CommittedBatch> {
         let epoch = self.multi_builder.as_ref()?.epoch;
         if records.is_empty() {
@@ -477,8 +481,9 @@ impl ZooKeeperStore {
         self.events.push_back(StoreEvent::Committed(end));
     }
 
-    /// Queues the operations `ids`, which add topic ids to topic znodes that have none. The records from `first_offset`
-    /// on stay uncommitted until ZooKeeper confirms this write, so that no broker sees a topic id that is not durable.
+    /// Queues a write of the operations `ids`, which add a topic id to each topic znode that has none. No broker may
+    /// see a topic id before it is durable. The records from `first_offset` on therefore stay uncommitted until
+    /// ZooKeeper confirms this write.
     fn write_ids(&mut self, first_offset: i64, ids: Vec<Op>) {
         if let Some(multi_builder) = self.multi_builder.as_ref().filter(|_| !ids.is_empty()) {
             let multis = multi_builder.multis_of(ids);
@@ -492,8 +497,8 @@ impl ZooKeeperStore {
         self.outbox.push(Command::Write(multis));
     }
 
-    /// Deletes the znodes of the topic named `first`, whose replicas are all gone. Any other such topics that are
-    /// waiting in `replicas_gone` are deleted in the same write.
+    /// Deletes the znodes of deleted topics whose replicas are all gone. One write covers the topic named `first`, and
+    /// all further topics that are waiting in the `replicas_gone` channel.
     fn finish_deletions(&mut self, first: String) {
         let mut names = vec![first];
         names.extend(std::iter::from_fn(|| self.replicas_gone.try_recv().ok()));

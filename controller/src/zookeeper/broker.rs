@@ -70,7 +70,7 @@ struct Shared {
     /// `None` after [`ZkBroker::close`].
     client: watch::Sender<Option<Client>>,
     health: Arc<SessionHealth>,
-    /// The broker epoch of an earlier registration with this broker's id, if its process is known to be dead.
+    /// If a previous process with this broker id was found to be dead, the broker epoch of its registration.
     ended: OnceLock<i64>,
     /// The registration that this process maintains.
     registered: OnceLock<Registered>,
@@ -246,7 +246,7 @@ impl ZkBroker {
                 Ok((response, paths)) => return Ok((response, self.refresh(&paths).await)),
                 Err(WriteError::Client(error)) if error.is_permanent() => return Err(error),
                 Err(WriteError::Refused { error: OpError::NotEmpty, .. }) => return Err(Error::NotEmpty),
-                // Another writer changed a znode first, so decide again.
+                // Another writer changed a znode first. Read the znodes again, and recompute the change.
                 Err(WriteError::Refused { .. }) => continue,
                 Err(error) => tracing::debug!(%error, "Retrying a ZooKeeper request"),
             }
@@ -254,19 +254,20 @@ impl ZkBroker {
         }
     }
 
-    /// Reads these znodes and applies them to the broker's metadata immediately, instead of waiting for their change
-    /// notifications. Returns the offset of the change in the broker's metadata. This waits until ZooKeeper responds.
+    /// Reads the znodes at `paths` and applies their data to the broker's metadata immediately, without waiting for a
+    /// change notification. Returns the offset that the update got in the broker's metadata. This waits until ZooKeeper
+    /// responds.
     pub(crate) async fn refresh(&self, paths: &[String]) -> i64 {
         let Some(settings) = self.shared.settings.get() else { return -1 };
         self.retry(|client| settings.refresh(client, paths.to_vec())).await
     }
 
-    /// Passes all configurations, quotas, credentials and ACLs to `observe`, and returns. A background task then passes
-    /// on every change until [`ZkBroker::close`].
+    /// Passes all current configurations, quotas, credentials and ACLs to `observe`, and returns. A background task
+    /// then passes on every change until [`ZkBroker::close`].
     ///
-    /// The lock `turn` is held from the start of each read until `observe` has applied the result, so that an older
-    /// version of a znode never overwrites a newer one. Any other code that reads znodes for the broker must hold this
-    /// lock too.
+    /// `turn` is a lock that keeps updates in order, so that an older version of a znode never overwrites a newer one.
+    /// It is held from the start of each read until `observe` has applied the result. Any other code that reads znodes
+    /// for the broker must hold this lock too.
     pub async fn follow(&self, observe: Observer, turn: Arc<tokio::sync::Mutex<()>>) {
         let settings = self.shared.settings.get_or_init(|| Settings::new(observe, turn)).clone();
         let mut following = self.retry(|client| settings.begin(client)).await;

@@ -135,7 +135,8 @@ impl ZkChannel {
             ApiKey::BROKER_REGISTRATION => {
                 let request = decode(&header, body)?;
                 let response = self.on_runtime(|this| async move { this.register(request).await }).await?;
-                // Make the broker wait for the first metadata from the controller, which gets offset 0.
+                // Make the broker wait until it has received its first metadata from the controller. In ZooKeeper mode,
+                // the broker gives that metadata the offset 0.
                 Ok(EncodedResponse { committed_offset: 0, ..encode(&header, &response)? })
             }
             ApiKey::BROKER_HEARTBEAT => {
@@ -193,9 +194,9 @@ impl ZkChannel {
             ApiKey::ALTER_CONFIGS => self.write::<AlterConfigsRequest>(write).await,
             ApiKey::INCREMENTAL_ALTER_CONFIGS => self.write::<IncrementalAlterConfigsRequest>(write).await,
             ApiKey::ALTER_CLIENT_QUOTAS => self.write::<AlterClientQuotasRequest>(write).await,
-            // Only the active controller accepts changes to SCRAM credentials. It writes them like a broker writes
-            // quotas, by reading and conditionally updating the znode, because a user's credentials and quotas share
-            // one znode.
+            // Only the active controller accepts changes to SCRAM credentials. A user's credentials share a znode with
+            // the user's quotas, which any broker may write. The controller therefore updates the znode in the same way
+            // as a broker: it reads the znode, and writes it only if it is still unchanged.
             ApiKey::ALTER_USER_SCRAM_CREDENTIALS if self.handle.metrics().is_active => {
                 self.write::<AlterUserScramCredentialsRequest>(write).await
             }
@@ -260,7 +261,8 @@ impl ZkChannel {
         api::failed(&header, body, ErrorCode::NOT_CONTROLLER).map_err(|_| Unavailable::Refused)
     }
 
-    /// Authorizes and decides a change that any broker may make, and writes it to ZooKeeper.
+    /// Handles a change that does not need the controller, such as a configuration change. This broker authorizes and
+    /// validates the request, and writes the change to ZooKeeper itself.
     async fn write<Q>(&self, write: Write<'_>) -> Result<EncodedResponse, Unavailable>
     where
         Q: Guarded + Clone,
@@ -318,9 +320,9 @@ impl ZkChannel {
         Ok(EncodedResponse { committed_offset, ..encode(header, &response)? })
     }
 
-    /// Decides on a request on this broker, and writes the change to ZooKeeper. The inner result has the response and
-    /// the offset of the change in the broker's metadata. It is an error if ZooKeeper has rejected the change
-    /// permanently.
+    /// Validates a request on this broker instead of the controller, and writes the change to ZooKeeper. The inner
+    /// result has the response and the offset of the change in the broker's metadata. It is an error if ZooKeeper has
+    /// rejected the change permanently.
     async fn decide_and_write(
         &self,
         version: i16,
@@ -356,7 +358,8 @@ impl ZkChannel {
         })
     }
 
-    /// Sends a request to the controller on a client's behalf, such as the automatic creation of a topic.
+    /// Sends a request to the controller on a client's behalf, for example a CreateTopics request that creates a topic
+    /// automatically.
     ///
     /// # Errors
     /// See [`ZkChannel::call`].
@@ -391,9 +394,8 @@ impl ZkChannel {
         let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Refused)?;
         let body = request.slice(header.body_start..);
 
-        // If a client has asked for a change, delay the response until this broker has applied it, so that the client
-        // sees it in later requests. A request from a broker needs no delay, because the broker uses the response
-        // itself.
+        // If a client has asked for a change, delay the response until this broker has applied the change, so that the
+        // client's later requests see it. The response to a broker's own request is not delayed.
         let is_awaited = client.is_some() && header.api_key != ApiKey::LIST_PARTITION_REASSIGNMENTS;
         let response = async {
             let response = self.handle.handle_local(client, &header, body.clone()).await?;
@@ -408,8 +410,8 @@ impl ZkChannel {
         let response =
             response.inspect_err(|error| tracing::warn!("The controller refused a request: {error}"));
 
-        // The controller and the broker number their metadata independently. Drop the controller's offset, so that the
-        // broker does not wait for it.
+        // In ZooKeeper mode, the controller's metadata offsets are unrelated to the broker's. Remove the offset from
+        // the response, so that the broker does not wait to reach it.
         response
             .map(|response| EncodedResponse { committed_offset: -1, ..response })
             .map_err(|_| Unavailable::Refused)
@@ -489,8 +491,8 @@ impl ZkChannel {
             return ErrorCode::UNSUPPORTED_VERSION;
         }
         if request.broker_epoch < *self.member.epoch().borrow() {
-            // The broker has already registered again since it made this report. That removed all its replicas from
-            // their ISRs, so there is nothing left to do.
+            // The report has an old broker epoch, so the broker has registered again in the meantime. The new
+            // registration has already removed the broker from every ISR, so there is nothing left to do.
             return ErrorCode::NONE;
         }
         match self.member.register_anew().await {

@@ -77,9 +77,9 @@ pub(crate) async fn run(brokers: Brokers) {
             _ = leading.wait_for(|now| *now != Some(epoch)) => {}
         }
 
-        // This node is no longer the active controller. Local requests may still be waiting for its broker to apply
-        // their changes, and it is unknown when the next controller will send those. Release the requests by marking
-        // all published metadata as applied.
+        // This node is no longer the active controller. Requests that it has handled may still be waiting for the local
+        // broker to apply their changes. There is no telling when the next controller will send those changes to the
+        // broker. Let the requests complete now, by marking all published metadata as applied.
         brokers.own_applied_offset.send_replace(brokers.publisher.image().provenance.last_offset);
     }
 }
@@ -134,7 +134,7 @@ struct BrokerSender {
     brokers: Arc<Brokers>,
     controller_epoch: i32,
     id: i32,
-    /// The epoch of its registration.
+    /// The broker epoch of the broker that this task sends to.
     epoch: i64,
     queue: ControlQueue,
     link: Option<Link>,
@@ -251,8 +251,9 @@ impl BrokerSender {
         Ok(())
     }
 
-    /// Passes an event that results from the broker's response to the controller's loop, after the queue's backoff. The
-    /// loop ignores the event if the broker has registered again in the meantime.
+    /// Passes an event that results from the broker's response, such as a report of offline replicas, to the
+    /// controller's loop. The event is delayed by the queue's backoff. The loop ignores it if the broker has registered
+    /// again in the meantime.
     fn report(&self, report: Event) {
         let reports = self.brokers.links.reports.clone();
         let backoff = self.queue.backoff();

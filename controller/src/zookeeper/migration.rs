@@ -151,8 +151,8 @@ impl MigrationSession {
         self.require_stopped().await?;
         let (since_ms, is_first) = self.freeze(node_id).await?;
 
-        // Read the metadata. If that fails and this call has frozen it, undo the freeze. A freeze from an earlier call
-        // stays, because other nodes may depend on it.
+        // Read the metadata. If the read fails, undo the freeze, but only if this call has made it. A freeze from an
+        // earlier call must stay, because other nodes may depend on it.
         let migrated = self.read().await;
         if migrated.is_err() && is_first {
             self.roll_back(node_id).await?;
@@ -230,7 +230,8 @@ impl MigrationSession {
 
     async fn enrol(&self, node_id: i32, voters: &[i32]) -> Result<(), MigrationError> {
         let failed = |error| self.failed(error);
-        // All nodes that know the voters must agree on them.
+        // Check that this node's voter list matches those of the nodes that were converted before. A node that does not
+        // know the voters has an empty list, which is not compared.
         let own = if voters.is_empty() { String::new() } else { format!("{voters:?}") };
         for other in self.children(ControllerZnode::PATH).await.map_err(failed)? {
             let (data, _) = self.client.get_data(&converted(&other)).await.map_err(failed)?;
@@ -269,7 +270,7 @@ impl MigrationSession {
     }
 }
 
-/// The znode of a converted node.
+/// The path of the znode that marks a node as converted to KRaft mode.
 fn converted(node_id: impl std::fmt::Display) -> String {
     format!("{}/{node_id}", ControllerZnode::PATH)
 }

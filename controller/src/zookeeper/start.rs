@@ -35,7 +35,7 @@ const RESPONSE_BYTES: usize = 100 * 1024 * 1024;
 pub struct ZooKeeperArgs<'a> {
     /// The node's configuration, with its broker id.
     pub node: &'a NodeConfig,
-    /// Its settings for ZooKeeper mode.
+    /// The node's settings for ZooKeeper mode.
     pub zookeeper: &'a ZooKeeperConfig,
     /// The id of the cluster.
     pub cluster_id: &'a str,
@@ -45,7 +45,7 @@ pub struct ZooKeeperArgs<'a> {
     pub security: ClientSecurity,
     /// The leader epoch and the topic ids that clients may remember from before the cluster was reset.
     pub reset_epochs: ResetEpochs,
-    /// Whether slow brokers keep their sessions.
+    /// Whether a broker that is slow but still connected is spared from being fenced.
     pub leniency: net::Leniency,
 }
 
@@ -102,7 +102,7 @@ impl Joining {
     /// Starts the controller on a thread of its own.
     ///
     /// # Errors
-    /// A thread could not be started, or there are no random numbers.
+    /// A thread could not be started, or the operating system could not provide a random seed.
     pub fn start(self, args: &ZooKeeperArgs<'_>) -> Result<(ControllerHandle, ZkBroker, Handle), StartError> {
         let Self { runtime, member } = self;
         let config = BrokerConfig::of(&Layers::of(&args.node.properties));

@@ -103,7 +103,7 @@ fn first_election_after_a_migration_drops_unregistered_brokers_from_the_isr() {
 }
 
 #[test]
-fn broker_that_heartbeats_while_it_is_being_fenced_regains_all_its_leaderships() {
+fn broker_regains_all_leaderships_after_a_heartbeat_during_fencing() {
     let mut world = World::with(Rules { partitions_per_step: 1, ..Rules::default() }, MetadataVersion(21));
     for command in ["broker 1 unfence", "create-topic t partitions=2 factor=1", "wait 9001"] {
         world.run(command);
@@ -134,8 +134,9 @@ fn assert_after(world: &mut World, commands: &[&str], expected: &str) {
     assert!(state.contains(expected), "{state} after {output:#?}");
 }
 
+/// The offline replica is in both the original and the target assignment.
 #[test]
-fn reassignment_that_keeps_an_offline_replica_waits_for_it_only_in_zookeeper_mode() {
+fn offline_replica_blocks_a_reassignment_only_in_zookeeper_mode() {
     let commands = ["reassign t-0 replicas=1,4,3", "alter-isr t-0 isr=1,2,4"];
     assert_after(&mut with_a_replica_down(World::new()), &commands, "replicas=[1, 4, 3] isr=[1, 4]");
     assert_after(
@@ -177,8 +178,9 @@ fn reassignment_removes_no_replica_while_the_leader_recovers_from_an_unclean_ele
     assert_after(world, &["alter-isr t-0 isr=4"], "replicas=[4, 2, 3] isr=[4]");
 }
 
+/// The last known leader has registered again after an unclean shutdown.
 #[test]
-fn last_known_leader_that_restarts_after_a_crash_is_elected_only_once_it_is_unfenced() {
+fn last_known_leader_is_not_elected_until_it_is_unfenced() {
     let world = &mut with_a_replica_down(World::new());
     assert_after(
         world,

@@ -60,8 +60,9 @@ pub(super) fn remedy(voters: &VoterSet) -> String {
 mod tests {
     use super::*;
 
+    /// The warning is logged after five seconds, and then once a minute.
     #[test]
-    fn warning_is_logged_after_five_seconds_without_a_leader_and_then_every_minute() {
+    fn warning_about_a_leaderless_quorum_is_delayed_and_rate_limited() {
         let mut reminder = Reminder::default();
         for _ in 0..2 {
             let warnings = (0..130).filter_map(|second| reminder.due(Some(Duration::from_secs(second))));

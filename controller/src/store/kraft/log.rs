@@ -122,9 +122,9 @@ impl KraftLog {
             |end| storage::Log::open(&dir, log_config.clone(), OpenArgs { durable_end: Some(end), ..args });
         let mut result = open(required_end);
 
-        // If the log does not open, try to repair it. A repair needs the checkpoint of the synced offset, which a
-        // directory written by Apache Kafka lacks. Without it, any record may have been synced, so nothing may be
-        // removed.
+        // If the log does not open, try to repair it. That requires the checkpoint file that records how far the log
+        // was synced. A directory written by Apache Kafka has no such file. Any of its records may have been synced, so
+        // it is not safe to remove any.
         if let (Err(_), Some(stored_end)) = (&result, stored_end)
             && let Some(end) = repair::repair(&dir, snapshot_end, stored_end)?
         {
@@ -152,8 +152,9 @@ impl KraftLog {
             report_lost_records(&dir, &cause)?;
         }
 
-        // Do not raise the checkpoint of the synced offset yet, because the records above it may not be durable. The
-        // log is opened with `dirty` set, so the first sync covers them.
+        // Open the checkpoint file that records how far the log is synced. Do not advance it to the log end offset yet,
+        // because the newest records may not be durable. The log is opened with `dirty` set, so the first sync makes
+        // them durable.
         let synced_end = config.durable.then(|| SyncedEnd::open(&dir, stored_end, end)).transpose()?;
 
         // Write `partition.metadata` if it is missing, which syncs the directory. Otherwise sync the directory

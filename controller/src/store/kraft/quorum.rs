@@ -347,11 +347,13 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         self.event_wake.notify_one();
     }
 
-    /// The next event for the loop. `observed` is the offset of the first record that the loop has not seen. An event
-    /// with committed records starts there, and has up to `max_bytes`, but at least one batch.
+    /// Returns the next event for the controller's loop. `observed` is the offset of the first record that the loop has
+    /// not seen. If the event has committed records, they start at that offset. They are limited to `max_bytes`, but at
+    /// least one batch is returned.
     pub(super) fn next_event(&mut self, observed: i64, max_bytes: usize) -> Option<QuorumEvent> {
         loop {
-            // An `Observable` entry stays at the front of the queue until the loop has read all its records.
+            // `Observable` stands for committed records that the loop has not read yet. The entry stays at the front of
+            // the queue until the loop has read all of them.
             let records = match self.events.front()? {
                 QueuedEvent::Observable(end) if observed < *end => {
                     self.read_committed(observed, *end, max_bytes)
@@ -475,8 +477,8 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         })
     }
 
-    /// Whether `node_id` has reported a high watermark of at least `offset`. If not, the next Fetch from any node
-    /// triggers [`QuorumEvent::Heard`].
+    /// Whether `node_id` has reported a high watermark of at least `offset`. If it has not, the next Fetch request from
+    /// any node triggers [`QuorumEvent::Heard`], so that the caller can check again.
     pub(super) fn is_known_to(&mut self, node_id: i32, offset: i64) -> bool {
         let is_known = self.node.high_watermark_known_to(node_id).is_some_and(|known| known >= offset);
         self.reports_next_fetch |= !is_known;
@@ -497,7 +499,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         self.step(Input::UpgradeKRaftVersion { id: self.last_id, epoch, level, validate_only });
         self.reschedule();
 
-        // Handling the input above has stored the result in `upgraded`.
+        // The call to `step` above has stored the result of the upgrade in `upgraded`.
         self.upgraded.take().unwrap_or(Err(UpgradeError::Fenced))
     }
 
@@ -546,7 +548,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         Arc::clone(&self.event_wake)
     }
 
-    /// Notified when the Raft thread must wake up before the time that [`Quorum::sleep`] returned has passed.
+    /// Wakes the Raft thread early, before the end of the sleep that [`Quorum::sleep`] has allowed.
     pub(super) fn tick_wake(&self) -> Arc<Notify> {
         Arc::clone(&self.tick_wake)
     }
@@ -582,8 +584,8 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
     }
 }
 
-/// Whether a write of the election state can be skipped. That is the case if one of the `remaining` effects writes the
-/// election state again before any message is sent.
+/// Whether the current write of the election state can be skipped. It can if one of the `remaining` effects overwrites
+/// that state before any message is sent.
 fn is_superseded(remaining: &VecDeque<Effect>) -> bool {
     let decisive = remaining.iter().find(|effect| {
         matches!(effect, Effect::PersistQuorumState(_) | Effect::Send { .. } | Effect::Reply { .. })

@@ -20,7 +20,7 @@ use crate::store::zookeeper::session::watcher::{Found, Target};
 /// The parent znode of the topic deletion markers.
 pub(super) const DELETIONS: &str = "/admin/delete_topics";
 
-/// The request that admin znodes stand for.
+/// The admin request that is equivalent to one or more znodes under `/admin`.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct AdminRequest {
     /// The event for the controller's loop.

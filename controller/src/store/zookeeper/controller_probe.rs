@@ -37,9 +37,9 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct Candidate {
     /// Opens sessions with ZooKeeper.
     pub(super) sessions: Sessions,
-    /// The id of its broker.
+    /// The id of this node's broker.
     pub(super) broker_id: i32,
-    /// The epoch of its broker; -1 until it is registered.
+    /// The broker epoch of this node's broker; -1 until the broker is registered.
     pub(super) broker_epoch: watch::Receiver<i64>,
     /// The listener that a controller uses to reach brokers.
     pub(super) listener: String,

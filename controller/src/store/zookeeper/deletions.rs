@@ -69,7 +69,7 @@ impl Deletions {
         waiting.map(|deletion| Arc::clone(&deletion.topic)).collect()
     }
 
-    /// All topics whose deletion is durable.
+    /// All topics whose deletion marker has been written to ZooKeeper.
     pub(crate) fn all(&self) -> Vec<Arc<TopicImage>> {
         let topics = self.topics.lock();
         let durable = topics.values().filter(|deletion| deletion.is_durable);

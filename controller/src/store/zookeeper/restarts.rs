@@ -17,8 +17,8 @@ use crate::event::Event;
 /// Returns an event for each broker that has restarted without a controller noticing. The event lists the partitions
 /// whose ISR the broker must leave.
 ///
-/// If all live members of an ISR have restarted, one of them stays in the ISR, preferably the last leader. Before it
-/// acts as the leader, that broker checks which replica has the most records.
+/// If all live members of an ISR have restarted, one of them stays in the ISR, preferably the last leader. That broker
+/// may have lost records, so it checks which replica has the most records before it acts as the leader.
 pub(super) fn unnoticed(image: &MetadataImage, tree: &Tree) -> Vec<Event> {
     let mut restarted: BTreeMap<i32, Vec<(Uuid, i32)>> = BTreeMap::new();
     for topic in image.topics.iter() {
@@ -32,8 +32,8 @@ pub(super) fn unnoticed(image: &MetadataImage, tree: &Tree) -> Vec<Event> {
             let (newer, older): (Vec<i32>, Vec<i32>) =
                 partition.isr.iter().partition(|member| has_restarted(member));
 
-            // If a member that has not restarted is alive, all restarted members leave the ISR. Otherwise one of them
-            // stays, so that the partition can have a leader.
+            // If the ISR has a live member that has not restarted, remove all restarted members from the ISR. Otherwise
+            // keep one restarted member, so that the partition can have a leader.
             let has_intact_member = older.iter().any(|member| image.cluster.broker(*member).is_some());
             let preferred = newer.iter().find(|member| **member == partition.leader).or(newer.first());
             let kept = if has_intact_member { None } else { preferred };
@@ -82,8 +82,9 @@ mod tests {
         unnoticed(&load::load(&tree, &mut |_| Uuid::nil()).image, &tree)
     }
 
+    /// An ISR member has restarted if its registration is newer than the partition's state znode.
     #[test]
-    fn isr_member_that_registered_after_the_partition_state_was_written_counts_as_restarted() {
+    fn broker_restart_is_detected_from_its_registration_zxid() {
         assert_eq!(found(&[]), []);
         let who = |after: &[i32]| -> Vec<i32> {
             let found = found(after);

@@ -28,8 +28,8 @@ use zookeeper::client::{Client, CreateMode, Error, Servers, Session};
 
 /// The parent znodes that every broker creates at startup.
 ///
-/// `/latest_producer_id_block` is deliberately not created. Apache Kafka creates it with null data, which this client
-/// cannot write, and fails to read it if the data is empty instead.
+/// `/latest_producer_id_block` is deliberately left out. Apache Kafka creates that znode with null data, which this
+/// ZooKeeper client cannot write. Empty data is no substitute, because Apache Kafka would fail to read it.
 #[cfg_attr(not(feature = "simulation"), expect(unreachable_pub, reason = "the simulation begins with them"))]
 pub const FOLDERS: [&str; 13] = [
     "/consumers",
@@ -49,7 +49,8 @@ pub const FOLDERS: [&str; 13] = [
 
 /// The pause before a retry.
 pub(crate) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
-/// The backoff after a session was rejected.
+/// The backoff after this node has rejected a new ZooKeeper session, for example because ZooKeeper has the wrong
+/// cluster id.
 const REJECTION_BACKOFF: Duration = Duration::from_secs(1);
 /// How long a shutdown waits for ZooKeeper to close the session. If ZooKeeper does not respond in time, this node's
 /// ephemeral znodes stay until the session expires.
@@ -64,7 +65,8 @@ pub struct Ensemble {
     pub session_timeout: Duration,
 }
 
-/// Opens this node's sessions. Clones share the state of the servers and the cluster id.
+/// Opens this node's ZooKeeper sessions. Clones share the expected cluster id, and what is known about the ZooKeeper
+/// servers.
 #[derive(Clone, Debug)]
 pub(crate) struct Sessions {
     pub(crate) ensemble: Ensemble,

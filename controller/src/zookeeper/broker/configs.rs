@@ -21,7 +21,7 @@ use crate::store::zookeeper::session::reader::Reader;
 use crate::store::zookeeper::session::survey::Survey;
 use crate::store::zookeeper::session::watcher::{Found, Notifications, Target};
 
-/// Passes znodes from ZooKeeper to the broker. Clones share it.
+/// Passes configuration, quota, credential and ACL znodes from ZooKeeper to the broker. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct Settings {
     observer: Observer,
@@ -30,7 +30,8 @@ pub(super) struct Settings {
     known: Arc<Mutex<BTreeSet<String>>>,
 }
 
-/// The watches of one client, and the notifications that it has seen.
+/// The state of following configuration changes on one ZooKeeper client: the watches that are set, and the change
+/// notifications that were already processed.
 pub(super) struct Following {
     reader: Reader,
     notifications: Notifications,

@@ -38,7 +38,7 @@ pub enum RegistrationError {
          its own log directories"
     )]
     IdTaken {
-        /// The id.
+        /// The broker id.
         id: i32,
         /// An address of the other process.
         address: String,
@@ -48,7 +48,7 @@ pub enum RegistrationError {
         "Configured end points {address} in advertised listeners are already registered by broker {broker}"
     )]
     AddressTaken {
-        /// The address.
+        /// The address that both brokers advertise.
         address: String,
         /// The id of the other broker.
         broker: i32,
@@ -81,8 +81,9 @@ pub(super) async fn check_predecessor(
         return Ok(Err(taken(id, &data)));
     }
 
-    // No listener has responded, so ping the owner through ZooKeeper. If it ignores the ping too, it counts as dead,
-    // unless all its listeners timed out, which suggests that it is only hung.
+    // None of the registered listeners has responded, so ping the registration's owner through ZooKeeper. If the owner
+    // does not respond to the ping either, it is considered dead. The exception is an owner whose listeners all timed
+    // out, because that process may only be hung.
     match ping_owner(client, &path, &data, &stat).await {
         Ok(true) => Ok(Err(taken(id, &data))),
         Ok(false) => {

@@ -55,8 +55,8 @@ pub(crate) fn paths(request: &Request) -> Vec<String> {
     entities.iter().filter_map(ConfigEntity::path).collect()
 }
 
-/// Decides on the current state of the znodes at `paths`, and writes the records. Returns the response, and the paths
-/// of the affected znodes.
+/// Reads the znodes at `paths`, calls the decision function on their current state, and writes the resulting changes to
+/// ZooKeeper. Returns the response, and the paths of the affected znodes.
 ///
 /// # Errors
 /// ZooKeeper does not respond, there is no controller, or another writer has changed one of the znodes concurrently.
@@ -99,14 +99,14 @@ pub(super) async fn change<T>(
     let mut paths = paths.to_vec();
     for mut multi in multis(&delta) {
         for op in &mut multi {
-            // Add the paths of delegation token znodes to the result. The caller could not list them, because they are
-            // known only after the decision.
+            // If the operation writes a delegation token's znode, add its path to the affected paths. The caller could
+            // not list it in advance, because the token's id is known only after the request has been processed.
             if matches!(ZnodeKind::of(op.path()), ZnodeKind::DelegationToken(_)) {
                 paths.push(op.path().to_owned());
             }
             *op = match std::mem::replace(op, Op::Check { path: controller.clone(), version }) {
-                // The multi was built with a check of `/controller_epoch`, whose expected version only the controller
-                // knows. Check the version of `/controller` instead.
+                // The multi contains a check of the version of `/controller_epoch`. A broker does not know the expected
+                // version, so replace that operation with a check of the version of `/controller`.
                 Op::Check { .. } => Op::Check { path: controller.clone(), version },
                 op => conditional(op, &read),
             };

@@ -35,11 +35,11 @@ const MAX_DOUBLINGS: u32 = 9;
 /// The response of a broker to a control request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ControlResponse {
-    /// To UpdateMetadata.
+    /// The response to an UpdateMetadata request.
     UpdateMetadata(UpdateMetadataResponse),
-    /// To LeaderAndIsr.
+    /// The response to a LeaderAndIsr request.
     LeaderAndIsr(LeaderAndIsrResponse),
-    /// To StopReplica.
+    /// The response to a StopReplica request.
     StopReplica(StopReplicaResponse),
 }
 
@@ -64,18 +64,18 @@ impl ControlResponse {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Replaced;
 
-/// The controller that sends, and the broker that receives.
+/// The ids and epochs of the controller that sends control requests, and of the broker that receives them.
 #[derive(Clone, Debug)]
 pub(crate) struct ControlRoute {
     /// The id of the controller.
     pub(crate) controller_id: i32,
-    /// Its epoch.
+    /// The controller epoch.
     pub(crate) controller_epoch: i32,
     /// The name of the inter-broker listener.
     pub(crate) listener: String,
     /// The id of the broker.
     pub(crate) broker: i32,
-    /// The epoch of its registration.
+    /// The broker epoch of the receiving broker.
     pub(crate) broker_epoch: i64,
 }
 
@@ -107,11 +107,11 @@ pub(crate) struct ControlQueue {
 
 /// The state of the StopReplica request for deleted topics.
 enum Deletes {
-    /// No such request is pending.
+    /// No StopReplica request for deleted topics is pending.
     No,
-    /// It will be built after the other requests.
+    /// The StopReplica request will be built once the broker has acknowledged the other requests.
     Later,
-    /// It is the only request in the queue, and covers these topics.
+    /// The StopReplica request is now the only request in the queue. It deletes the replicas of these topics.
     Now(Vec<Arc<TopicImage>>),
 }
 
@@ -215,10 +215,11 @@ impl ControlQueue {
         Some(refused)
     }
 
-    /// How long to wait before the event from the broker's response is passed to the controller's loop.
+    /// The delay before the controller's loop is told about the broker's response. It is zero unless the broker has
+    /// rejected LeaderAndIsr requests.
     ///
-    /// Each rejected LeaderAndIsr request leads to new leader epochs, which disrupt the other replicas too. The delay
-    /// therefore grows exponentially while the broker keeps rejecting these requests.
+    /// The controller reacts to each rejection by bumping leader epochs, which disrupts the other replicas too. The
+    /// delay therefore grows exponentially while the broker keeps rejecting these requests.
     pub(crate) fn backoff(&self) -> Duration {
         match self.rejections {
             0 => Duration::ZERO,
@@ -309,8 +310,9 @@ mod tests {
         delta
     }
 
+    /// A rejected UpdateMetadata request, in contrast, is retried.
     #[test]
-    fn rejected_leader_and_isr_is_reported_and_other_rejected_requests_are_retried() {
+    fn rejected_leader_and_isr_request_is_reported_instead_of_retried() {
         let route = ControlRoute {
             controller_id: 1,
             controller_epoch: 3,

@@ -88,8 +88,9 @@ fn restart(dir: &Path) -> (i64, bool) {
     (end, log.read_quorum_state().unwrap().unwrap().is_newcomer)
 }
 
+/// The loss is recorded in `quorum-state`.
 #[test]
-fn log_that_lacks_its_last_synced_batches_opens_and_records_the_loss_in_quorum_state() {
+fn log_opens_after_losing_its_last_synced_batches() {
     for (kept, end) in [(None, 4), (Some(0), 4), (Some(BATCH_SIZE), 5)] {
         let (temporary, [.., last]) = three_segments();
         match kept {
@@ -101,15 +102,17 @@ fn log_that_lacks_its_last_synced_batches_opens_and_records_the_loss_in_quorum_s
     }
 }
 
+/// The loss is recorded in `quorum-state`.
 #[test]
-fn log_whose_segments_were_all_removed_opens_empty_and_records_the_loss_in_quorum_state() {
+fn log_opens_empty_after_losing_all_segments() {
     let (temporary, segments) = three_segments();
     segments.iter().for_each(|segment| fs::remove_file(segment).unwrap());
     assert_eq!(restart(temporary.path()), (0, true));
 }
 
+/// The log fails to open, and the error has the position at which to truncate the segment.
 #[test]
-fn log_with_an_incomplete_synced_batch_opens_only_after_truncation_at_the_position_in_the_error() {
+fn incomplete_synced_batch_requires_manual_truncation() {
     for (kept, end) in [(5, 4), (70, 4), (BATCH_SIZE + 26, 5)] {
         let (temporary, [.., last]) = three_segments();
         let copy = &fs::read(&last).unwrap()[..kept];
@@ -154,8 +157,9 @@ fn log_is_truncated_at_an_invalid_unsynced_batch_even_if_valid_segments_follow()
     }
 }
 
+/// The loss is recorded in `quorum-state`.
 #[test]
-fn corrupt_unsynced_batch_is_quarantined_and_the_loss_is_recorded_in_quorum_state() {
+fn corrupt_unsynced_batch_is_moved_to_a_quarantine_file() {
     for has_quorum_state in [true, false] {
         let (temporary, [.., last]) = three_segments();
         SyncedEnd::open(last.parent().unwrap(), Some(6), 1).unwrap();
@@ -230,8 +234,9 @@ fn a_snapshot_of_a_later_epoch_replaces_a_longer_log() {
     }
 }
 
+/// A blank file is empty or filled with zeros. A blank `partition.metadata` is rebuilt too.
 #[test]
-fn empty_or_zero_filled_checkpoint_and_partition_metadata_files_are_rebuilt_at_startup() {
+fn blank_checkpoint_files_are_rebuilt_at_startup() {
     for content in [&[][..], &[0; 43]] {
         let (temporary, [first, ..]) = three_segments();
         let names = ["partition.metadata", "leader-epoch-checkpoint", "recovery-point-offset-checkpoint"];

@@ -18,7 +18,7 @@ pub(super) enum Holder {
     KraftQuorum,
 }
 
-/// `/controller_epoch`.
+/// The data and the version of the znode `/controller_epoch`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Epoch {
     /// The controller epoch, which is the znode's data.
@@ -34,14 +34,15 @@ pub(super) enum Step {
     Wait,
     /// Creates `/controller_epoch` with the epoch 0.
     CreateEpoch,
-    /// Sends a multi that claims `/controller`, and changes the epoch from `before` to `after`.
+    /// Tries to win the election, with a multi that takes ownership of `/controller` and changes `/controller_epoch`
+    /// from `before` to `after`.
     Claim {
-        /// The version of `/controller` if this node already owns it; `None` to create it.
+        /// The version of `/controller` if this node already owns that znode. `None` if the znode must be created.
         held: Option<i32>,
         before: Epoch,
         after: Epoch,
     },
-    /// Gives up permanently.
+    /// Leaves the election permanently, because a KRaft controller has taken over the cluster.
     Refuse,
 }
 
@@ -56,10 +57,10 @@ impl Holder {
     }
 }
 
-/// The next step of a candidate.
+/// Chooses a candidate's next step in the election.
 ///
-/// Even a node that already owns `/controller` claims a new epoch. This fences its own writes from the old epoch whose
-/// outcome is unknown: once the epoch has changed, each of them has either been applied or never will be.
+/// A node claims a new controller epoch even if it already owns `/controller`. It may have sent writes in the old epoch
+/// whose outcome is unknown. Those writes check the epoch, so they cannot be applied any more once it has changed.
 pub(super) fn next_step(holder: Holder, epoch: Option<Epoch>) -> Step {
     let held = match holder {
         Holder::Other => return Step::Wait,

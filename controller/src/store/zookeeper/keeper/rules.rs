@@ -57,7 +57,7 @@ pub(crate) struct Elected {
     pub(in crate::store::zookeeper) multi_builder: MultiBuilder,
     /// All metadata.
     pub(crate) tree: Tree,
-    /// The notifications that already existed when the metadata was read.
+    /// The change notification znodes that already existed when the metadata was read. They need not be processed.
     pub(crate) notifications: Notifications,
 }
 
@@ -77,7 +77,8 @@ pub(crate) enum Input {
     Failed(String),
     /// A command from the store, with its controller epoch.
     Command(i32, Command),
-    /// The controller that [`KeeperRules::waits_for`] returns looks dead.
+    /// The active controller, which this node monitors while on standby, seems to have died
+    /// ([`KeeperRules::waits_for`]).
     ControllerLooksDead,
     /// Starts any work that is due.
     Tick,
@@ -131,7 +132,7 @@ enum Stage {
 #[derive(Debug)]
 enum Work {
     Idle,
-    /// Writing the first of these multis.
+    /// Writing a sequence of multis. The first one in the queue is in flight.
     Writing(VecDeque<Vec<Op>>),
     Reading(Vec<Target>),
 }
@@ -142,16 +143,16 @@ pub(crate) struct KeeperRules {
     session: i64,
     stage: Stage,
     commands: VecDeque<Command>,
-    /// Events for the store, which the driver drains.
+    /// The events for the store. The task that runs this state machine takes them from here, and forwards them.
     pub(super) events: Vec<KeeperEvent>,
-    /// Set to the reason when this node steps down or restarts the election. The driver of the state machine takes the
-    /// value, and must then discard all its watches.
+    /// Why this node has just stepped down or restarted the election. The task that runs this state machine must take
+    /// the value, and then discard all ZooKeeper watches.
     pub(super) restart_reason: Option<String>,
     /// The watches that are set and have not fired.
     armed: BTreeSet<Target>,
     /// The targets whose watch has fired, and that have not been read again yet.
     fired: BTreeSet<Target>,
-    /// Whether `/controller` has changed since it was read.
+    /// Whether `/controller` has changed since this node last read it.
     has_holder_changed: bool,
     /// The broker that `/controller` names.
     holder: Option<i32>,
@@ -161,7 +162,7 @@ pub(crate) struct KeeperRules {
     /// deletion of that znode can be retried.
     dead_owner: Option<i64>,
     request: Option<KeeperRequest>,
-    /// The watch that each read in flight asks for.
+    /// The watch mode of each read in flight.
     watches: Vec<Watch>,
     /// Chooses at random what the active controller does next, if several kinds of work are due.
     rng: Rng,
@@ -188,7 +189,8 @@ impl KeeperRules {
         }
     }
 
-    /// Handles an input. The resulting request is in [`KeeperRules::ask`], and the events are in `events`.
+    /// Handles an input. Afterwards, [`KeeperRules::ask`] returns the next ZooKeeper request, and `events` has any new
+    /// events for the store.
     pub(super) fn step(&mut self, input: Input, now: i64) {
         match (input, &self.stage) {
             (Input::Connected(session), _) => {
@@ -206,15 +208,16 @@ impl KeeperRules {
             (Input::Fired(target), _) => self.fired.extend(self.armed.take(&target)),
             (Input::Replied(Reply::Read(results)), _) => self.on_read_reply(now, results),
             (Input::Replied(Reply::Written(result)), _) => self.on_write_reply(now, result),
-            // If the connection was lost during a read, simply repeat the read. A lost write may or may not have been
-            // applied, so the arms below back off or wait instead.
+            // If the connection was lost during a read, simply repeat the read. A write cannot be repeated, because it
+            // may already have been applied. The following match arms handle that case by backing off or waiting.
             (Input::ConnectionLost, Stage::Leading(_, Work::Reading(targets))) => self.read(&targets.clone()),
             (Input::ConnectionLost | Input::Failed(_), Stage::DeletingController) => {
                 self.stage = Stage::Standby(Epoch::default(), None);
             }
             (Input::ConnectionLost, _) => self.back_off(now, "the connection has ended"),
             (Input::Failed(why), _) => self.back_off(now, &why),
-            // Queue a command only if it is from the current controller epoch. Others are dropped by the last arm.
+            // Queue a command only if it is from the current controller epoch. The last match arm drops all other
+            // commands.
             (Input::Command(of_epoch, command), Stage::Leading(epoch, _)) if of_epoch == epoch.epoch => {
                 self.commands.push_back(command);
             }
@@ -237,7 +240,8 @@ impl KeeperRules {
         }
     }
 
-    /// The broker id of the active controller, while this node is on standby and monitors it.
+    /// The broker id of the active controller, if this node is on standby. This node monitors that broker, so that it
+    /// can take over if the broker dies.
     pub(crate) fn waits_for(&self) -> Option<i32> {
         if let Stage::Standby(_, holder) = self.stage { holder } else { None }
     }
@@ -278,9 +282,9 @@ impl KeeperRules {
         self.stage = Stage::BackingOff(now + RETRY_BACKOFF_MS);
     }
 
-    /// Starts one piece of work for the active controller: stepping down because `/controller` has changed, reading
-    /// znodes whose watches have fired, or running a command from the store. The choice is random, so that no kind of
-    /// work can starve the others.
+    /// Starts the active controller's next piece of work. There are three kinds: stepping down because `/controller`
+    /// has changed, reading znodes whose watches have fired, and running a command from the store. If several kinds are
+    /// due, one is chosen at random, so that none can starve the others.
     fn work(&mut self, now: i64, epoch: Epoch) {
         while self.request.is_none()
             && (self.has_holder_changed || !self.fired.is_empty() || !self.commands.is_empty())
@@ -288,8 +292,8 @@ impl KeeperRules {
             match self.rng.below(3) {
                 0 if self.has_holder_changed => return self.back_off(now, "/controller has changed"),
                 1 if !self.fired.is_empty() => {
-                    // If the watch of a child list or of an admin znode has fired, read that target on its own.
-                    // Otherwise read all changed znodes in one batch, because thousands of topics may have changed
+                    // A list of children or an admin znode must be read on its own, so take one of those first. If
+                    // there is none, read all changed znodes in one batch, because thousands of topics may have changed
                     // together.
                     let alone = self.fired.extract_if(.., |target| !target.is_plain()).next();
                     let targets = match alone {
@@ -329,10 +333,10 @@ impl KeeperRules {
         self.request = Some(KeeperRequest::Read(looks));
     }
 
-    /// Converts the results of a read, and adds the watches that this read has set to `armed`.
+    /// Converts the results of a batch of reads, and adds each target that got a new watch to `armed`.
     ///
-    /// If a target already had a watch, the read has set none, and the target is not added again. That older watch may
-    /// have fired while the read was in flight.
+    /// A target that already had a watch did not get a new one, so it is not added. Adding it would be wrong, because
+    /// its older watch may have fired while the read was in flight.
     fn found(&mut self, targets: &[Target], results: Vec<ReadResult>) -> Vec<Found> {
         let reads = targets.iter().zip(&self.watches).zip(results);
         let found = reads.map(|((target, watch), result)| {
@@ -394,9 +398,9 @@ impl KeeperRules {
     fn take_step(&mut self, now: i64, step: Step, epoch: Epoch) {
         let is_dead = self.dead_owner.take() == Some(self.owner);
         match step {
-            // The session that looked dead still owns `/controller`, so try to delete it again. The first attempt
-            // failed because that controller had claimed a new epoch without changing `/controller`, so no watch had
-            // told this node.
+            // The session that looked dead still owns `/controller`, so try to delete that znode again. The first
+            // deletion failed its check of `/controller_epoch`, because the controller had claimed a new epoch. This
+            // node had missed the new epoch, since it watches only `/controller`, which had not changed.
             Step::Wait if is_dead => self.delete_dead_controller(epoch),
             Step::Wait => self.stage = Stage::Standby(epoch, self.holder),
             Step::Refuse => self.events.push(KeeperEvent::Failed(MIGRATED.to_owned())),
@@ -445,13 +449,14 @@ impl KeeperRules {
                 self.stage = stage;
                 self.back_off(now, "the chroot does not exist");
             }
-            // Restart the election whether or not the write has succeeded, which reads the current state of the znodes.
+            // Restart the election whether or not the write has succeeded. The election begins by reading the znodes,
+            // so it continues from their actual state.
             Stage::CreatingEpoch | Stage::DeletingController => self.start_election(),
             Stage::Claiming(epoch) if result.is_ok() => {
                 self.stage = Stage::CreatingFeatures(epoch);
                 self.request = Some(create(FeatureZnode::PATH, FeatureZnode::default().encode()));
             }
-            // Another candidate was faster.
+            // Another candidate has won the election first.
             Stage::Claiming(_) => self.start_election(),
             Stage::CreatingFeatures(epoch) => {
                 self.stage = Stage::ConfirmingClaim(epoch);

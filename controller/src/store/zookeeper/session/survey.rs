@@ -21,7 +21,7 @@ const SUBTREES: [&str; 4] = ["/config", "/kafka-acl", "/kafka-acl-extended", "/d
 enum Step {
     Notifications,
     Data(Vec<String>),
-    /// Lists the children of these znodes. The following step reads the children's data.
+    /// Lists the children of these znodes. The next step of the load then reads each child's data.
     Members(Vec<String>),
     /// The partition states of all topics that were read.
     States,

@@ -33,7 +33,7 @@ pub(crate) const NOTIFICATIONS: [&str; 4] = [
 pub(crate) enum Target {
     /// The data of the znode at this path.
     Data(String),
-    /// The names of its children.
+    /// The names of the children of the znode at this path.
     Children(String),
 }
 
@@ -46,18 +46,18 @@ pub(crate) enum Found {
     Children(Vec<String>),
 }
 
-/// When a read sets a watch.
+/// The condition under which a read also sets a watch on the znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Watch {
-    /// Never.
+    /// The read never sets a watch.
     No,
-    /// If the znode exists.
+    /// The read sets a watch only if the znode exists.
     IfThere,
-    /// Even if the znode does not exist yet.
+    /// The read sets a watch even if the znode does not exist yet.
     Always,
 }
 
-/// One read.
+/// A request to read the data or the children of one znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZnodeRead {
     /// The path of the znode.
@@ -108,7 +108,7 @@ impl Target {
         ZnodeRead { path: self.path().to_owned(), at_children, watch }
     }
 
-    /// Extracts the part of a result that this target asked for.
+    /// Extracts the data or the child names from a read result, depending on the kind of this target.
     pub(crate) fn found(&self, result: ReadResult) -> Found {
         match self {
             Self::Data(_) => Found::Data(result.znode),
@@ -122,14 +122,14 @@ impl Target {
         }
     }
 
-    /// Whether this target is the data of a znode other than an admin znode. Only such targets may be read in a batch
-    /// with others.
+    /// Whether this target may be read in one batch with other targets. That is true for the data of a znode, except
+    /// for admin znodes. It is never true for a list of children.
     pub(crate) fn is_plain(&self) -> bool {
         matches!(self, Self::Data(_)) && !self.is_awaited()
     }
 
-    /// Whether this target is an admin znode that exists only while a request is pending. Its watch must be set even
-    /// while the znode does not exist, so that it fires on creation.
+    /// Whether this target is an admin znode that exists only while a request is pending, such as a request for a
+    /// reassignment. The controller must watch for the creation of such a znode.
     pub(crate) fn is_awaited(&self) -> bool {
         match self {
             Self::Data(path) => {
@@ -174,9 +174,9 @@ pub(crate) fn is_overwritten(target: &Target, multis: &[Vec<Op>]) -> bool {
 pub(crate) struct Notifications(BTreeMap<String, BTreeSet<String>>);
 
 impl Notifications {
-    /// Returns the children of `folder` that need to be read, out of its current children `names`. If `folder` contains
-    /// notifications, these are the names that were not there in the previous call. For any other folder, they are all
-    /// names.
+    /// Given the current children `names` of the znode `folder`, returns those that need to be read. If the children
+    /// are change notifications, only the ones that are new since the previous call are returned. Otherwise all names
+    /// are returned.
     pub(crate) fn unread<'a>(&mut self, folder: &str, names: &'a [String]) -> Vec<&'a str> {
         let all = names.iter().map(String::as_str);
         if !NOTIFICATIONS.contains(&folder) {
@@ -194,7 +194,8 @@ impl Notifications {
 pub(crate) struct NotificationAges(BTreeMap<String, i64>);
 
 impl NotificationAges {
-    /// How long a notification is kept, as in Apache Kafka. A node that was disconnected for longer reloads everything.
+    /// How long a change notification znode is kept, as in Apache Kafka. A node that was disconnected for longer does
+    /// not miss changes, because it reloads everything.
     const RETENTION_MS: i64 = 15 * 60 * 1000;
 
     /// Takes the current notifications in `folder`, and returns the paths of those that have expired.

@@ -24,11 +24,11 @@ pub(crate) async fn write_as_candidate(
     send(client, multi, ControllerZnode::PATH).await
 }
 
-/// Sends a multi. If it fails because it guessed wrong about whether a znode exists, it is corrected and sent again
-/// ([`op::correct`]).
+/// Sends a multi. Some of its operations assume that a znode exists, or that it does not. If ZooKeeper rejects the
+/// multi because such an assumption was wrong, the multi is corrected and sent again ([`op::correct`]).
 ///
-/// The exception is a znode with data that another writer has created in the meantime. That znode is not overwritten,
-/// and this returns an error.
+/// If another writer has created a znode with data in the meantime, that znode is not overwritten, and this returns an
+/// error.
 pub(crate) async fn write_unless_changed(client: &Client, mut multi: Vec<Op>) -> Result<(), WriteError> {
     loop {
         let Err((at, error)) = send(client, &multi, "").await? else { return Ok(()) };
