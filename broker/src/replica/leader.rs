@@ -454,4 +454,43 @@ mod tests {
         assert_eq!(l.followers.keys().copied().collect::<Vec<_>>(), [2, 4]);
         assert_eq!(l.followers[&2].log_end_offset, 20);
     }
+
+    #[test]
+    fn have_all_fetched_considers_only_the_given_replicas() {
+        let mut l = leadership();
+        assert!(l.have_all_fetched(&[1]), "the leader does not fetch");
+        assert!(!l.have_all_fetched(&[1, 2]));
+
+        l.fetched(fetch(2, 0), 20, NOW);
+        assert!(l.have_all_fetched(&[1, 2]), "a fetch from offset 0 counts");
+        assert!(!l.have_all_fetched(&[1, 2, 3]));
+    }
+
+    /// DeleteRecords completes once the low watermark has reached the requested offset (KIP-107).
+    #[test]
+    fn low_watermark_is_the_lowest_log_start_offset_of_the_live_replicas() {
+        let mut l = leadership();
+        l.fetched(FollowerFetch { log_start_offset: 8, ..fetch(2, 20) }, 20, NOW);
+        assert_eq!((l.log_start_offset(2), l.log_start_offset(3)), (8, -1));
+        assert_eq!(l.low_watermark(10, |_| true), -1, "the log start offset of 3 is unknown");
+
+        l.fetched(FollowerFetch { log_start_offset: 5, ..fetch(3, 20) }, 20, NOW);
+        assert_eq!(l.low_watermark(10, |_| true), 5, "3 counts although it is not in the ISR");
+        assert_eq!(l.low_watermark(10, |id| id != 3), 8, "3 is down");
+        assert_eq!(l.low_watermark(10, |_| false), 10, "only the leader is alive");
+    }
+
+    /// The controller uses these epochs to reject a replica that has restarted since its last fetch (KIP-903).
+    #[test]
+    fn proposed_member_has_the_broker_epoch_of_its_last_fetch() {
+        let mut l = leadership();
+        assert_eq!(l.broker_epoch(2), -1, "2 has not fetched yet");
+        assert_eq!(l.broker_epoch(9), -1, "9 is not assigned");
+
+        l.fetched(fetch(2, 20), 20, NOW);
+        assert_eq!(l.broker_epoch(2), 7);
+
+        l.fetched(FollowerFetch { broker_epoch: 8, ..fetch(2, 20) }, 20, NOW);
+        assert_eq!(l.broker_epoch(2), 8);
+    }
 }

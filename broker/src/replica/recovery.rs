@@ -337,6 +337,38 @@ mod tests {
         assert!(has_more(3, 21));
     }
 
+    #[test]
+    fn follower_from_a_later_epoch_must_reach_into_the_lost_tail_to_replace_the_last_isr_member() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = log(&dir.path().join("t-0"));
+        let own = OwnLog { log: &log, lost_from: Some(20), was_last_in_sync: true };
+        assert_eq!(LogEnd { epoch: 4, offset: 20 }.compare(&own), HasNoMore);
+        assert_eq!(LogEnd { epoch: 4, offset: 21 }.compare(&own), HasMore);
+    }
+
+    #[test]
+    fn leader_has_lost_everything_only_if_its_log_is_empty_after_a_loss() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = log(&dir.path().join("t-0"));
+        let missing = |log: &Log, lost_from| OwnLog { log, lost_from, was_last_in_sync: false }.missing();
+        assert_eq!(missing(&log, Some(20)), MissingRecords::Some);
+
+        log.truncate_fully_and_start_at(20).unwrap().remove().unwrap();
+        assert_eq!(missing(&log, Some(20)), MissingRecords::Everything);
+        assert_eq!(missing(&log, None), MissingRecords::Nothing);
+    }
+
+    /// A follower that is missing its first records reports offset 0, although it has later ones.
+    #[test]
+    fn leader_that_lost_its_whole_log_hands_over_to_any_follower_with_a_leader_epoch() {
+        let dir = tempfile::tempdir().unwrap();
+        let (log, _) =
+            Log::open(&dir.path().join("t-0"), LogConfig::default(), OpenArgs::new_log(0)).unwrap();
+        let own = OwnLog { log: &log, lost_from: Some(0), was_last_in_sync: true };
+        assert_eq!(LogEnd { epoch: 0, offset: 0 }.compare(&own), HasMore);
+        assert_eq!(LogEnd { epoch: -1, offset: 0 }.compare(&own), HasNoMore, "its log is empty too");
+    }
+
     /// A follower that only has the records missing from the middle of the leader's log must catch up first.
     #[test]
     fn follower_needs_the_leaders_newest_records_to_take_over() {
