@@ -10,7 +10,7 @@ use std::path::Path;
 use minikafka_controller::decide::Rules;
 use minikafka_controller::event::Event;
 use protocol::features::MetadataVersion;
-use protocol::records::ConfigRecord;
+use protocol::records::{ConfigRecord, PartitionChangeRecord, Record, UnregisterBrokerRecord};
 use script::World;
 
 #[test]
@@ -189,6 +189,189 @@ fn last_known_leader_is_not_elected_until_it_is_unfenced() {
     );
     assert_after(world, &["broker 1", "broker 2 unfence"], "isr=[] elr=[] last-known=[1] leader=-1");
     assert_after(world, &["heartbeat 1"], "isr=[1] elr=[] last-known=[] leader=1");
+}
+
+/// Broker 2 has all committed records, and broker 1 may have lost some in its unclean shutdown (KIP-966).
+#[test]
+fn last_known_leader_is_not_elected_while_the_elr_has_a_member() {
+    let world = &mut with_a_replica_down(World::new());
+    let commands = ["heartbeat 2 want-fence", "heartbeat 1 want-fence", "broker 1 unfence"];
+    assert_after(world, &commands, "isr=[] elr=[2] last-known=[1] leader=-1");
+    assert_after(world, &["heartbeat 2"], "isr=[2] elr=[] last-known=[] leader=2");
+}
+
+#[test]
+fn last_known_leader_is_cleared_by_any_change_to_a_partition_that_has_a_leader() {
+    let world = &mut with_a_replica_down(World::new());
+    let record = PartitionChangeRecord {
+        topic_id: world.topic_id("t"),
+        partition_id: 0,
+        last_known_elr: Some(vec![2]),
+        ..PartitionChangeRecord::default()
+    };
+    world.replay(&[Record::PartitionChange(record)]);
+    assert_after(world, &["heartbeat 3"], "last-known=[2] leader=1");
+    assert_after(world, &["alter-isr t-0 isr=1,2,3"], "last-known=[] leader=1");
+}
+
+/// Level 12 of `metadata.version` is 3.6-IV0.
+#[test]
+fn isr_shrink_bumps_the_leader_epoch_only_before_metadata_version_3_6() {
+    for (level, leader_epoch) in [(11, 1), (12, 0)] {
+        let world = &mut with_a_replica_down(World::with(Rules::default(), MetadataVersion(level)));
+        let leader = format!("elr=[] last-known=[] leader=1 leader_epoch={leader_epoch} ");
+        assert_after(world, &[], &format!("isr=[1, 2] {leader}"));
+
+        // An expansion keeps the leader epoch at both levels.
+        assert_after(world, &["heartbeat 3", "alter-isr t-0 isr=1,2,3"], &format!("isr=[1, 2, 3] {leader}"));
+    }
+}
+
+#[test]
+fn reassignment_that_only_removes_a_replica_completes_immediately() {
+    let world = &mut with_a_replica_down(World::new());
+    assert_after(world, &["reassign t-0 replicas=1,2"], "replicas=[1, 2] isr=[1, 2] ");
+}
+
+/// The reassignment only adds a replica, and completes when that replica joins the ISR.
+#[test]
+fn completing_a_reassignment_without_removals_bumps_the_leader_epoch_only_in_zookeeper_mode() {
+    for (mut world, leader) in [(World::new(), ""), (World::in_zookeeper_mode(), " leader=1")] {
+        for command in
+            ["broker 1 unfence", "broker 2 unfence", "create-topic t replicas=1", "reassign t-0 replicas=1,2"]
+        {
+            world.run(command);
+        }
+        let record = &world.run("alter-isr t-0 isr=1,2")[0];
+        assert_eq!(*record, format!("PartitionChangeRecord t-0 isr=[1, 2]{leader} adding=[]"));
+    }
+}
+
+/// After a migration from ZooKeeper, any member of the ISR may be the first to start.
+#[test]
+fn failed_election_keeps_unregistered_brokers_in_the_isr() {
+    let world = &mut World::with(Rules::default(), MetadataVersion(21));
+    world.bring("t", &[1, 2]);
+    assert_after(world, &["broker 2", "elect unclean t-0"], "isr=[1, 2] elr=[] last-known=[] leader=-1");
+}
+
+#[test]
+fn forced_leader_must_be_active_and_recovers_only_if_it_was_not_in_the_isr() {
+    let world = &mut with_a_replica_down(World::new());
+    assert_after(world, &["force-leader t-0 3"], "isr=[1, 2] elr=[] last-known=[] leader=1 leader_epoch=0 ");
+
+    assert_after(world, &["force-leader t-0 2"], "isr=[1, 2] elr=[] last-known=[] leader=2 ");
+    assert_after(world, &[], "Recovered");
+
+    assert_after(world, &["heartbeat 3", "force-leader t-0 3"], "isr=[3] elr=[] last-known=[] leader=3 ");
+    assert_after(world, &[], "Recovering");
+}
+
+#[test]
+fn alter_partition_version_2_needs_no_broker_epochs() {
+    let world = &mut with_a_replica_down(World::new());
+    assert_after(world, &["heartbeat 3", "alter-isr t-0 isr=1,2,3 version=2"], "isr=[1, 2, 3] ");
+}
+
+/// KIP-704.
+#[test]
+fn recovering_leader_must_be_alone_in_the_isr_and_cannot_return_to_recovering() {
+    let world = &mut with_a_replica_down(World::new());
+    assert!(world.run("alter-isr t-0 isr=1 recovering=1")[0].contains("INVALID_REQUEST"));
+
+    assert_after(world, &["heartbeat 3", "force-leader t-0 3"], "Recovering");
+    assert!(world.run("alter-isr t-0 isr=3,1 recovering=1")[0].contains("INVALID_REQUEST"));
+    assert!(world.run("alter-isr t-0 isr=3 recovering=1")[0].contains("ok leader=3"));
+}
+
+/// The metadata was restored from a backup, and the logs have leader epochs from the range of the second restore.
+#[test]
+fn reported_leader_epoch_advances_the_producer_ids_once() {
+    let mut world = World::new();
+    world.run("broker 1 unfence");
+    world.run("create-topic t replicas=1");
+    let advances = |world: &mut World, command| world.run(command).concat().contains("ProducerIdsRecord");
+    assert!(!advances(&mut world, "alter-isr t-0 isr=1 leader-epoch=2000000"), "this is not a report");
+
+    let report = "alter-isr unknown-0 by=1 isr=1 leader-epoch=2000000 partition-epoch=-1";
+    assert_eq!(world.run(report)[0], "ProducerIdsRecord next=2000000000000");
+    assert!(!advances(&mut world, report));
+}
+
+/// The ELR and the last known leader are as outdated as the rest of the restored metadata.
+#[test]
+fn only_a_higher_reported_leader_epoch_replaces_the_isr_and_the_elr() {
+    let world = &mut with_a_replica_down(World::new());
+    let before = "isr=[] elr=[1, 2] last-known=[1] leader=-1 leader_epoch=1 partition_epoch=3 ";
+    assert_after(world, &["heartbeat 2 want-fence", "heartbeat 1 want-fence", "heartbeat 3"], before);
+
+    // The epochs in a command are relative to the partition's.
+    assert_after(world, &["alter-isr t-0 by=3 isr=3 partition-epoch=-4"], before);
+    let after = "isr=[3] elr=[] last-known=[] leader=3 leader_epoch=3 ";
+    assert_after(world, &["alter-isr t-0 by=3 isr=3 leader-epoch=1 partition-epoch=-4"], after);
+}
+
+/// With one partition per step, the second partition needs a follow-up event.
+#[test]
+fn rebalance_returns_every_partition_to_its_preferred_leader_once_it_is_in_the_isr() {
+    let rules = Rules { partitions_per_step: 1, ..Rules::default() };
+    let world = &mut World::with(rules, MetadataVersion::DEFAULT);
+    let commands = ["broker 1 unfence", "broker 2 unfence", "create-topic t replicas=1,2/1,2"];
+    assert_after(world, &commands, "leader=1 ");
+    assert_after(world, &["heartbeat 1 want-fence", "heartbeat 1", "rebalance"], "leader=2 ");
+
+    world.run("alter-isr t-0 isr=1,2");
+    world.run("alter-isr t-1 isr=1,2");
+    let records = ["PartitionChangeRecord t-0 leader=1", "PartitionChangeRecord t-1 leader=1"];
+    assert_eq!(world.run("rebalance"), records);
+}
+
+#[test]
+fn periodic_unclean_election_happens_only_if_the_topic_allows_it() {
+    let world = &mut with_a_replica_down(World::new());
+    let commands = ["heartbeat 2 want-fence", "heartbeat 1 want-fence", "heartbeat 3", "unclean-elections"];
+    assert_after(world, &commands, "leader=-1");
+
+    let name = "unclean.leader.election.enable".to_owned();
+    let value = Some("true".to_owned());
+    world.replay(&[ConfigRecord { resource_type: 2, resource_name: "t".to_owned(), name, value }.into()]);
+    assert_after(world, &["unclean-elections"], "isr=[3] elr=[] last-known=[] leader=3 ");
+}
+
+/// In ZooKeeper mode, a registration can disappear while there is no controller to fence the broker.
+#[test]
+fn broker_whose_registration_is_gone_loses_its_isr_membership_and_its_leadership() {
+    let world = &mut with_a_replica_down(World::in_zookeeper_mode());
+
+    // The last member stays in the ISR, so that it can be elected again.
+    for (broker_id, leader) in [(2, 1), (1, -1)] {
+        let record = UnregisterBrokerRecord { broker_id, broker_epoch: world.epoch(broker_id) };
+        world.replay(&[record.into()]);
+        world.event(&Event::ElectionDue);
+        assert_after(world, &[], &format!("isr=[1] elr=[] last-known=[] leader={leader} "));
+    }
+}
+
+/// Each replica of `t-0` was in the second log directory of its broker. The brokers restart with only the first one.
+#[test]
+fn unclean_election_starts_an_empty_log_only_if_all_brokers_are_back_without_the_data() {
+    let world = &mut World::new();
+    for command in [
+        "broker 2 dirs=2 unfence",
+        "broker 3 dirs=2 unfence",
+        "create-topic t replicas=2,3",
+        "assign 2 t-0 dir=1",
+        "assign 3 t-0 dir=1",
+        "wait 20000",
+        "broker 3",
+        "broker 2 unfence",
+    ] {
+        world.run(command);
+    }
+    assert_after(world, &["elect unclean t-0"], "leader=-1");
+
+    assert_after(world, &["heartbeat 3", "elect preferred t-0"], "leader=-1");
+    assert_after(world, &["elect unclean t-0"], "isr=[2] elr=[] last-known=[] leader=2 ");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use metadata::config::StaticConfig;
 use metadata::{MetadataDelta, MetadataImage};
 use minikafka_controller::decide::{Rules, View, decide};
 use minikafka_controller::entropy::Entropy;
-use minikafka_controller::event::{Event, Request, Response};
+use minikafka_controller::event::{Event, Request, Response, SteerPartitionRequest};
 use minikafka_controller::kraft::format::bootstrap_records;
 use minikafka_controller::liveness::Liveness;
 use protocol::features::{FEATURES, MetadataVersion};
@@ -131,6 +131,11 @@ impl World {
         self.replay(&[TopicRecord { name: name.to_owned(), topic_id }.into(), partition.into()]);
     }
 
+    /// The id of an existing topic.
+    pub(crate) fn topic_id(&self, name: &str) -> Uuid {
+        self.image.topics.by_name(name).unwrap().id
+    }
+
     /// Applies records that another controller wrote.
     pub(crate) fn replay(&mut self, records: &[Record]) {
         let mut delta = MetadataDelta::new(self.image.clone());
@@ -171,6 +176,7 @@ impl World {
             "set" | "unset" | "append" => self.alter_config(command, &args),
             "alter-isr" => self.alter_isr(&args),
             "elect" => self.elect(&args),
+            "force-leader" => self.force_leader(&args),
             "reassign" => self.reassign(&args),
             "assign" => self.assign(&args),
             "says" => self.says(&args),
@@ -198,7 +204,7 @@ impl World {
         }
     }
 
-    fn epoch(&self, broker: i32) -> i64 {
+    pub(crate) fn epoch(&self, broker: i32) -> i64 {
         self.image.cluster.broker(broker).map_or(-1, |broker| broker.epoch)
     }
 
@@ -329,8 +335,9 @@ impl World {
         let image = self.image.topics.by_name(name).cloned();
         let state = image.as_ref().and_then(|topic| topic.partition(id).cloned()).unwrap_or_default();
         let broker = args.number("by", state.leader.into()) as i32;
-        let isr = args.ids("isr").unwrap_or_default();
-        let isr = isr.iter().map(|id| {
+        let version = args.number("version", 3) as i16;
+        let members = args.ids("isr").unwrap_or_default();
+        let isr = members.iter().map(|id| {
             let epoch = args.number("member-epoch", -1);
             BrokerState::default().with_broker_id(BrokerId(*id)).with_broker_epoch(epoch)
         });
@@ -338,8 +345,11 @@ impl World {
             .with_partition_index(id)
             .with_leader_epoch(state.leader_epoch + args.number("leader-epoch", 0) as i32)
             .with_partition_epoch(state.partition_epoch + args.number("partition-epoch", 0) as i32)
-            .with_leader_recovery_state(args.number("recovering", 0) as i8)
-            .with_new_isr_with_epochs(isr.collect());
+            .with_leader_recovery_state(args.number("recovering", 0) as i8);
+        let request = match version {
+            3.. => request.with_new_isr_with_epochs(isr.collect()),
+            _ => request.with_new_isr(brokers(&members)),
+        };
         let topic = TopicData::default()
             .with_topic_id(image.map_or(Uuid::nil(), |topic| topic.id))
             .with_partitions(vec![request]);
@@ -347,7 +357,7 @@ impl World {
             .with_broker_id(BrokerId(broker))
             .with_broker_epoch(args.number("epoch", self.epoch(broker)))
             .with_topics(vec![topic]);
-        self.request(3, request)
+        self.request(version, request)
     }
 
     fn elect(&mut self, args: &Args<'_>) -> Vec<String> {
@@ -363,6 +373,19 @@ impl World {
         let request =
             ElectLeadersRequest::default().with_election_type(election_type).with_topic_partitions(topics);
         self.request(2, request)
+    }
+
+    /// The control API's request for a leader, which may come from outside the ISR.
+    fn force_leader(&mut self, args: &Args<'_>) -> Vec<String> {
+        let (name, partition) = partition(args.plain[0]);
+        let request = SteerPartitionRequest {
+            topic_id: self.topic_id(name),
+            partition,
+            leader: Some(args.plain[1].parse().unwrap()),
+            isr: None,
+            is_unclean: true,
+        };
+        self.request(0, Request::SteerPartition(request))
     }
 
     fn reassign(&mut self, args: &Args<'_>) -> Vec<String> {
