@@ -42,6 +42,8 @@ pub mod memory_log;
 #[cfg(test)]
 mod robustness;
 #[cfg(test)]
+mod several_voters;
+#[cfg(test)]
 mod sole_voter;
 
 pub use config::Config;
