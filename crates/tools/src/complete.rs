@@ -39,18 +39,30 @@ pub(crate) fn complete(syntax: Syntax, arguments: &[String]) -> Vec<Candidate> {
 
     let previous = before.last().and_then(|word| options.clone().find(|option| option.is(word)));
     let mut all = Vec::new();
-    if let Some(option) = previous.filter(|option| option.arity != Arity::Zero) {
+    if let Some(option) = previous.filter(|option| takes_as_value(option, last)) {
         all = values(option, before);
     } else {
         if chosen.is_none() {
             all.extend(commands.iter().map(|command| candidate(command.name, command.about)));
         }
-        let unused = options.filter(|option| !before.contains(&option.long_form()));
-        all.extend(unused.map(|option| candidate(&option.long_form(), option.about)));
+
+        // Many options with a value can be repeated, such as `--config`, so only flags are offered just once.
+        let usable =
+            options.filter(|option| option.arity != Arity::Zero || !before.contains(&option.long_form()));
+        all.extend(usable.map(|option| candidate(&option.long_form(), option.about)));
     }
 
     all.retain(|candidate| candidate.word.starts_with(last));
     all
+}
+
+/// Whether the word after an option is its value. An optional value is omitted if another option follows.
+fn takes_as_value(option: &Opt, word: &str) -> bool {
+    match option.arity {
+        Arity::Zero => false,
+        Arity::ZeroOrOne => !word.starts_with('-'),
+        Arity::One | Arity::OneOrMore => true,
+    }
 }
 
 /// A candidate with the first sentence of its description.
@@ -113,5 +125,18 @@ mod tests {
         assert_eq!(words("kafka-features describe --n"), ["--node-id"]);
         assert_eq!(words("kafka-cluster api-versions --com"), ["--command-config"]);
         assert!(words("kafka-nothing ").is_empty());
+    }
+
+    #[test]
+    fn option_with_a_value_is_offered_again() {
+        assert_eq!(words("kafka-topics --config a=b --con"), ["--config"]);
+        assert_eq!(words("kafka-configs --entity-type users --entity-t"), ["--entity-type"]);
+    }
+
+    #[test]
+    fn another_option_can_follow_instead_of_an_optional_value() {
+        assert_eq!(words("kafka-consumer-groups --describe --state --gr"), ["--group"]);
+        assert_eq!(words("kafka-console-producer --compression-codec z"), ["zstd"]);
+        assert!(words("kafka-topics --topic-id --li").is_empty());
     }
 }
