@@ -18,12 +18,15 @@ const USAGE: &str = "USAGE: zookeeper-shell zookeeper_host:port[/path] [COMMAND]
 Without a command, the shell reads commands from standard input.
   ls [-R] [-s] [-w] PATH         List the children; -R lists all descendants
   get [-s] [-w] PATH             Print the data
-  stat [-w] PATH                 Print the versions, times and owner, which -s adds to ls, get and set
-  create [-e] [-s] PATH [DATA]   Create a znode; -e makes it ephemeral, and -s sequential
+  stat [-w] PATH                 Print the versions, times and owner, which -s
+                                 adds to ls, get and set
+  create [-e] [-s] PATH [DATA]   Create a znode; -e makes it ephemeral, and -s
+                                 sequential
   set [-s] PATH DATA             Replace the data
   delete PATH                    Delete a znode without children
   deleteall PATH                 Delete a znode and its descendants
-  addWatch [-m MODE] PATH        Print every change; MODE is PERSISTENT or PERSISTENT_RECURSIVE (the default)
+  addWatch [-m MODE] PATH        Print every change; MODE is PERSISTENT or
+                                 PERSISTENT_RECURSIVE (the default)
   removewatches PATH             Remove the watches on a znode
   quit
 -w sets a watch that prints the next change.";
@@ -93,4 +96,16 @@ async fn run_line(address: &str, session: &mut Option<Session>, line: &str) -> R
         None => session.insert(Session::connect(address).await?),
     };
     session.run(&command).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn help_fits_in_80_columns() {
+        for line in USAGE.lines() {
+            assert!(line.len() <= 80, "{line}");
+        }
+    }
 }

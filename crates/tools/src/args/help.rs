@@ -23,13 +23,20 @@ pub(super) fn options<'a>(options: impl IntoIterator<Item = &'a Opt>) -> String 
 
 /// One row of a table. If the name is too long for its column, the description starts on the next line.
 pub(super) fn row(name: &str, description: &str) -> String {
-    let new_line = format!("\n{:DESCRIPTION_COLUMN$}", "");
-    let description = wrap(description.split(' '), WIDTH - DESCRIPTION_COLUMN).join(&new_line);
-
+    let mut lines = Vec::new();
+    let mut left = name;
     if name.len() + 2 > DESCRIPTION_COLUMN {
-        return format!("{name}{new_line}{description}");
+        lines.push(name.to_owned());
+        left = "";
     }
-    format!("{name:DESCRIPTION_COLUMN$}{description}")
+
+    for line in wrap(description.split(' '), WIDTH - DESCRIPTION_COLUMN) {
+        // A word that is wider than the column, such as a class name, starts further left.
+        let column = DESCRIPTION_COLUMN.min(WIDTH.saturating_sub(line.len()));
+        lines.push(format!("{left:column$}{line}"));
+        left = "";
+    }
+    lines.join("\n")
 }
 
 /// An option with the placeholder for its value, such as `--topic NAME`.

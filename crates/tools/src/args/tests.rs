@@ -96,6 +96,33 @@ fn every_tool_has_examples_that_parse() {
 }
 
 #[test]
+fn every_help_fits_in_80_columns() {
+    let help = "--help".to_owned();
+    let mut exits = Vec::new();
+    for (_, syntax) in tools() {
+        match syntax {
+            Syntax::Options(usage) => {
+                exits.push(jopt::Options::read(usage, std::slice::from_ref(&help)).unwrap_err());
+            }
+            Syntax::Commands(commands) => {
+                exits.push(jopt::Exit::Answer(commands.help()));
+                for command in commands.commands {
+                    exits.push(commands.read(&[command.name.to_owned(), help.clone()]).unwrap_err());
+                }
+            }
+            Syntax::Words => {}
+        }
+    }
+
+    for exit in exits {
+        let (jopt::Exit::Terse(text) | jopt::Exit::Answer(text)) = &exit else { panic!("{exit:?}") };
+        for line in text.lines() {
+            assert!(line.len() <= 80, "{line}");
+        }
+    }
+}
+
+#[test]
 fn option_names_are_unique_within_a_table() {
     for (title, options) in tools().flat_map(|(tool, syntax)| tables(tool, syntax)) {
         let names: BTreeSet<&str> = options.iter().map(|option| option.name).collect();

@@ -37,8 +37,9 @@ pub(crate) const COMMANDS: Commands = Commands {
     ],
     commands: &[],
     positional: Some("[COMMAND [PATH...]]"),
-    examples: &["kafka-metadata-shell --snapshot data/__cluster_metadata-0/00000000000000000000.log ls \
-                 /image/topics/byName"],
+    examples: &[
+        "kafka-metadata-shell --snapshot data/__cluster_metadata-0/00000000000000000000.log ls /image",
+    ],
 };
 
 const PROMPT: &str = ">> ";
