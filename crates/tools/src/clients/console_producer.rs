@@ -37,9 +37,14 @@ pub(crate) const USAGE: Usage = Usage {
         Opt::text("line-reader", "CLASS", "Only the default works, because minikafka loads no Java classes.")
             .default("org.apache.kafka.tools.LineMessageReader"),
         Opt::flag("sync", "Wait for each record to be acknowledged before sending the next."),
-        Opt::text("compression-codec", "CODEC", "Compress batches, with gzip if no codec is named.")
-            .arity(Arity::ZeroOrOne)
-            .values(Values::Choices(&["none", "gzip", "snappy", "lz4", "zstd"])),
+        Opt::text(
+            "compression-codec",
+            "CODEC",
+            "Compress batches, with gzip if no codec is named. Without this option, nothing is compressed, \
+             even if compression.type is set.",
+        )
+        .arity(Arity::ZeroOrOne)
+        .values(Values::Choices(&["none", "gzip", "snappy", "lz4", "zstd"])),
         Opt::text("request-required-acks", "ACKS", "Sets acks: 0, 1, or -1 for all in-sync replicas.")
             .default("-1"),
         Opt::long("timeout", "MS", "Sets linger.ms, the time to wait for a batch to fill.").default("1000"),

@@ -13,8 +13,8 @@ pub(super) const FORMATTER_PROPERTY: Opt = Opt::text(
     "KEY=VALUE",
     "Set what is printed. The switches are print.key, print.value, print.headers, \
      print.timestamp, print.partition, print.offset, print.epoch and print.delivery. There are \
-     also key.separator, line.separator, headers.separator, headers.deserializer and \
-     null.literal.",
+     also key.separator, line.separator, headers.separator, key.deserializer, value.deserializer, \
+     headers.deserializer and null.literal.",
 );
 pub(super) const FORMATTER_CONFIG: Opt =
     Opt::text("formatter-config", "FILE", "Like --formatter-property, but read from a file.");
