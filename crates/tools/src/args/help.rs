@@ -59,7 +59,8 @@ fn description(option: &Opt) -> String {
         text += &format!(" (default: {default})");
     }
     if matches!(option.presence, Presence::Required | Presence::RequiredByParser) {
-        text += " (required)";
+        // In capitals, because scripts search the help for this word.
+        text += " (REQUIRED)";
     }
     text
 }
@@ -120,7 +121,7 @@ mod tests {
         let expected = [
             "Option                            Description",
             "------                            -----------",
-            "-n, --count N                     How many. (required)",
+            "-n, --count N                     How many. (REQUIRED)",
             "--a-very-long-name-for-an-option [CODEC]",
             "                                  How to compress the batches. One of: gzip,",
             "                                  zstd. (default: gzip)",
