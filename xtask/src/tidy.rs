@@ -86,13 +86,18 @@ const ZOOKEEPER_MODE: &[&str] = &[
     "controller/src/store/zookeeper",
     "controller/src/zookeeper",
 ];
-/// Other files with the number of lines that name this mode: a module, a table or a message. None of them is a branch in a rule.
+/// Other files with the number of lines that name this mode: mostly a module, a table or a message. The only branches
+/// are the error for a topic that is being created, and how a replica reports lost records.
 const NAMED_ELSEWHERE: &[(&str, usize)] = &[
     ("broker/src/api.rs", 2),
     ("broker/src/api/api_versions.rs", 1),
     ("broker/src/api/call.rs", 1),
+    ("broker/src/api/metadata.rs", 1),
     ("broker/src/api/old_versions.rs", 1),
     ("broker/src/broker.rs", 1),
+    ("broker/src/metadata_cache.rs", 2),
+    ("broker/src/replica/partition.rs", 2),
+    ("broker/src/replica/partition/recovering.rs", 8),
     ("controller/src/controller.rs", 1),
     ("controller/src/decide/rules.rs", 1),
     ("controller/src/lib.rs", 2),
