@@ -89,7 +89,8 @@ fn is_in_memory(file: &impl AsFd, bytes: Range<u64>) -> bool {
 }
 
 // The portable backend cannot tell what is in memory.
-#[cfg(all(test, target_os = "linux", not(feature = "portable")))]
+#[cfg(test)]
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod tests {
     use std::io::IoSliceMut;
 

@@ -193,6 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs loop devices"]
     fn power_cut_preserves_only_data_that_was_written_back() {
         let mounts = PrivateMounts::enter();
         for file_system in [FileSystem::Ext4, FileSystem::Xfs] {
@@ -209,6 +210,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs loop devices"]
     fn safety_check_accepts_only_a_path_on_the_disks_own_loop_device() {
         let mounts = PrivateMounts::enter();
         let [own, other] =

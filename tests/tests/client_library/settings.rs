@@ -95,6 +95,7 @@ fn a_tool_warns_about_ignored_properties() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_tool_suggests_the_security_protocol_that_the_listener_needs() {
     let (authority, [tls, sasl, both]) = (Authority::new(), free_ports());
     let mut node = Node::prepared(Target::from_env(), &[]);

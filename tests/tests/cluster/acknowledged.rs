@@ -271,6 +271,7 @@ fn the_last_isr_member_that_lost_records_does_not_truncate_the_other_replicas() 
 
 /// Here the controller and one of the brokers are Apache Kafka.
 #[test]
+#[ignore = "needs Apache Kafka as a node"]
 fn a_leader_that_lost_records_resigns_in_a_cluster_with_apache_kafka() {
     let targets = [Target::Apache, Target::Ours, Target::Ours, Target::Apache];
     let mut cluster = Cluster::prepared(&targets, &APART, Mode::from_env(), &TO_DIE);

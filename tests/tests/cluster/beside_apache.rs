@@ -23,7 +23,9 @@ const LOST: usize = 4;
 const LOST_BYTES: usize = 300_000;
 
 minikafka_tests::in_both_modes!(
+    #[ignore = "needs Apache Kafka as a node"]
     minikafka_and_apache_kafka_replicate_from_each_other,
+    #[ignore = "needs Apache Kafka as a node"]
     a_former_leader_truncates_after_a_failover_between_minikafka_and_apache_kafka
 );
 
@@ -136,6 +138,7 @@ fn a_former_leader_truncates_after_a_failover_between_minikafka_and_apache_kafka
 /// Apache Kafka opens a data directory of minikafka, which has an extra checkpoint file next to the metadata log. Then
 /// minikafka opens it again.
 #[test]
+#[ignore = "needs Apache Kafka as a node"]
 fn a_node_can_switch_to_apache_kafka_and_back() {
     let roles = [Role::Combined, Role::Combined, Role::Combined];
     let mut cluster = Cluster::start(Target::Ours, &roles, Quorum::Static, &[]);
@@ -214,6 +217,7 @@ fn administer(cluster: &mut Cluster, topic: &str) {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka as a node"]
 fn minikafka_or_apache_kafka_can_be_the_controller_in_zookeeper_mode() {
     let mut cluster = prepared(Mode::ZOOKEEPER);
     // The first broker becomes the controller.

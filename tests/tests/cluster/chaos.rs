@@ -8,8 +8,11 @@ use minikafka_tests::chaos::soak::{self, Kind};
 use minikafka_tests::cluster::Mode;
 
 minikafka_tests::in_both_modes!(
+    #[ignore = "needs root"]
     faults_under_load_violate_no_invariant,
+    #[ignore = "needs root"]
     process_faults_lose_no_records,
+    #[ignore = "needs loop devices"]
     disk_faults_lose_only_records_whose_segments_the_operator_removed
 );
 

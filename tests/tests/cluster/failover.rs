@@ -16,6 +16,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 minikafka_tests::in_both_modes!(
     a_killed_broker_fails_over_before_its_session_expires,
     a_frozen_broker_fails_over_before_its_session_expires,
+    #[ignore = "needs Python"]
     a_rolling_restart_causes_no_client_errors,
 );
 

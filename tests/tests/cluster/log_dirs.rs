@@ -83,6 +83,7 @@ fn folders(cluster: &Cluster, id: usize, topic: &str) -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn a_replica_move_between_log_directories_resumes_after_the_broker_is_killed() {
     let mut cluster = cluster();
     let mut tools = Tools::start();
@@ -151,6 +152,7 @@ fn a_replica_move_between_log_directories_resumes_after_the_broker_is_killed() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn partitions_in_a_failed_log_directory_get_new_leaders() {
     let mut cluster = cluster();
     // Node 1 has two replicas, one in each directory.
@@ -189,6 +191,7 @@ fn partitions_in_a_failed_log_directory_get_new_leaders() {
 
 /// A move ends with syncs under the lock of the partition.
 #[test]
+#[ignore = "needs strace"]
 fn describe_log_dirs_lists_a_replica_throughout_its_move_on_a_slow_disk() {
     let cluster = cluster();
     cluster.create_assigned(1, "moved", &[&[1]]);
@@ -208,6 +211,7 @@ fn bytes_read(cluster: &Cluster, id: usize) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_clean_restart_does_not_reread_the_future_replica() {
     const RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
     const COPIED: i64 = 8 << 20;

@@ -275,6 +275,7 @@ fn fetch_v0_does_not_starve_a_partition_with_a_large_batch() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn unread_down_converted_responses_stay_within_the_memory_limit() {
     let budget = [("queued.max.request.bytes", "33554432"), ("socket.request.max.bytes", "2000000")];
     let (node, mut wire) = node(1, &budget);

@@ -13,7 +13,10 @@ use minikafka_tests::wait::wait_for;
 /// The short form: one round for each kind of durability. The first also loses power at the first start.
 const FEW_ROUNDS: &[u64] = &[0, 1, 2];
 
-minikafka_tests::in_both_modes!(power_loss_under_load_violates_no_invariant);
+minikafka_tests::in_both_modes!(
+    #[ignore = "needs loop devices"]
+    power_loss_under_load_violates_no_invariant
+);
 
 fn power_loss_under_load_violates_no_invariant(mode: Mode) {
     soak::run(mode, FEW_ROUNDS, |_| Kind::Machines(Faults::Power));

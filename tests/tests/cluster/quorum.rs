@@ -225,6 +225,7 @@ fn remove_controller(tools: &mut Tools, cluster: &Cluster, asked: usize, id: usi
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn voters_can_be_added_removed_and_replaced() {
     let extra = [("metadata.log.max.record.bytes.between.snapshots", "2000")];
     let mut cluster = Cluster::start(Target::from_env(), &COMBINED, Quorum::Dynamic(1), &extra);
@@ -268,6 +269,7 @@ fn voters_can_be_added_removed_and_replaced() {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka as a node"]
 fn an_apache_kafka_controller_can_vote_and_lead_in_the_quorum() {
     let (targets, roles) =
         ([Target::Apache, Target::Ours, Target::Ours], [Role::Controller, Role::Combined, Role::Combined]);

@@ -26,7 +26,9 @@ const APART: [Role; 4] = [Role::Controller, Role::Broker, Role::Broker, Role::Br
 const PARTITIONS: i32 = 3;
 
 minikafka_tests::in_both_modes!(
+    #[ignore = "needs Python"]
     killing_a_leader_under_load_neither_loses_nor_duplicates_records,
+    #[ignore = "needs Python"]
     a_consumer_reads_from_the_replica_in_its_rack,
     the_isr_shrinks_and_expands_as_followers_fail_and_return,
     a_former_leader_truncates_its_unreplicated_records,

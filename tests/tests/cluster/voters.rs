@@ -130,6 +130,7 @@ fn refusals(target: Target, quorum: Quorum) -> Vec<(&'static str, Answer)> {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka as a node"]
 fn voter_changes_are_rejected_with_the_errors_of_apache_kafka() {
     for quorum in [Quorum::Dynamic(1), Quorum::Static] {
         let (ours, theirs) = (refusals(Target::Ours, quorum), refusals(Target::Apache, quorum));
@@ -186,6 +187,7 @@ fn adding_an_unreachable_voter_does_not_block_adding_others() {
 /// When the metadata log is truncated after a leader change, the next startup must not conclude that it has lost
 /// records, even after a power loss. So the recovery point must be lowered and synced before the truncation.
 #[test]
+#[ignore = "needs strace"]
 fn the_recovery_point_is_lowered_before_the_metadata_log_is_truncated() {
     // Apache Kafka keeps no recovery point for its metadata log.
     Need::Minikafka.require();

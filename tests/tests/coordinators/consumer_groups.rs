@@ -121,6 +121,7 @@ fn cluster() -> Cluster {
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn groups_keep_consuming_after_their_coordinator_is_killed() {
     let mut cluster = cluster();
     for (topic, client) in [("java", "java-848"), ("librdkafka", "confluent-kafka-848")] {
@@ -143,6 +144,7 @@ fn groups_keep_consuming_after_their_coordinator_is_killed() {
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn a_running_group_migrates_between_the_classic_and_consumer_protocols() {
     let cluster = cluster();
     let mut readers = Readers::new(&cluster, "changes", &["java", "java-848"]);

@@ -88,11 +88,13 @@ async fn committed_after_a_late(first_end: &str) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs Java"]
 async fn a_delayed_commit_request_does_not_commit_the_next_transaction() {
     assert_eq!(committed_after_a_late("commit").await, ["first 1", "first 2"]);
 }
 
 #[tokio::test]
+#[ignore = "needs Java"]
 async fn a_delayed_abort_request_does_not_abort_part_of_the_next_transaction() {
     assert_eq!(committed_after_a_late("abort").await, ["second 1", "second 2"]);
 }

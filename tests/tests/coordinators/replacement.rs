@@ -15,16 +15,19 @@ async fn there_and_back(version: &'static str, mode: Mode, copier: Application) 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Apache Kafka as a node"]
 async fn exactly_once_holds_during_a_rolling_switch_from_kafka_4_4_and_back() {
     there_and_back(setup::NEW_KAFKA, Mode::KRAFT, NEW_JAVA).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Apache Kafka as a node"]
 async fn exactly_once_holds_during_a_rolling_switch_from_kafka_4_1_and_back() {
     there_and_back(setup::KAFKA, Mode::KRAFT, JAVA).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Apache Kafka as a node"]
 async fn exactly_once_holds_during_a_rolling_switch_from_kafka_3_9_with_zookeeper_and_back() {
     there_and_back(setup::KAFKA_WITH_ZOOKEEPER, Mode::ZOOKEEPER, JAVA).await;
 }

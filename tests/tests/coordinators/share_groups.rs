@@ -242,27 +242,32 @@ async fn every_record_is_processed(member: fn() -> Command, mut nodes: Nodes) {
 }
 
 #[tokio::test]
+#[ignore = "needs Java"]
 async fn java_processes_every_record_on_one_node() {
     every_record_is_processed(java_member, Nodes::one()).await;
 }
 
 #[tokio::test]
+#[ignore = "needs Java"]
 async fn java_processes_every_record_on_three_nodes() {
     every_record_is_processed(java_member, Nodes::three()).await;
 }
 
 #[tokio::test]
+#[ignore = "needs Go"]
 async fn franz_go_processes_every_record_on_one_node() {
     every_record_is_processed(go_member, Nodes::one()).await;
 }
 
 #[tokio::test]
+#[ignore = "needs Go"]
 async fn franz_go_processes_every_record_on_three_nodes() {
     every_record_is_processed(go_member, Nodes::three()).await;
 }
 
 /// A member asks for an exact number of records, and keeps them beyond the lock duration by renewing their locks.
 #[test]
+#[ignore = "needs Java"]
 fn a_share_consumer_can_limit_records_per_fetch_and_renew_acquisition_locks() {
     // The locks last ten minutes, so only an advance of the clock can expire them, however slow the JVM is.
     let kafka = Steered::start(&[

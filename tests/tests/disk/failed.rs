@@ -59,6 +59,7 @@ fn sh(dir: &Path, script: &str) {
 
 /// The volume is a sparse image on a file system that fills up, so a write succeeds but its sync fails.
 #[test]
+#[ignore = "needs loop devices"]
 fn recovery_makes_a_batch_durable_after_a_failed_sync() {
     Need::LoopDevices.require();
     Need::Root.require();

@@ -144,6 +144,7 @@ impl Disks {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_full_disk_takes_only_its_own_directory_offline() {
     let mut disks = Disks::start(Some(6));
     let from = disks.node.output().len();
@@ -169,6 +170,7 @@ fn a_full_disk_takes_only_its_own_directory_offline() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_read_or_write_error_takes_the_directory_offline() {
     let mut disks = Disks::start(None);
     for (calls, padding) in [("pwrite64", 100), ("sendfile", 20_000), ("pread64", 100)] {
@@ -195,6 +197,7 @@ fn a_read_or_write_error_takes_the_directory_offline() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_failed_sync_takes_the_directory_offline() {
     let mut disks = Disks::start(None);
     disks.node.set("log.flush.interval.messages", Some("1"));
@@ -218,6 +221,7 @@ fn limit_files(node: &Node, files: Option<u64>) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn running_out_of_file_descriptors_takes_no_directory_offline() {
     let mut disks = Disks::start(None);
     // Each batch of a million bytes starts a new segment, and checkpoints are written all the time.
@@ -258,6 +262,7 @@ fn running_out_of_file_descriptors_takes_no_directory_offline() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_metadata_log_error_stops_the_node_with_a_clear_message() {
     let mut disks = Disks::start(None);
     for (calls, error, errno) in

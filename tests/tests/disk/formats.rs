@@ -79,21 +79,25 @@ fn same_view(name: &str) {
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn minikafka_serves_the_same_data_as_apache_kafka_from_a_cleanly_stopped_directory() {
     same_view("4.1.2-kraft-clean");
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn minikafka_serves_the_same_data_as_apache_kafka_from_a_killed_brokers_directory() {
     same_view("4.1.2-kraft-killed");
 }
 
 #[test]
+#[ignore = "needs Apache Kafka as a node"]
 fn a_data_directory_can_be_used_by_kafka_4_1_then_minikafka_then_kafka_again() {
     goes_on_in_ours(minikafka_tests::setup::KAFKA);
 }
 
 #[test]
+#[ignore = "needs Apache Kafka as a node"]
 fn a_data_directory_can_be_used_by_kafka_4_4_then_minikafka_then_kafka_again() {
     goes_on_in_ours(minikafka_tests::setup::NEW_KAFKA);
 }
@@ -136,6 +140,7 @@ fn levels_and_users(node: &Node) -> (Numbers<i16>, Numbers<i32>) {
 
 /// Since 4.4, `kafka-storage format` writes no `bootstrap.checkpoint` (KIP-1170).
 #[test]
+#[ignore = "needs Apache Kafka as a node"]
 fn a_directory_formatted_by_kafka_4_4_keeps_its_features_and_scram_users() {
     let dirs = [(); 3].map(|()| TempDir::new().expect("a directory"));
     let name = "format-4.4.0-release-4.1-scram";

@@ -144,12 +144,16 @@ fn a_corrupt_batch_is_repaired_on_a_disk_too_small_for_two_copies_of_the_log(mod
 }
 
 in_both_modes!(
+    #[ignore = "needs root"]
     a_leader_low_on_disk_space_rejects_only_produce_until_space_is_freed,
+    #[ignore = "needs root"]
     a_follower_low_on_disk_space_pauses_replication_but_still_deletes_records,
+    #[ignore = "needs root"]
     a_corrupt_batch_is_repaired_on_a_disk_too_small_for_two_copies_of_the_log,
 );
 
 #[test]
+#[ignore = "needs root"]
 fn deleting_all_records_frees_the_active_segment() {
     let (cluster, _disk) = with_a_reserve(Mode::KRAFT);
     // The preallocation of such a segment would not fit.
@@ -165,6 +169,7 @@ fn deleting_all_records_frees_the_active_segment() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn compaction_frees_space_even_if_most_of_the_reserved_disk_space_is_used() {
     let (cluster, _disk) = with_a_reserve(Mode::KRAFT);
     cluster.create_assigned(1, "t", &[&[2]]);

@@ -103,6 +103,7 @@ fn assert_waits(wire: &mut Wire) {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn concurrent_produce_requests_share_their_syncs() {
     let it = Synced::start("1");
     let _slow = Injection::slow_syncs(it.node.pid());
@@ -128,6 +129,7 @@ fn a_log_is_synced_when_its_unsynced_records_reach_flush_messages() {
 
 /// Retries of the batch also wait for the sync.
 #[test]
+#[ignore = "needs strace"]
 fn a_batch_is_not_acknowledged_or_visible_before_it_is_synced() {
     let it = Synced::start("1");
     let mut records = BatchBuilder::new(0).producer(7, 0, 0);
@@ -152,6 +154,7 @@ fn a_batch_is_not_acknowledged_or_visible_before_it_is_synced() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn requests_that_wait_for_a_sync_are_completed_before_shutdown() {
     let mut it = Synced::start("1");
     let (mut wire, held) = (it.wire(), hold_syncs(&it.node, "t-0"));
@@ -165,6 +168,7 @@ fn requests_that_wait_for_a_sync_are_completed_before_shutdown() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_transaction_marker_waits_for_its_sync() {
     let it = Synced::start("1");
     let topics = vec![WritableTxnMarkerTopic { name: "t".to_owned(), partition_indexes: vec![0] }];
@@ -178,6 +182,7 @@ fn a_transaction_marker_waits_for_its_sync() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn an_offset_commit_waits_for_its_sync() {
     let it = Synced::start("1");
     let partition = OffsetCommitRequestPartition::default().with_committed_offset(1);
@@ -197,6 +202,7 @@ fn an_offset_commit_waits_for_its_sync() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_failed_sync_fails_every_request_that_waited_for_it() {
     let it = Synced::start("1");
     let other = it.node.data().with_file_name("other");
@@ -206,6 +212,7 @@ fn a_failed_sync_fails_every_request_that_waited_for_it() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_sync_that_hangs_stalls_only_its_own_directory() {
     let it = Synced::start("1");
     let readiness = || get(&it.metrics, "/health/ready").expect("a response");
@@ -227,6 +234,7 @@ fn a_sole_replica_serves_all_its_records_immediately_after_a_crash_restart() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn acks_all_waits_for_the_syncs_of_leader_and_follower() {
     let settings = [("log.flush.interval.messages", "1"), ("replica.lag.time.max.ms", "600000")];
     let cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], Mode::from_env(), &settings);

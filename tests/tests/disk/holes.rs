@@ -227,7 +227,8 @@ fn deleting_a_segment_file_of_a_running_broker_fails_only_reads_of_that_segment(
     assert_eq!(errors, [ErrorCode::KAFKA_STORAGE_ERROR, ErrorCode::NONE]);
 
     assert_eq!(wire.set_config((2, "t"), "retention.ms", Some("1000")), ErrorCode::NONE);
-    wait_for("retention passes the missing segment", || wire.log_start("t", 0).unwrap() == RECORDS);
+    // If retention waits long for a busy disk, ListOffsets returns a retriable error meanwhile.
+    wait_for("retention passes the missing segment", || wire.log_start("t", 0).ok() == Some(RECORDS));
 }
 
 #[test]

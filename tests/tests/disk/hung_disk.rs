@@ -106,6 +106,7 @@ fn longest<'scope>(
 /// The fetch has no wait time. Even so, it must not return an empty response while the disk may only be slow, because
 /// that would look as if an acknowledged record were lost.
 #[test]
+#[ignore = "needs root"]
 fn a_fetch_waits_for_a_slow_disk_instead_of_returning_nothing() {
     let it = Disks::start(&[]);
     let (mut producer, mut consumer) = (it.wire(), it.wire());
@@ -120,6 +121,7 @@ fn a_fetch_waits_for_a_slow_disk_instead_of_returning_nothing() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn an_offset_commit_waits_for_a_slow_disk_before_it_fails() {
     let it = Disks::start(&[]);
     let coordinator = FindCoordinatorRequest::default().with_key(StrBytes::from_static_str("group-0"));
@@ -155,6 +157,7 @@ fn an_offset_commit_waits_for_a_slow_disk_before_it_fails() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_hung_disk_does_not_delay_clients_of_partitions_on_other_disks() {
     let it = Disks::start(&[]);
     let coordinator = FindCoordinatorRequest::default().with_key(StrBytes::from_static_str("group-0"));
@@ -219,6 +222,7 @@ fn a_hung_disk_does_not_delay_clients_of_partitions_on_other_disks() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_disk_that_hangs_beyond_the_timeout_goes_offline() {
     // The configured time is too short. The minimum of 10 s applies.
     let mut it = Disks::start(&[("replica.lag.time.max.ms", "1000")]);
@@ -257,6 +261,7 @@ fn a_disk_that_hangs_beyond_the_timeout_goes_offline() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_disk_whose_reads_hang_goes_offline() {
     let temporary = tempfile::Builder::new().prefix("minikafka-test-").tempdir().expect("a directory");
     let root = temporary.path().canonicalize().expect("it is there");
@@ -286,6 +291,7 @@ fn a_disk_whose_reads_hang_goes_offline() {
 
 /// Clients should go to another node until the disk responds again.
 #[test]
+#[ignore = "needs root"]
 fn a_node_whose_disk_hangs_is_not_ready() {
     let port = free_port();
     let it = Disks::start(&[("metrics.listener", &format!("http://127.0.0.1:{port}"))]);
@@ -312,6 +318,7 @@ fn a_node_whose_disk_hangs_is_not_ready() {
 
 /// The blocked thread may be the one that should wake the waiting fetches.
 #[test]
+#[ignore = "needs root"]
 fn a_write_to_a_hung_disk_does_not_delay_a_fetch_from_a_healthy_disk() {
     let it = Disks::start(&[]);
     let (mut producer, mut consumer) = (it.wire(), it.wire());
@@ -337,6 +344,7 @@ fn a_write_to_a_hung_disk_does_not_delay_a_fetch_from_a_healthy_disk() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_disk_that_hangs_at_startup_is_logged() {
     let mut it = Disks::start(&[]);
     it.node.stop();
@@ -351,6 +359,7 @@ fn a_disk_that_hangs_at_startup_is_logged() {
 
 /// Broker 1 follows in both of its directories, and nobody writes.
 #[test]
+#[ignore = "needs root"]
 fn an_idle_hung_disk_does_not_delay_failover_on_the_other_disk() {
     let settings = [("replica.lag.time.max.ms", "600000"), ("auto.leader.rebalance.enable", "false")];
     let mut cluster =
@@ -432,6 +441,7 @@ fn write(wire: &mut Wire, topic: &str, partition: i32) -> i64 {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_disk_that_hangs_during_log_creation_does_not_delay_the_other_disk() {
     let temporary = tempfile::Builder::new().prefix("minikafka-test-").tempdir().expect("a directory");
     let (node, other) = with_two_dirs(temporary.path());
@@ -460,6 +470,7 @@ fn a_disk_that_hangs_during_log_creation_does_not_delay_the_other_disk() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_disk_that_hangs_during_log_deletion_does_not_delay_the_other_disk() {
     let temporary = tempfile::Builder::new().prefix("minikafka-test-").tempdir().expect("a directory");
     let (mut node, other) = with_two_dirs(temporary.path());
@@ -481,6 +492,7 @@ fn a_disk_that_hangs_during_log_deletion_does_not_delay_the_other_disk() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_replica_move_waits_for_a_pending_deletion_in_the_target_directory() {
     let temporary = tempfile::Builder::new().prefix("minikafka-test-").tempdir().expect("a directory");
     let (node, other) = with_two_dirs(temporary.path());
@@ -509,6 +521,7 @@ fn a_replica_move_waits_for_a_pending_deletion_in_the_target_directory() {
 
 /// The blocked writer holds the lock of its partition.
 #[test]
+#[ignore = "needs root"]
 fn deleting_a_topic_during_a_hung_write_does_not_delay_the_other_disk() {
     let it = Disks::start(&[("replica.lag.time.max.ms", "600000")]);
     let (mut producer, mut wire) = (it.wire(), it.wire());

@@ -25,6 +25,7 @@ fn write_to_all(node: &Node, offset: i64) {
 
 /// The logs also accept writes, and are checked for lost records.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn opening_logs_lazily_does_not_rewrite_leader_epoch_checkpoints() {
     let mut node = Node::prepared(Target::Ours, &[]);
     node.set_open_files(256);
@@ -70,6 +71,7 @@ fn opening_logs_lazily_does_not_rewrite_leader_epoch_checkpoints() {
 
 /// The checkpoints still have the offsets of the deleted topic.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn recreating_a_topic_does_not_rewrite_checkpoints_for_each_partition() {
     const PARTITIONS: i32 = 300;
     Need::Linux.require();

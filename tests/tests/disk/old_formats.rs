@@ -64,6 +64,7 @@ fn lines(offsets: impl IntoIterator<Item = i64>) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs kcat"]
 fn kcat_reads_old_message_formats_before_and_after_compaction() {
     Need::Kcat.require();
     let mut node = stopped(&[("log.cleaner.backoff.ms", "20")]);

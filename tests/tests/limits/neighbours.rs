@@ -134,6 +134,7 @@ fn slowly_sent_large_frames_do_not_slow_down_other_producers() {
 }
 
 #[test]
+#[ignore = "needs open files"]
 fn many_waiting_fetches_do_not_slow_down_other_producers() {
     Need::OpenFiles.require();
     raise_open_files();
@@ -156,6 +157,7 @@ fn many_waiting_fetches_do_not_slow_down_other_producers() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn idle_connections_leave_file_descriptors_for_partitions() {
     const PARTITIONS: i32 = 100;
     let _alone = alone();

@@ -26,6 +26,7 @@ fn fetch_of_all() -> FetchRequest {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn many_partitions_and_slow_readers_do_not_exhaust_file_descriptors() {
     let _alone = crate::alone();
     let mut node = Node::prepared(Target::Ours, &[]);

@@ -10,6 +10,7 @@ use protocol::ErrorCode;
 use crate::alone;
 
 #[test]
+#[ignore = "needs strace"]
 fn a_produce_needs_one_file_write_and_one_socket_write() {
     let _alone = alone();
     let mut node = Node::fresh(Target::from_env(), &[]);
@@ -42,6 +43,7 @@ fn a_produce_needs_one_file_write_and_one_socket_write() {
 }
 
 #[test]
+#[ignore = "needs strace"]
 fn a_fetch_sends_records_with_sendfile() {
     let _alone = alone();
     let mut node = Node::fresh(Target::from_env(), &[]);

@@ -27,6 +27,7 @@ impl Drop for Running {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn many_logs_can_be_created_under_a_low_thread_limit() {
     Need::Minikafka.require();
     Need::Root.require();

@@ -16,16 +16,19 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 #[test]
+#[ignore = "needs curl"]
 fn commands_behave_as_in_release_dbc5723d() {
     replay("dbc5723d");
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn commands_behave_as_in_release_d7f57077() {
     replay("d7f57077");
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn commands_behave_as_in_release_4f5e2ac2() {
     replay("4f5e2ac2");
 }

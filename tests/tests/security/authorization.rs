@@ -316,6 +316,7 @@ fn an_unsupported_authorizer_class_fails_startup() {
 
 /// Apache Kafka's tool and minikafka's print the same output, and their changes take effect.
 #[test]
+#[ignore = "needs Java"]
 fn the_kafka_acls_tool_adds_lists_and_removes_acls() {
     let (node, _admin) = guarded_node(&[]);
     // The tools come from 127.0.0.1 too. They may manage ACLs, and nothing else.

@@ -25,7 +25,10 @@ use uuid::Uuid;
 const STRANGER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
 const KEY: &str = "listener.name.tls.ssl.keystore.location";
 
-minikafka_tests::in_both_modes!(keystore_files_are_opened_only_for_authorized_clients);
+minikafka_tests::in_both_modes!(
+    #[ignore = "needs openssl"]
+    keystore_files_are_opened_only_for_authorized_clients
+);
 
 fn allow(kind: ResourceType, name: &str, host: &str) -> AclCreation {
     AclCreation::default()
@@ -115,6 +118,7 @@ fn keystore_files_are_opened_only_for_authorized_clients(mode: Mode) {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn authorization_is_checked_before_creating_a_fetch_session_or_compiling_a_regex() {
     let (_cluster, mut admin, mut stranger) = guarded(Mode::KRAFT, &Authority::new());
     let topic = |topic: &str| {

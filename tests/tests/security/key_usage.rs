@@ -27,6 +27,7 @@ async fn gets_in(port: u16, authority: &Authority, chain: &[&Identity]) -> bool 
 }
 
 #[tokio::test]
+#[ignore = "needs openssl"]
 async fn client_certificates_are_checked_against_their_key_usages() {
     let (authority, port) = (Authority::new(), free_port());
     let node = Node::prepared(Target::from_env(), &[]);

@@ -60,6 +60,7 @@ fn show(address: &str, claims: &Value) -> Wire {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn the_reason_for_a_rejected_token_is_logged_but_not_sent_to_the_client() {
     let (node, [sasl, _]) = protected();
     let last = SaslAuthenticateRequest::default().with_auth_bytes("\u{1}".into());
@@ -72,6 +73,7 @@ fn the_reason_for_a_rejected_token_is_logged_but_not_sent_to_the_client() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn warnings_about_plaintext_clients_are_rate_limited_per_listener() {
     let (node, addresses) = protected();
     for address in &addresses {

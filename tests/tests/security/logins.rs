@@ -252,6 +252,7 @@ fn complaints(client: &str, secured: &Secured, strangers: &Authority) -> Vec<Str
 
 /// A failed login must report a clear error.
 #[test]
+#[ignore = "needs openssl"]
 fn clients_authenticate_with_every_security_protocol() {
     let secured = secured();
     let strangers = Authority::new();
@@ -285,6 +286,7 @@ fn with_password(secured: &Secured, password: &str) -> Client {
 }
 
 #[tokio::test]
+#[ignore = "needs openssl"]
 async fn the_rust_client_and_tools_authenticate_only_with_the_right_password() {
     let secured = tokio::task::spawn_blocking(secured).await.expect("a node");
     let client = with_password(&secured, PASSWORD);
@@ -318,6 +320,7 @@ async fn the_rust_client_and_tools_authenticate_only_with_the_right_password() {
 
 /// Followers, the channel to the controller and the quorum's own connections all authenticate.
 #[test]
+#[ignore = "needs openssl"]
 fn a_cluster_works_with_sasl_ssl_on_every_listener() {
     let authority = Authority::new();
     let node = authority.issue("node");
@@ -406,6 +409,7 @@ fn change_key(node: &Node, key: &str, value: Option<&str>) -> (i16, String) {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn an_invalid_keystore_update_is_rejected() {
     let secured = secured();
     let key = "listener.name.tls.ssl.keystore.location";
@@ -426,6 +430,7 @@ fn an_invalid_keystore_update_is_rejected() {
 /// Broker 1 switches to the new CA while it runs. Node 2, which is its controller and the partition leader, switches
 /// with a restart.
 #[test]
+#[ignore = "needs openssl"]
 fn updated_certificates_apply_to_connections_between_nodes() {
     let (old, new, ports) = (Authority::new(), Authority::new(), free_ports::<2>());
     let (old_store, new_store) = (shown(&old.issue("node").store), shown(&new.issue("node").store));
@@ -474,6 +479,7 @@ fn updated_certificates_apply_to_connections_between_nodes() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn deleting_a_dynamic_truststore_stops_trusting_its_ca() {
     let (secured, other) = (secured(), Authority::new());
     let mut way = secured.way("SSL", None);
@@ -488,6 +494,7 @@ fn deleting_a_dynamic_truststore_stops_trusting_its_ca() {
 
 /// Some deployments have no CA. Their truststore contains the certificate of each client.
 #[test]
+#[ignore = "needs openssl"]
 fn a_certificate_signed_by_a_trusted_client_certificate_is_rejected() {
     let mut identities = None;
     let secured = secured_with(|node, authority| {
@@ -507,6 +514,7 @@ fn a_certificate_signed_by_a_trusted_client_certificate_is_rejected() {
 
 /// Debian 12 has librdkafka 2.0.2, which repeats its nonce.
 #[test]
+#[ignore = "needs openssl"]
 fn an_old_librdkafka_logs_in_with_scram() {
     let secured = secured();
     let (bootstrap, _) = secured.way("SASL_PLAINTEXT", None);
@@ -523,6 +531,7 @@ fn an_old_librdkafka_logs_in_with_scram() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_client_that_skips_sasl_is_logged() {
     let secured = secured();
     let (bootstrap, _) = secured.way("SASL_PLAINTEXT", None);
@@ -537,6 +546,7 @@ fn a_client_that_skips_sasl_is_logged() {
 
 /// The keystore password comes from a mounted secret.
 #[test]
+#[ignore = "needs openssl"]
 fn large_fetches_over_tls_arrive_intact() {
     let secrets = tempfile::tempdir().expect("a directory");
     std::fs::write(secrets.path().join("store"), format!("{STORE_PASSWORD}\n"))
@@ -570,6 +580,7 @@ fn large_fetches_over_tls_arrive_intact() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn passwords_never_appear_in_logs_metrics_responses_or_data_files() {
     const OTHERS: [&str; 3] = ["key-of-the-tokens", "set-at-run-time", "only-a-guess"];
     let metrics = format!("127.0.0.1:{}", free_port());
@@ -650,12 +661,14 @@ fn a_crowd_costs_little_and_goes(listener: usize, bytes: &[u8]) {
 }
 
 #[test]
+#[ignore = "needs open files"]
 fn incomplete_sasl_frames_use_little_memory_and_time_out() {
     const SIZE: usize = 40 * 1024;
     a_crowd_costs_little_and_goes(0, &[&(SIZE as u32).to_be_bytes()[..], &[0; SIZE - 1]].concat());
 }
 
 #[test]
+#[ignore = "needs open files"]
 fn incomplete_tls_handshakes_use_little_memory_and_time_out() {
     const SIZE: usize = 40_000;
     let hello = [&[1, 0][..], &(SIZE as u16).to_be_bytes(), &[0; SIZE - 1]].concat();

@@ -17,7 +17,10 @@ use minikafka_tests::node::Target;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-minikafka_tests::in_both_modes!(a_delegation_token_authenticates_as_its_owner);
+minikafka_tests::in_both_modes!(
+    #[ignore = "needs Java"]
+    a_delegation_token_authenticates_as_its_owner
+);
 
 /// The password of all users, and the secret of the cluster. They must never be shown.
 const PASSWORD: &str = "swordfish-of-the-tests";
@@ -227,6 +230,7 @@ impl Issuer {
 
 /// Brokers and clients get their tokens from a token endpoint, and brokers validate tokens with its public key.
 #[test]
+#[ignore = "needs openssl"]
 fn brokers_and_clients_authenticate_with_tokens_from_an_oauth_endpoint() {
     const HANDLERS: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearer";
     let issuer = Issuer::start();

@@ -86,6 +86,7 @@ fn broker_zero_becomes_the_sole_controller_when_three_voters_are_reduced_to_one(
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_dashboard_shows_and_controls_broker_zero() {
     let kafka = Steered::start(&["--first-broker-id", "0"]);
     kafka.put("topics/orders", json!({}));

@@ -6,7 +6,10 @@ use minikafka_tests::chaos::Run;
 /// Number of rounds on one cluster.
 const ROUNDS_EACH: usize = 10;
 
-minikafka_tests::steered_in_both_modes!(injected_faults_under_load_violate_no_invariant);
+minikafka_tests::steered_in_both_modes!(
+    #[ignore = "needs Python"]
+    injected_faults_under_load_violate_no_invariant
+);
 
 fn injected_faults_under_load_violate_no_invariant(mode: &[&str]) {
     let number = |name: &str| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());

@@ -96,6 +96,7 @@ fn a_cluster_with_an_authorizer_shows_events_only_if_the_control_api_is_enabled(
 
 /// They cannot inject faults. If there is an authorizer, they cannot read records either.
 #[test]
+#[ignore = "needs root"]
 fn remote_hosts_have_limited_http_access_without_the_steer_all_option() {
     Need::Root.require();
     let network = Network::new(1).unwrap();
@@ -251,6 +252,7 @@ fn a_stalled_http_request_times_out_to_free_memory_for_other_requests() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn idle_connections_from_one_ip_address_do_not_lock_out_other_addresses() {
     let options =
         ["--security-protocol=SASL_PLAINTEXT", "--steer=loopback", "--override=max.connections.per.ip=20"];
@@ -262,6 +264,7 @@ fn idle_connections_from_one_ip_address_do_not_lock_out_other_addresses() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn brokers_share_one_connection_limit_derived_from_the_open_file_limit() {
     let kafka = Steered::with_open_files(512, &["--brokers=2"]);
     let connect = |node| {

@@ -36,6 +36,7 @@ fn transact(kafka: &Steered, values: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_dashboard_can_browse_and_produce_records() {
     let kafka = Steered::start(&[]);
     let browser = open(&kafka, 1, "");
@@ -104,6 +105,7 @@ fn join(wire: &mut Wire) -> StrBytes {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_dashboard_can_find_and_skip_a_record_that_blocks_a_consumer() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 2}));
@@ -166,6 +168,7 @@ fn the_dashboard_can_find_and_skip_a_record_that_blocks_a_consumer() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_dashboard_injects_node_faults_and_shows_leader_changes() {
     let kafka = Steered::three(&[]);
     kafka.put("topics/orders", json!({"partitions": 3, "replicas": 3}));
@@ -197,6 +200,7 @@ fn the_dashboard_injects_node_faults_and_shows_leader_changes() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_dashboard_is_read_only_without_access_to_the_control_api() {
     let kafka = Steered::start(&[
         "--override",

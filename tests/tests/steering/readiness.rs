@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 use crate::links::wire;
 
 minikafka_tests::steered_in_both_modes!(
+    #[ignore = "needs strace"]
     only_a_persistent_data_directory_is_synced,
     clusters_are_usable_when_ready_and_exit_with_their_parent
 );

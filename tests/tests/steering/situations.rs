@@ -11,9 +11,13 @@ use minikafka_tests::steered::Steered;
 use serde_json::{Value, json};
 
 minikafka_tests::steered_in_both_modes!(
+    #[ignore = "needs Python"]
     librdkafka_handles_every_documented_scenario,
+    #[ignore = "needs Go"]
     franz_go_handles_every_documented_scenario,
+    #[ignore = "needs Java"]
     java_handles_every_documented_scenario,
+    #[ignore = "needs kcat"]
     a_transactional_kcat_producer_fails_after_the_control_api_fences_it
 );
 

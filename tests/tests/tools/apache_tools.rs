@@ -62,6 +62,7 @@ fn has(text: &str, parts: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn apache_tools_manage_topics_and_configs() {
     let mut b = Bench::start();
     has(
@@ -117,6 +118,7 @@ fn apache_tools_manage_topics_and_configs() {
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn apache_tools_produce_consume_and_manage_offsets() {
     let mut b = Bench::start();
     b.run(TOPICS, "--create --topic two --partitions 2 --replication-factor 1");
@@ -185,6 +187,7 @@ fn apache_tools_produce_consume_and_manage_offsets() {
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn topic_compression_type_determines_the_stored_codec() {
     let mut b = Bench::start();
     for stored in ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"] {
@@ -217,6 +220,7 @@ fn topic_compression_type_determines_the_stored_codec() {
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn apache_performance_tools_run_against_minikafka() {
     let mut b = Bench::start();
     b.run(TOPICS, "--create --topic perf --partitions 3 --replication-factor 1");

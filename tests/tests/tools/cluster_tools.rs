@@ -110,6 +110,7 @@ fn strings(list: [&str; 3]) -> [String; 3] {
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn apache_tools_reassign_partitions_and_elect_leaders() {
     let mut b = Bench::start(&[("auto.leader.rebalance.enable", "false")]);
     b.run(TOPICS, "--create --topic moved --replica-assignment 1:2,2:3,3:1");
@@ -307,6 +308,7 @@ fn log_dirs(b: &mut Bench) {
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn apache_tools_manage_configs_and_features_and_read_the_metadata_log() {
     let extra = [("metadata.log.max.record.bytes.between.snapshots", "4000")];
     let mut b = Bench::start(&extra);

@@ -10,6 +10,7 @@ use minikafka_tests::compare::differences::Wanted;
 use minikafka_tests::node::Target;
 
 #[test]
+#[ignore = "needs Java"]
 fn apache_tools_print_the_same_with_minikafka() {
     let target = Target::from_env();
     let mut wanted = [Wanted::below("## Intended differences of commands", target)];

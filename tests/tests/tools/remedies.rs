@@ -87,7 +87,7 @@ fn a_follower_names_the_request_that_its_leader_denies() {
     let topic = DeleteRecordsTopic::default().with_name(name("t")).with_partitions(partitions);
     let mut leader = cluster.wire(1);
     leader.call(2, &DeleteRecordsRequest::default().with_topics(vec![topic])).unwrap();
-    wait_for("the record is deleted", || leader.log_start("t", 0).unwrap() == 1);
+    wait_for("the record is deleted", || leader.log_start("t", 0).ok() == Some(1));
     let at = cluster.node(1).bootstrap();
     let deny = ["--bootstrap-server", &at, "--add", "--deny-principal", "User:ANONYMOUS", "--topic", "t"];
     let ran = run_ours("kafka-acls", &deny, "");

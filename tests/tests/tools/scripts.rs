@@ -44,6 +44,7 @@ fn scripts() -> Vec<PathBuf> {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn scripts_written_for_apache_kafka_tools_run_unchanged() {
     // The scripts are written for the commands of GNU.
     Need::Linux.require();

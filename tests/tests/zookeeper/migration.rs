@@ -200,6 +200,7 @@ fn survive_kills(server: &ZooKeeper, node: &Node, dirs: &[PathBuf]) {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka as a node"]
 fn migrating_an_apache_kafka_broker_keeps_topics_records_offsets_and_configs() {
     let server = ZooKeeper::start();
     let mut node = Node::prepared(Target::Ours, &[]);

@@ -134,6 +134,7 @@ fn partitions_stay_available_while_zookeeper_is_down() {
 }
 
 #[test]
+#[ignore = "needs Apache ZooKeeper"]
 fn clients_are_not_affected_by_the_loss_of_zookeeper_servers() {
     let mut cluster = prepared(Ensemble::Apache(3));
     cluster.start_all();

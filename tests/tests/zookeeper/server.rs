@@ -14,6 +14,7 @@ use minikafka_tests::zookeeper::broker::{KAFKA, ZooKeeperBroker};
 use tempfile::TempDir;
 
 #[test]
+#[ignore = "needs Python"]
 fn kazoo_and_its_recipes_work_with_the_built_in_server() {
     let server = ZooKeeper::start();
     let ended = Command::new(setup::fetched("python/bin/python"))
@@ -25,6 +26,7 @@ fn kazoo_and_its_recipes_work_with_the_built_in_server() {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka as a node"]
 fn apache_kafka_keeps_its_session_and_records_when_the_built_in_zookeeper_restarts() {
     let dir = TempDir::new().expect("a directory");
     let mut server = ZooKeeper::start();

@@ -167,6 +167,7 @@ fn an_existing_chroot_needs_no_permissions_on_the_root() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn liveness_probes_between_tls_brokers_cause_no_authentication_failures() {
     let authority = Authority::new();
     let (store, trusted) = (shown(&authority.issue("broker").store), shown(&authority.certificate()));

@@ -349,6 +349,7 @@ fn differences(expected: &Tree, found: &Tree) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn every_znode_matches_apache_kafka_after_each_administrative_operation() {
     let mut b = Bench::start();
     b.golden.next("01-empty");

@@ -33,6 +33,7 @@ macro_rules! scenarios {
         }
 
         #[test]
+        #[ignore = "needs Apache Kafka as a node"]
         fn the_clock_advance_scenarios_also_pass_in_real_time_on_apache_kafka() {
             let broker = Broker::apache(&[]).with_topic();
             std::thread::scope(|scope| {
@@ -57,6 +58,7 @@ fn delegation_tokens_expire_when_the_clock_is_advanced() {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka as a node"]
 fn delegation_tokens_expire_in_real_time_on_apache_kafka() {
     tokens(Broker::apache);
 }

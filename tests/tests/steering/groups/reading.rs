@@ -75,16 +75,19 @@ fn misses_no_record(protocol: &str) {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_classic_group_consumes_all_records_produced_after_it_is_reported_as_reading() {
     misses_no_record("classic");
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_kip_848_group_consumes_all_records_produced_after_it_is_reported_as_reading() {
     misses_no_record("consumer");
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_cluster_reset_waits_for_every_group_to_resume_even_if_they_share_a_client_id() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
@@ -98,6 +101,7 @@ fn a_cluster_reset_waits_for_every_group_to_resume_even_if_they_share_a_client_i
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_group_is_not_reported_as_reading_during_an_offset_reset() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 1}));
@@ -111,6 +115,7 @@ fn a_group_is_not_reported_as_reading_during_an_offset_reset() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_cluster_reset_returns_only_after_a_kip_848_member_is_fetching_again() {
     let kafka = Steered::start(&[]);
     kafka.put("topics/orders", json!({"partitions": 2}));

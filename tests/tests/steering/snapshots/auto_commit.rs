@@ -49,26 +49,31 @@ fn leaks_no_commit(client: &str) {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn aiokafka_commits_no_stale_offset_after_a_cluster_reset() {
     leaks_no_commit("aiokafka");
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn kafka_python_commits_no_stale_offset_after_a_cluster_reset() {
     leaks_no_commit("kafka-python");
 }
 
 #[test]
+#[ignore = "needs Node.js"]
 fn kafkajs_commits_no_stale_offset_after_a_cluster_reset() {
     leaks_no_commit("kafkajs");
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn librdkafka_commits_no_stale_offset_after_a_cluster_reset() {
     leaks_no_commit("confluent-kafka");
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn java_commits_no_stale_offset_after_a_cluster_reset() {
     leaks_no_commit("java");
 }

@@ -19,6 +19,7 @@ use super::{end, partitions, wire};
 
 minikafka_tests::steered_in_both_modes!(
     the_rust_client_keeps_working_across_cluster_resets,
+    #[ignore = "needs Python"]
     librdkafka_keeps_working_across_cluster_resets
 );
 
@@ -166,6 +167,7 @@ fn the_rust_client_keeps_working_across_cluster_resets_with_the_consumer_protoco
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_member_with_auto_offset_reset_latest_misses_no_record_after_a_cluster_reset() {
     let kafka = Steered::three(&[]);
     kafka.put("topics/orders", json!({"partitions": 3}));
@@ -182,11 +184,13 @@ fn a_member_with_auto_offset_reset_latest_misses_no_record_after_a_cluster_reset
 }
 
 #[test]
+#[ignore = "needs Java"]
 fn java_keeps_working_across_cluster_resets() {
     outlives_resets(&[], |bootstrap| java_client(bootstrap, CLASSIC));
 }
 
 #[test]
+#[ignore = "needs Go"]
 fn franz_go_keeps_working_across_cluster_resets() {
     outlives_resets(&[], franz_go);
 }
