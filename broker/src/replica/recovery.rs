@@ -371,7 +371,7 @@ mod tests {
 
     /// A follower that only has the records missing from the middle of the leader's log must catch up first.
     #[test]
-    fn follower_needs_the_leaders_newest_records_to_take_over() {
+    fn follower_that_can_fill_a_hole_may_lead_only_if_it_also_has_the_newest_records() {
         let dir = tempfile::tempdir().unwrap();
         let log = log_with_hole(&dir.path().join("t-0"));
         let compare = |epoch, offset, lost_from| {

@@ -133,7 +133,8 @@ impl Wait {
     }
 }
 
-/// A guard for a waiting request. Dropping it wakes the requests that this one was supposed to wake.
+/// Waiting requests are woken in a chain (see `wake_in_turn`). Dropping this guard wakes the next one, so the
+/// chain continues when this request stops waiting.
 pub(crate) struct Turn(Arc<Wait>);
 
 impl Drop for Turn {

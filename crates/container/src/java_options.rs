@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn jaas_option_is_redirected_or_removed_if_its_file_is_missing() {
+    fn kafka_opts_names_the_jaas_file_only_if_it_exists() {
         let settled = |name: &str, existing: &str| {
             let mut variables = Pairs::from([(name.to_owned(), format!("-Da=b {JAAS_OPTION}/own"))]);
             let missing = settle(&mut variables, |path| path == existing);

@@ -244,8 +244,9 @@ pub trait TopicLog: Send + Sync + 'static {
     /// MESSAGE_TOO_LARGE. After an error, the log has nothing of the batch.
     fn append(&self, partition: i32, leader_epoch: i32, batch: BytesMut) -> Result<Appended, ErrorCode>;
 
-    /// Like [`TopicLog::append`], for records in a transaction. The log of a broker refuses them with INVALID_TXN_STATE
-    /// unless the guard in `by` proves that the transaction is open.
+    /// Like [`TopicLog::append`], for transactional records. The broker's implementation returns INVALID_TXN_STATE
+    /// if the verification guard in the `ProducerArgs` does not show that the transaction is open. The default
+    /// implementation skips this check.
     fn append_guarded(
         &self,
         partition: i32,

@@ -16,7 +16,7 @@ async fn java_copies_exactly_once_on_one_node() {
 
 #[tokio::test]
 #[ignore = "needs Java"]
-async fn java_copies_exactly_once_on_three_nodes() {
+async fn java_consume_transform_produce_is_exactly_once_on_three_nodes() {
     copies_exactly_once(JAVA, Nodes::three(Mode::KRAFT), Extent::SHORT).await;
 }
 

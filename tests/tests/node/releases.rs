@@ -216,7 +216,7 @@ fn compacted_logs_of_format_4_can_be_opened() {
 
 /// The follower was killed while it was fetching its log again from the leader.
 #[test]
-fn an_interrupted_log_refetch_resumes_from_data_format_4() {
+fn a_follower_killed_while_refetching_its_log_in_format_4_catches_up_after_an_upgrade() {
     let folder = Folder::of_format(4, "refetching-3");
     let [leader, follower] = [1, 3].map(|node| folder.path.join(format!("{node}/events-0")));
     let whole = segments(&leader);

@@ -270,11 +270,10 @@ impl ReplicaManager {
         claimed
     }
 
-    /// Whether the replica may use a log that has a different topic id. That is allowed if the metadata has
-    /// lost the topic's original id, and has derived a new one from the name.
-    ///
-    /// It is not allowed for a replica that a reassignment is still adding, because its log may be left over
-    /// from a deleted topic.
+    /// Whether the replica may keep a log with a different topic id. In ZooKeeper mode, a topic whose znode has no
+    /// id gets one derived from its name, so a different id does not mean that the topic was recreated. The
+    /// exception is a replica that a reassignment is adding and that is not in the ISR yet: its log may be left
+    /// over from a deleted topic.
     fn keeps_log_with_other_id(&self, mine: &LocalPartition) -> bool {
         is_derived_topic_id(&mine.topic, mine.topic_id)
             && (mine.state.isr.contains(&self.node_id) || !mine.state.adding_replicas.contains(&self.node_id))

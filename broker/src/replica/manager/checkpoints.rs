@@ -131,7 +131,7 @@ impl Checkpoints {
         rest: impl FnOnce(&mut PartitionState) -> T,
     ) -> Option<T> {
         let at = partition.log_dir();
-        // The same lock order as in a write: the files, and then the partition.
+        // Lock the checkpoint files before the partition, in the same order as when checkpoints are written.
         let mut files = self.written[at].try_lock()?;
         let mut state = partition.try_enter()?;
         let state = state.without_activating();

@@ -40,9 +40,8 @@ const SIGNAL_FILE: &str = "metadata-restored";
 /// A restore of the metadata from a backup, which the administrator has announced by creating [`SIGNAL_FILE`].
 pub(super) struct Announcement {
     restore: Restore,
-    /// The restore number that determines the range from which new producer ids are assigned. It normally
-    /// equals `restore`. It is higher if the administrator has reused the number of an earlier restore, which
-    /// the leader epochs in the logs reveal.
+    /// Selects the range of new producer ids. This is normally `restore`. If a log's leader epoch shows that this
+    /// number was already used, it is the first number whose epoch range lies above the epochs of all logs.
     of_producer_ids: Restore,
     /// Whether the startup has finished, but the signal file has not been removed yet.
     is_ending: AtomicBool,

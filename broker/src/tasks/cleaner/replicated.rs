@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn follower_does_not_advance_the_fully_replicated_offset_without_controller_heartbeats() {
+    fn follower_compaction_limit_stalls_while_controller_heartbeats_stop() {
         let (mut replicated, start) = (Replicated::default(), Instant::now());
         assert_eq!([0, 2].map(|second| replicated.update(follower(start, second))), [NOTHING, 100]);
         assert_eq!(replicated.update(View { heartbeats: 3, ..follower(start, 200) }), 100);

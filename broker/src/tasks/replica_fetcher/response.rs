@@ -228,8 +228,8 @@ fn append<L: ReplicaLog>(
     let records = data.records.as_deref().filter(|_| !must_wait).unwrap_or_default();
     let offered = up_to_epoch(records, state.leader_epoch);
 
-    // If the disk is nearly full, append only leading transaction markers and no other records. The replica
-    // still follows the leader's log start offset, which lets it free space.
+    // If the disk is nearly full, append only the transaction markers that come before the first data batch. The
+    // replica still follows the leader's log start offset, which lets it free space.
     let records = if host.is_short_of_space(partition) {
         leading_batches(offered, BatchHeader::is_control)
     } else {

@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn known_gap_must_lie_entirely_within_a_recorded_gap() {
+    fn has_gap_is_true_only_for_ranges_fully_covered_by_recorded_gaps() {
         let mut entries = Entries::default();
         [10..20, 20..30, 35..40].iter().for_each(|gap| entries.add_gap(gap));
         let expected = [10..30, 12..15, 35..40, 9..20, 10..40, 40..41].map(|gap| entries.has_gap(&gap));

@@ -52,7 +52,7 @@ fn finished_and_synced_refetch_deletes_the_old_segments() {
 }
 
 #[test]
-fn interrupted_move_of_old_segments_is_rolled_back() {
+fn segments_left_in_replaced_moving_directory_are_restored_on_open() {
     let temp = temp_dir();
     let dir = written(temp.path());
     let moving = dir.join("replaced.moving");

@@ -38,7 +38,7 @@ fn fetch(partition: i32, offset: i64) -> FetchRequest {
 }
 
 #[test]
-fn failed_writes_do_not_trigger_rules_that_drop_or_fail_the_response() {
+fn close_and_error_rules_on_responses_ignore_rejected_produce_requests() {
     let kafka = with_orders(&[], 2);
     for then in [json!({"close": true}), json!({"error": "REQUEST_TIMED_OUT"})] {
         let when = json!({"api": "Produce", "topic": "orders"});

@@ -198,7 +198,7 @@ fn franz_go_keeps_working_across_cluster_resets() {
 /// Covers the KIP-848 consumer protocol and ZooKeeper mode.
 #[test]
 #[ignore = "the other tests have each client, each mode and each protocol"]
-fn third_party_clients_survive_cluster_resets_in_other_configurations() {
+fn third_party_clients_survive_cluster_resets_with_kip_848_or_zookeeper() {
     outlives_resets(&[], |bootstrap| librdkafka(bootstrap, NEWER));
     outlives_resets(&[], |bootstrap| java_client(bootstrap, NEWER));
     outlives_resets(&["--zookeeper"], |bootstrap| java_client(bootstrap, CLASSIC));

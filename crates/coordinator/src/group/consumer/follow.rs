@@ -203,9 +203,9 @@ impl ConsumerGroup {
         Ok((has_changed, if is_due { patterns } else { BTreeSet::new() }))
     }
 
-    /// Whether a member that uses `pattern` has target partitions of a topic that it does not subscribe to by
-    /// name. The caller knows that `pattern` matches nothing, so such partitions are left over from the
-    /// member's previous pattern.
+    /// Whether a member that uses `pattern` still has partitions from its previous pattern in its target
+    /// assignment. Call this only if `pattern` matches no topic: every assigned topic that the member did not
+    /// subscribe to by name is then a leftover.
     fn has_targets_from_old_pattern(&self, pattern: &Arc<str>, view: &View<'_>) -> bool {
         let mut users = self.members.iter().filter(|(_, member)| member.metadata.pattern() == Some(pattern));
         users.any(|(id, member)| {

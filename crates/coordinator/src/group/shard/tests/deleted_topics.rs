@@ -399,7 +399,7 @@ fn offsets_adopt_the_topic_id_when_a_missing_topic_reappears() {
 }
 
 #[test]
-fn controller_clock_skew_does_not_delete_offsets_without_a_topic_id() {
+fn offsets_that_lack_a_topic_id_survive_controller_clock_skew() {
     let mut broker = Broker::new(false, 86_400_000);
     broker.delete("t");
     broker.create("t");
