@@ -149,8 +149,16 @@ pub(crate) fn clippy(shell: &Shell) -> Result<Option<String>, Failed> {
     if !shell.succeeds("cargo", &["clippy", "--version"]) {
         return Ok(Some("it is not installed".to_owned()));
     }
-    let words = [&["clippy", "-q", "--all-targets"], WORKSPACE, &["--", "-D", "warnings"]].concat();
-    shell.run("cargo", &words).map(|()| None)
+
+    let everything = [WORKSPACE, &["--all-targets"]].concat();
+    // Only this selection lacks the features that the tests enable. Installations and images are built with it.
+    let product = ["-p", "minikafka-node"];
+    let portable =
+        [WORKSPACE, &["--features", "minikafka-node/portable", "--test", "log", "--test", "net"]].concat();
+    for selection in [&everything[..], &product, &portable] {
+        shell.run("cargo", &[&["clippy", "-q"], selection, &["--", "-D", "warnings"]].concat())?;
+    }
+    Ok(None)
 }
 
 fn rustdoc(shell: &Shell) -> Result<(), Failed> {
