@@ -58,11 +58,19 @@ pub(crate) fn run(shell: &Shell, names: &[&str]) -> Result<(), Failed> {
     }
     let quix = shell.setup_dir().join("applications/quix");
     setup::virtual_environment(shell, &quix, "tests/clients/applications/requirements.txt")?;
-    let mut test = vec!["--test", "coordinators", "--"];
+
+    // Other ignored tests of this program have similar names.
+    let ignored = ["--test", "coordinators", "--", "--ignored"];
+    let listed = shell.read("cargo", &[&["test"], &ignored[..], &["--list", "applications::"]].concat())?;
+    let is_chosen = |test: &&str| names.is_empty() || names.iter().any(|name| test.contains(name));
+    let tests: Vec<&str> =
+        listed.lines().filter_map(|line| line.strip_suffix(": test")).filter(is_chosen).collect();
+    if tests.is_empty() {
+        return Err(Failed(format!("no test has one of {names:?} in its name")));
+    }
+
     // The tests mostly wait for the end of a session.
-    test.extend(["--ignored", "--test-threads=3", "--skip", "librdkafka_epochs"]);
-    test.extend(if names.is_empty() { &["applications::"] } else { names });
-    against_release(shell, &[], &test)
+    against_release(shell, &[], &[&ignored[..], &["--test-threads=3", "--exact"], &tests].concat())
 }
 
 fn compile(shell: &Shell, dir: &Path, source: &Path) -> Result<(), Failed> {
