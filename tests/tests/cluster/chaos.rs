@@ -6,6 +6,7 @@
 use minikafka_tests::chaos::machines::Faults;
 use minikafka_tests::chaos::soak::{self, Kind};
 use minikafka_tests::cluster::Mode;
+use minikafka_tests::needs::Need;
 
 minikafka_tests::in_both_modes!(
     #[ignore = "needs root"]
@@ -18,11 +19,13 @@ minikafka_tests::in_both_modes!(
 
 /// A mix of all faults. The default round uses separate controllers, and one broker loses all its data.
 fn faults_under_load_violate_no_invariant(mode: Mode) {
+    Need::Root.require();
     soak::run(mode, &[51], Kind::in_mix);
 }
 
 /// These rounds damage logs, empty a disk and kill all nodes.
 fn process_faults_lose_no_records(mode: Mode) {
+    Need::Root.require();
     soak::run(mode, &[4, 8, 81], |_| Kind::Process);
 }
 
