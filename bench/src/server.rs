@@ -48,7 +48,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// The kind of server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
-    /// minikafka: the release binary of this workspace, or the binary in `MINIKAFKA_BIN`.
+    /// minikafka: a build of this workspace, or the binary in `MINIKAFKA_BIN`.
     Ours,
     /// Another build of minikafka: the binary in `MINIKAFKA_BEFORE`.
     Before,
