@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use client::{Client, NewTopic, Record};
 use minikafka_tests::cluster::{Cluster, Mode, Role, text};
+use minikafka_tests::needs::Need;
 use minikafka_tests::node::{Node, Target, java};
 use minikafka_tests::random::Random;
 use minikafka_tests::setup;
@@ -24,10 +25,9 @@ use protocol::messages::share_groups::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
 };
 use protocol::messages::share_groups::share_fetch::{FetchPartition, FetchTopic};
-use protocol::messages::update_features_request::FeatureUpdateKey;
 use protocol::messages::{
     AlterConfigsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DescribeShareGroupOffsetsRequest,
-    GroupId, ShareFetchRequest, ShareGroupHeartbeatRequest, TopicName, UpdateFeaturesRequest,
+    GroupId, ShareFetchRequest, ShareGroupHeartbeatRequest, TopicName,
 };
 use serde_json::json;
 use uuid::Uuid;
@@ -144,20 +144,9 @@ fn go_member() -> Command {
     Command::new(setup::fetched("go/sharer"))
 }
 
-/// Switches share groups on in Apache Kafka, and lets the group begin at the first record.
+/// Lets the group begin at the first record.
 fn prepare(address: &str) {
     let mut wire = Wire::connect(address).expect("a connection");
-    if Target::from_env() == Target::Apache {
-        let update = FeatureUpdateKey::default()
-            .with_feature(text("share.version"))
-            .with_max_version_level(1)
-            .with_upgrade_type(1);
-        let request =
-            UpdateFeaturesRequest::default().with_feature_updates(vec![update]).with_timeout_ms(10_000);
-        let answer = wire.call(1, &request).expect("an answer");
-        assert_eq!(ErrorCode(answer.error_code), ErrorCode::NONE, "{answer:?}");
-    }
-
     let config = AlterableConfig::default()
         .with_name(text("share.auto.offset.reset"))
         .with_value(Some(text("earliest")));
@@ -329,13 +318,20 @@ fn join_and_fetch(wire: &mut Wire, member: &str, topic_id: Uuid, min_bytes: i32)
     };
     let answer = wire.call(1, &request).expect("an answer");
     let acquired = answer.responses[0].partitions[0].acquired_records.iter();
-    acquired.map(|range| (range.first_offset, range.last_offset)).collect()
+    // Apache Kafka 4.4 may also return an empty range.
+    acquired
+        .map(|range| (range.first_offset, range.last_offset))
+        .filter(|(first, last)| first <= last)
+        .collect()
 }
 
 /// A member that has left the group may still have a share session, which keeps the group's state in the leader's
 /// memory.
 #[test]
 fn deleting_a_share_group_clears_its_state_even_if_a_share_session_is_open() {
+    // Apache Kafka 4.4 delivers nothing to the new member.
+    Need::Minikafka.require();
+
     let node = Node::fresh(Target::from_env(), &[]);
     prepare(&node.bootstrap());
     let mut wires = [(); 2].map(|()| Wire::connect(&node.bootstrap()).expect("a connection"));
