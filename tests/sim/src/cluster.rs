@@ -9,7 +9,6 @@
 mod audit;
 mod client;
 mod crash_points;
-mod fault;
 mod faults;
 mod health;
 mod history;
@@ -38,6 +37,7 @@ const LONGEST_RUN: Duration = Duration::from_secs(600);
 pub(crate) fn run(kind: Kind, seed: u64, options: &Options) -> Outcome {
     os::use_one_processor();
     let (outcome, bug, prints_changes) = (history::begin(!options.quiet), options.bug, options.files);
+    let fault = options.fault;
 
     std::thread::spawn(move || {
         let (plan, mut random) = match kind {
@@ -45,7 +45,7 @@ pub(crate) fn run(kind: Kind, seed: u64, options: &Options) -> Outcome {
             _ => {
                 let mut random = Random::new(seed);
                 let mode = if kind == Kind::ZooKeeper { Mode::ZooKeeper } else { Mode::KRaft };
-                (Plan::new(mode, &mut random), random)
+                (Plan::new(mode, fault, &mut random), random)
             }
         };
         history::set_plan(plan.to_string());

@@ -15,6 +15,7 @@
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod cluster;
+mod fault;
 mod invariants;
 mod kind;
 mod options;

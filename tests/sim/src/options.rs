@@ -2,6 +2,7 @@
 
 use planted::Bug;
 
+use crate::fault::Fault;
 use crate::kind::Kind;
 
 pub(crate) const USAGE: &str = "\
@@ -11,6 +12,7 @@ cargo xtask sim --only KIND --seed S                      replays one seed, with
 cargo xtask sim --bugs [--seeds N]                        plants each bug, and tries up to N seeds (2000) to find it
 
 --bug NAME      plants this bug
+--fault NAME    makes this fault half of all faults of a cluster (the names are in tests/sim/src/fault.rs)
 --seconds T     begins no seed after T seconds, for each kind or bug
 --threads K     runs K seeds at a time (one for each processor)
 --keep-going    does not stop at the first violation
@@ -28,6 +30,7 @@ pub(crate) struct Options {
     pub(crate) threads: Option<u64>,
     pub(crate) seed: Option<u64>,
     pub(crate) bug: Option<Bug>,
+    pub(crate) fault: Option<Fault>,
     pub(crate) bugs: bool,
     pub(crate) crash_points: bool,
     pub(crate) keep_going: bool,
@@ -59,6 +62,10 @@ impl Options {
                 "--bug" => {
                     let wanted = words.next()?;
                     options.bug = Some(*Bug::ALL.iter().find(|bug| bug.name() == wanted)?);
+                }
+                "--fault" => {
+                    let wanted = words.next()?;
+                    options.fault = Some(*Fault::ALL.iter().find(|fault| fault.name() == wanted)?);
                 }
                 _ => return None,
             }

@@ -32,19 +32,20 @@ struct Search {
     violations: Vec<(Kind, u64, String)>,
 }
 
-fn arguments(kind: Kind, seed: u64, bug: Option<Bug>) -> String {
-    let bug = bug.map_or(String::new(), |bug| format!(" --bug {}", bug.name()));
-    format!("--only {} --seed {seed}{bug}", kind.name())
+fn arguments(kind: Kind, seed: u64, options: &Options) -> String {
+    let bug = options.bug.map_or(String::new(), |bug| format!(" --bug {}", bug.name()));
+    let fault = options.fault.map_or(String::new(), |fault| format!(" --fault {}", fault.name()));
+    format!("--only {} --seed {seed}{bug}{fault}", kind.name())
 }
 
 /// A cluster runs in a new process.
-fn run(kind: Kind, seed: u64, bug: Option<Bug>) -> Outcome {
+fn run(kind: Kind, seed: u64, options: &Options) -> Outcome {
     if kind == Kind::Quorum {
-        return quorum::outcome(seed, bug, false);
+        return quorum::outcome(seed, options.bug, false);
     }
 
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(arguments(kind, seed, bug).split(' ')).arg("--quiet");
+    command.args(arguments(kind, seed, options).split(' ')).arg("--quiet");
     let output = command.output().unwrap();
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim_end().to_owned();
     let totals = Totals::parse(&text).filter(|_| output.status.success());
@@ -54,7 +55,7 @@ fn run(kind: Kind, seed: u64, bug: Option<Bug>) -> Outcome {
 }
 
 /// Runs each seed with each of the kinds, until all have run or one has a violation.
-fn search(kinds: &[Kind], seeds: u64, bug: Option<Bug>, options: &Options) -> Search {
+fn search(kinds: &[Kind], seeds: u64, options: &Options) -> Search {
     let search = Mutex::new(Search {
         next: options.first,
         end: options.first.saturating_add(seeds),
@@ -72,7 +73,7 @@ fn search(kinds: &[Kind], seeds: u64, bug: Option<Bug>, options: &Options) -> Se
         for (seed, &kind) in
             std::iter::from_fn(take_seed).flat_map(|seed| kinds.iter().map(move |kind| (seed, kind)))
         {
-            let outcome = run(kind, seed, bug);
+            let outcome = run(kind, seed, options);
             let mut search = search.lock().unwrap();
             if outcome.as_ref().map_or(!options.keep_going, |totals| totals.is_past_the_end) {
                 search.end = search.end.min(seed);
@@ -81,7 +82,7 @@ fn search(kinds: &[Kind], seeds: u64, bug: Option<Bug>, options: &Options) -> Se
                 Ok(totals) if totals.is_past_the_end => continue,
                 Ok(totals) => search.crashes += totals.crashes,
                 Err(report) if options.keep_going => {
-                    println!("{}: {}", arguments(kind, seed, bug), last_line(&report));
+                    println!("{}: {}", arguments(kind, seed, options), last_line(&report));
                     search.violations.push((kind, seed, report));
                 }
                 Err(report) => search.violations.push((kind, seed, report)),
@@ -109,17 +110,14 @@ pub(crate) fn run_seeds(kind: Kind, options: &Options) -> bool {
     let seeds = if kind.has_crash_points() || options.seconds.is_some() { u64::MAX } else { SEEDS };
     let began = Instant::now();
     let Search { runs, crashes, violations, is_out_of_time, .. } =
-        search(&[kind], options.seeds.unwrap_or(seeds), options.bug, options);
+        search(&[kind], options.seeds.unwrap_or(seeds), options);
 
     let crashes = if crashes > 0 { format!(" with {crashes} crashes") } else { String::new() };
     let (name, seconds) = (kind.name(), began.elapsed().as_secs_f64());
     let stop = if is_out_of_time { " (stopped at the time limit)" } else { "" };
     println!("{name}: {runs} {unit}{crashes} in {seconds:.1} s{stop}, violations: {}", violations.len());
     if let Some((_, seed, report)) = violations.first() {
-        println!(
-            "\nseed {seed}\n{report}\n\nreplay: cargo xtask sim {}",
-            arguments(kind, *seed, options.bug)
-        );
+        println!("\nseed {seed}\n{report}\n\nreplay: cargo xtask sim {}", arguments(kind, *seed, options));
     }
     runs > 0 && violations.is_empty()
 }
@@ -133,11 +131,13 @@ pub(crate) fn find_bugs(options: &Options) -> bool {
 
         let mut kinds = options.kinds();
         kinds.retain(|kind| options.only.is_some() || (*kind == Kind::Quorum) == RAFT_BUGS.contains(&bug));
-        let found = search(&kinds, seeds, Some(bug), options);
+        let found = search(&kinds, seeds, &Options { bug: Some(bug), ..options.clone() });
 
         // A seed that fails without the bug too shows nothing.
         let (name, seconds) = (bug.name(), began.elapsed().as_secs_f64());
-        let violation = found.violations.iter().find(|(kind, seed, _)| run(*kind, *seed, None).is_ok());
+        let without_bug = Options { bug: None, ..options.clone() };
+        let violation =
+            found.violations.iter().find(|(kind, seed, _)| run(*kind, *seed, &without_bug).is_ok());
         match (violation, found.violations.first()) {
             (Some((kind, seed, report)), _) => {
                 println!("{name:28} {} seed {seed} ({seconds:.1} s): {}", kind.name(), last_line(report))

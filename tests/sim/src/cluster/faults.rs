@@ -17,10 +17,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 pub(super) use self::crashes::restart_everything;
-use super::fault::Fault;
 use super::health;
 use super::plan::{Plan, ZOOKEEPER};
 use super::world::World;
+use crate::fault::Fault;
 
 /// For how long new faults begin.
 const DURATION: Duration = Duration::from_secs(30);

@@ -148,7 +148,10 @@ impl Nodes {
         }
 
         self.plan.brokers.iter().for_each(|id| self.check_writes(*id));
-        records.iter().for_each(|id| self.copies.borrow().check_acknowledged(*id, self.plan.min_isr()));
+
+        // Followers skip what the operator has removed from the leader, and a retry is acknowledged all the same.
+        let kept = records.iter().filter(|id| !self.ledger.borrow().is_deletable(**id));
+        kept.for_each(|id| self.copies.borrow().check_acknowledged(*id, self.plan.min_isr()));
     }
 
     /// Sends SIGTERM, and waits until the node has exited.

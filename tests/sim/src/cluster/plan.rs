@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::fault::Fault;
+use crate::fault::Fault;
 use crate::invariants::cluster::records::Policy;
 use crate::os;
 use crate::random::Random;
@@ -108,7 +108,8 @@ const COMMON: &[(&str, &str)] = &[
 ];
 
 impl Plan {
-    pub(super) fn new(mode: Mode, random: &mut Random) -> Self {
+    /// `favoured` makes up half of the faults, whatever the seed has enabled.
+    pub(super) fn new(mode: Mode, favoured: Option<Fault>, random: &mut Random) -> Self {
         let brokers: Vec<i32> = (1..=random.pick(&[1, 3, 3, 3, 3, 4])).collect();
         let controllers = match (mode, random.within(0..=5)) {
             (Mode::ZooKeeper, _) => Vec::new(),
@@ -145,7 +146,7 @@ impl Plan {
         };
 
         let (is_quorum_dynamic, disks, topics) = (random.one_in(4), random.pick(&[1, 2]), topics(random));
-        let (faults, has_elr) = (faults(random), mode == Mode::KRaft && !random.one_in(4));
+        let (faults, has_elr) = (faults(favoured, random), mode == Mode::KRaft && !random.one_in(4));
         Self {
             mode,
             brokers,
@@ -285,12 +286,15 @@ fn topics(random: &mut Random) -> Vec<Topic> {
 }
 
 /// A few faults meet each other more often than many do, so most seeds have few.
-fn faults(random: &mut Random) -> Vec<Fault> {
+fn faults(favoured: Option<Fault>, random: &mut Random) -> Vec<Fault> {
     let mut faults = Fault::ALL.to_vec();
     random.shuffle(&mut faults);
     faults.truncate(random.pick(&[2, 3, 5, 8, 12]));
     faults.push(random.pick(&[Fault::Kill, Fault::PowerLoss]));
     faults.extend(random.pick(&[None, Some(Fault::Writeback)]));
+    if let Some(favoured) = favoured {
+        faults.resize(2 * faults.len(), favoured);
+    }
     faults
 }
 

@@ -3,9 +3,9 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use super::fault::Fault;
 use super::nodes::Nodes;
 use super::plan::{MAX_CLOCK_ERROR_MS, Plan};
+use crate::fault::Fault;
 use crate::invariants::cluster::offsets::Offsets;
 use crate::invariants::cluster::records::Ledger;
 use crate::os;

@@ -3,6 +3,8 @@
 //! Like Apache Kafka, a broker does not read its synced records at startup, so it may serve a corrupt batch. If the damage is
 //! still there a while later, the operator replaces the disk. Any other damage is for the broker to repair.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use tokio::time::sleep;
@@ -18,11 +20,35 @@ use crate::random::Random;
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Damage {
     FlippedBit,
+    /// In the fields of a batch that its checksum does not cover: base offset, length, leader epoch and magic.
+    FlippedHeaderBit,
     ZeroedSector,
     /// The end is missing. A segment ends between two batches.
     Shortened,
     Missing,
+    /// The whole folder of a partition.
+    MissingFolder,
 }
+
+impl Damage {
+    const ALL: [Self; 6] = [
+        Self::FlippedBit,
+        Self::FlippedHeaderBit,
+        Self::ZeroedSector,
+        Self::Shortened,
+        Self::Missing,
+        Self::MissingFolder,
+    ];
+
+    fn keeps_size(self) -> bool {
+        matches!(self, Self::FlippedBit | Self::FlippedHeaderBit | Self::ZeroedSector)
+    }
+}
+
+/// Positions in a batch.
+const BASE_OFFSET_AT: Range<usize> = 0..8;
+const LEADER_EPOCH_AT: Range<usize> = 12..16;
+const MAGIC_AT: usize = 16;
 
 pub(super) async fn corrupt(world: &'static World, id: i32) {
     let mut random = world.random();
@@ -38,7 +64,7 @@ pub(super) async fn corrupt(world: &'static World, id: i32) {
         os::crash(&world.nodes.plan_crash(&[id], None));
     }
 
-    let damage = random.pick(&[Damage::FlippedBit, Damage::ZeroedSector, Damage::Shortened, Damage::Missing]);
+    let damage = random.pick(&Damage::ALL);
     let Some(path) = choose_file(world, id, disk, damage, &mut random) else { return world.nodes.start(id) };
     history::note(format_args!("damages {path} on node {id}: {damage:?}"));
     world.nodes.node(id).refetch.excuse_all();
@@ -46,13 +72,14 @@ pub(super) async fn corrupt(world: &'static World, id: i32) {
         let inode = disk.find(&path).unwrap();
         match damage {
             Damage::Missing => disk.remove(&path, false).unwrap(),
+            Damage::MissingFolder => remove_folder(disk, path.rsplit_once('/').unwrap().0),
             _ => disk.corrupt(inode, |bytes| apply(damage, bytes, path.ends_with(".log"), &mut random)),
         }
         disk.write_back();
         (inode, disk.bytes(inode).to_vec())
     });
 
-    let may_go_unnoticed = matches!(damage, Damage::FlippedBit | Damage::ZeroedSector);
+    let may_go_unnoticed = damage.keeps_size();
     world.nodes.node(id).is_corrupt = may_go_unnoticed;
     world.nodes.start(id);
     if !may_go_unnoticed {
@@ -69,14 +96,24 @@ pub(super) async fn corrupt(world: &'static World, id: i32) {
     world.nodes.node(id).is_corrupt = false;
 }
 
-/// A file of a client's partition, or a checkpoint. Half of the time it is a segment.
+fn remove_folder(disk: &mut os::disk::Disk, folder: &str) {
+    let mut files = disk.files();
+    files.retain(|(path, _)| path.starts_with(&format!("{folder}/")));
+    files.iter().for_each(|(path, _)| disk.remove(path, false).unwrap());
+
+    let subfolders: BTreeSet<&str> = files.iter().map(|(path, _)| path.rsplit_once('/').unwrap().0).collect();
+    subfolders.iter().rev().for_each(|path| disk.remove(path, true).unwrap());
+}
+
+/// A file of a client's partition, or a checkpoint. At least half of the time it is a segment.
 fn choose_file(world: &World, id: i32, disk: usize, damage: Damage, random: &mut Random) -> Option<String> {
     let files: Vec<String> = world.nodes.with_disk(id, disk, |disk| {
         let files = disk.files().into_iter().filter(|(_, inode)| !disk.bytes(*inode).is_empty());
         files.map(|(path, _)| path).collect()
     });
 
-    let suffix = random.pick(&[".log", ""]);
+    let needs_segment = matches!(damage, Damage::FlippedHeaderBit | Damage::MissingFolder);
+    let suffix = if needs_segment || random.one_in(2) { ".log" } else { "" };
     let is_of_partition =
         |path: &str| world.partitions.iter().any(|own| path.starts_with(&format!("/logs/{}/", name(*own))));
     let mut candidates = files.clone();
@@ -95,7 +132,7 @@ fn can_be_noticed(path: &str, damage: Damage, files: &[String]) -> bool {
             .iter()
             .filter_map(|other| segment_of(other))
             .any(|other| other.0 == folder && other.1 < base_offset);
-        return !is_oldest || matches!(damage, Damage::FlippedBit | Damage::ZeroedSector);
+        return !is_oldest || !matches!(damage, Damage::Shortened | Damage::Missing);
     }
 
     // A transaction index has no checksum, and the cleaner can pass its damage on. Only its size is recorded.
@@ -110,11 +147,38 @@ fn can_be_noticed(path: &str, damage: Damage, files: &[String]) -> bool {
 fn apply(damage: Damage, bytes: &mut Vec<u8>, is_segment: bool, random: &mut Random) {
     let at = random.index(bytes.len());
     match damage {
+        Damage::FlippedBit if is_segment => flip_bit(bytes, at, random),
         Damage::FlippedBit => bytes[at] ^= 1 << random.within(0..=7),
-        Damage::ZeroedSector => bytes.iter_mut().skip(at / 512 * 512).take(512).for_each(|byte| *byte = 0),
-        Damage::Shortened if is_segment => {
-            bytes.truncate(batches::split(&bytes[..at]).map(<[u8]>::len).sum())
+        Damage::FlippedHeaderBit => {
+            let in_header = start_of_batch(bytes, at) + random.index(MAGIC_AT + 1);
+            let at = in_header.min(bytes.len() - 1);
+            flip_bit(bytes, at, random);
         }
-        Damage::Shortened | Damage::Missing => bytes.truncate(at),
+        Damage::ZeroedSector => bytes.iter_mut().skip(at / 512 * 512).take(512).for_each(|byte| *byte = 0),
+        Damage::Shortened if is_segment => bytes.truncate(start_of_batch(bytes, at)),
+        Damage::Shortened | Damage::Missing | Damage::MissingFolder => bytes.truncate(at),
     }
+}
+
+/// The start of the batch that contains the byte `at`.
+fn start_of_batch(segment: &[u8], at: usize) -> usize {
+    batches::split(&segment[..at]).map(<[u8]>::len).sum()
+}
+
+fn flip_bit(segment: &mut [u8], at: usize, random: &mut Random) {
+    let (start, last) = (start_of_batch(segment, at), start_of_batch(segment, segment.len() - 1));
+    let in_batch = at - start;
+
+    // A wrong base offset shows only beside the next batch, and a wrong leader epoch only in the last batch.
+    let at = if BASE_OFFSET_AT.contains(&in_batch) && start == last {
+        last + BASE_OFFSET_AT.end + in_batch % 4
+    } else if LEADER_EPOCH_AT.contains(&in_batch) {
+        last + in_batch
+    } else {
+        at
+    };
+
+    // The magic 3 stands for a newer message format, with which a broker refuses to start.
+    let lowest_bit = u64::from(in_batch == MAGIC_AT);
+    segment[at.min(segment.len() - 1)] ^= 1 << random.within(lowest_bit..=7);
 }

@@ -10,8 +10,8 @@ use protocol::messages::{
 
 use super::producer::{FATAL_ERRORS, Session};
 use crate::cluster::client::{Attempt, Client, Coordinator, check, text, topic_name};
-use crate::cluster::fault::Fault;
 use crate::cluster::history;
+use crate::fault::Fault;
 use crate::invariants::cluster::records::{TransactionId, TransactionState};
 
 pub(super) async fn run(mut client: Client, number: usize) {

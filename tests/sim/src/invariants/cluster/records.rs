@@ -121,6 +121,12 @@ impl Ledger {
         partition.deletable_below = partition.deletable_below.max(below);
     }
 
+    /// Whether the operator has asked for the removal of an acknowledged record.
+    pub(crate) fn is_deletable(&self, id: RecordId) -> bool {
+        let (write, offset) = &self.writes[id];
+        offset.is_some_and(|offset| offset < self.partitions[write.partition].deletable_below)
+    }
+
     pub(crate) fn check_new_producer(&mut self, id: i64, epoch: i16) {
         let is_new = self.producers.insert((id, epoch));
         assert!(is_new || self.allows_losses, "two producers have the id {id} and the epoch {epoch}");
