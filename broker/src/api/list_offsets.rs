@@ -228,3 +228,22 @@ fn lowest_special(version: i16) -> i64 {
         _ => EARLIEST,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replica::partition::tests::partition;
+
+    #[test]
+    fn new_leader_tells_its_log_end_to_a_follower_before_it_knows_the_high_watermark() {
+        let dir = tempfile::tempdir().unwrap();
+        let partition = partition(&dir.path().join("t-0"), i64::MAX);
+        let mut state = partition.lock();
+        let Role::Leader(leadership) = &mut state.role else { panic!("the replica does not lead") };
+        leadership.epoch_start_offset = 10;
+
+        assert!(knows_end(&state, ReadBound::LogEnd, 5));
+        assert!(!knows_end(&state, ReadBound::HighWatermark, 5));
+        assert!(knows_end(&state, ReadBound::HighWatermark, 10));
+    }
+}

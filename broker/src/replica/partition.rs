@@ -859,7 +859,7 @@ pub(crate) mod tests {
     }
 
     /// A partition with node 1 as its leader and only replica.
-    pub(super) fn partition(dir: &std::path::Path, flush_messages: i64) -> Partition {
+    pub(crate) fn partition(dir: &std::path::Path, flush_messages: i64) -> Partition {
         let mut settings = settings_source().default_topic();
         Arc::make_mut(&mut settings.log).flush_messages = flush_messages;
         let args = storage::OpenArgs::new_log(0);

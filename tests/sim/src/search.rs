@@ -20,6 +20,24 @@ const BUG_SEEDS: u64 = 2_000;
 const RAFT_BUGS: [Bug; 4] =
     [Bug::VoteWithoutLogCheck, Bug::NewcomerVotes, Bug::EarlierEpochCommitted, Bug::MinorityCommits];
 
+/// These break an internal rule, and clients rarely notice. Unit tests check the rules, so a search needs `--bug`.
+const INTERNAL_BUGS: [Bug; 14] = [
+    Bug::FencedLeader,
+    Bug::UncleanRestartForgiven,
+    Bug::StaleAlterPartition,
+    Bug::EarlyIsrExpansion,
+    Bug::MinimalIsrCommits,
+    Bug::StaleIsrAnswer,
+    Bug::LossForgotten,
+    Bug::AckAfterResignation,
+    Bug::FollowerWaitsForCommit,
+    Bug::ProducersForgotten,
+    Bug::HighWatermarkBeyondLog,
+    Bug::ControllerEpochUnchecked,
+    Bug::StaleControllerObeyed,
+    Bug::ControlRequestForgotten,
+];
+
 /// The state of a search.
 #[derive(Default)]
 struct Search {
@@ -126,7 +144,8 @@ pub(crate) fn run_seeds(kind: Kind, options: &Options) -> bool {
 pub(crate) fn find_bugs(options: &Options) -> bool {
     let (seeds, mut has_found_all) = (options.seeds.unwrap_or(BUG_SEEDS), true);
     let of_clusters = Bug::ALL.iter().copied().filter(|bug| !Bug::OF_COORDINATORS.contains(bug));
-    for bug in of_clusters.filter(|bug| options.bug.is_none_or(|only| only == *bug)) {
+    for bug in of_clusters.filter(|bug| options.bug.map_or(!INTERNAL_BUGS.contains(bug), |only| only == *bug))
+    {
         let began = Instant::now();
 
         let mut kinds = options.kinds();

@@ -295,4 +295,18 @@ mod tests {
         partition.log_start_written(Some(9));
         assert_eq!(partition.log_start_on_disk(&state), 9);
     }
+
+    #[test]
+    fn high_watermark_of_a_follower_does_not_pass_its_log_end() {
+        let dir = tempfile::tempdir().unwrap();
+        let partition = partition(&dir.path().join("t-0"), i64::MAX);
+        lead(&partition, 1, 1);
+        assert_eq!(produce(&partition, 7), (false, 0));
+        lead(&partition, 2, 2);
+
+        let leader = LeaderOffsets { high_watermark: 5, log_start: 0 };
+        partition.append_as_follower(&mut partition.lock(), &[], leader, 0).unwrap();
+
+        assert_eq!(partition.high_watermark(), 1);
+    }
 }

@@ -140,3 +140,41 @@ impl Partition {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use metadata::partition::PartitionRegistration;
+
+    use super::super::tests::partition;
+    use super::*;
+
+    /// Proposes to remove the follower from the ISR, as if it had been silent for ever.
+    fn propose(partition: &Partition) -> Option<Vec<i32>> {
+        let Role::Leader(leadership) = &mut partition.lock().role else {
+            panic!("the replica does not lead")
+        };
+        leadership.shrink(&[1, 2], 100, i64::MAX / 2, 1)
+    }
+
+    #[test]
+    fn response_to_an_old_isr_proposal_does_not_cancel_a_newer_proposal() {
+        let dir = tempfile::tempdir().unwrap();
+        let partition = partition(&dir.path().join("t-0"), i64::MAX);
+        let registration = PartitionRegistration {
+            replicas: vec![1, 2],
+            isr: vec![1, 2],
+            leader: 1,
+            leader_epoch: 1,
+            partition_epoch: 5,
+            ..PartitionRegistration::default()
+        };
+        partition.apply(&registration).unwrap();
+        assert_eq!(propose(&partition), Some(vec![1]));
+
+        partition.handle_isr_response(1, 4, None);
+        assert_eq!(propose(&partition), None, "the first proposal is still pending");
+
+        partition.handle_isr_response(1, 5, None);
+        assert_eq!(propose(&partition), Some(vec![1]));
+    }
+}

@@ -310,9 +310,8 @@ mod tests {
         delta
     }
 
-    /// A rejected UpdateMetadata request, in contrast, is retried.
-    #[test]
-    fn rejected_leader_and_isr_request_is_reported_instead_of_retried() {
+    /// The queue for broker 2 after its registration.
+    fn queue() -> ControlQueue {
         let route = ControlRoute {
             controller_id: 1,
             controller_epoch: 3,
@@ -322,6 +321,23 @@ mod tests {
         };
         let mut queue = ControlQueue::new(route, Deletions::new().0);
         queue.begin(&registered());
+        queue
+    }
+
+    #[test]
+    fn request_is_sent_again_after_a_lost_connection() {
+        let mut queue = queue();
+        let request = queue.next().unwrap();
+
+        queue.on_connection_lost();
+
+        assert_eq!(queue.next(), Some(request));
+    }
+
+    /// A rejected UpdateMetadata request, in contrast, is retried.
+    #[test]
+    fn rejected_leader_and_isr_request_is_reported_instead_of_retried() {
+        let mut queue = queue();
         let error_code = ErrorCode::UNKNOWN_SERVER_ERROR.code();
         let refused = ControlResponse::UpdateMetadata(UpdateMetadataResponse { error_code });
         assert_eq!(queue.take(&refused), Ok(None));
