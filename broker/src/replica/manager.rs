@@ -289,3 +289,5 @@ pub(super) fn random_uuid() -> Uuid {
 mod tests;
 #[cfg(test)]
 mod tests_of_cost;
+#[cfg(test)]
+mod tests_of_damage;

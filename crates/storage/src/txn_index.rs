@@ -11,7 +11,7 @@
 use std::fs::{File, OpenOptions};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use crate::durable;
 use crate::error::StorageError;
@@ -105,11 +105,6 @@ impl TransactionIndex {
         let count = index.count();
         index.last_offset = index.read(count.saturating_sub(1)..count)?.last().map(|last| last.last_offset);
         Ok(index)
-    }
-
-    /// The path of the file, which need not exist.
-    pub fn path(&self) -> &Path {
-        &self.path
     }
 
     /// Whether the index has no entries.

@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+#[path = "log/damage.rs"]
+mod damage;
 #[path = "log/directories.rs"]
 mod directories;
 #[path = "log/epochs.rs"]

@@ -159,7 +159,7 @@ fn topic_names_may_differ_only_in_case_on_a_case_sensitive_file_system() {
 
 /// Writes a log with the offsets 0 to 2 and the log start offset 2. Then restarts the manager without metadata,
 /// which turns the log into a stray, and returns the restarted manager.
-fn with_a_stray(root: &Path) -> (ReplicaManager, TaskReceivers) {
+pub(super) fn with_a_stray(root: &Path) -> (ReplicaManager, TaskReceivers) {
     let (replicas, inlets) = manager(root);
     apply(&replicas, &mut MetadataImage::empty(), &topic(1, 0));
     let partition = replicas.all().remove(0);
@@ -180,7 +180,7 @@ fn with_a_stray(root: &Path) -> (ReplicaManager, TaskReceivers) {
     (replicas, inlets)
 }
 
-fn offsets_of_the_replica(replicas: &ReplicaManager) -> std::ops::Range<i64> {
+pub(super) fn offsets_of_the_replica(replicas: &ReplicaManager) -> std::ops::Range<i64> {
     let partition = replicas.all().remove(0);
     let state = partition.lock();
     state.log.log_start_offset()..state.log.log_end_offset()

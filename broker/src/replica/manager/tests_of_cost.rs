@@ -125,8 +125,8 @@ fn checkpoint_entries_of_a_deleted_topic_are_removed_lazily() {
 /// The number of logs that stay unopened when a node starts on a directory that [`stopped`] has prepared.
 const LEFT: usize = 30;
 
-/// Starts a node with one directory, as the broker does.
-fn start(root: &Path, image: &MetadataImage) -> (ReplicaManager, TaskReceivers) {
+/// Opens the urgent logs of a node with one directory, as the broker does before it registers.
+fn load(root: &Path, image: &MetadataImage) -> (ReplicaManager, TaskReceivers) {
     let dirs = vec![DirState::new(LogDir::open(root).unwrap(), id_of_dir(0))];
     let settings = Arc::new(settings_source());
     let config = settings.default_topic().log;
@@ -134,9 +134,13 @@ fn start(root: &Path, image: &MetadataImage) -> (ReplicaManager, TaskReceivers) 
     loaded.open_urgent(&dirs, &config, image, 1);
     let (task_senders, task_receivers) = channels();
     let metadata = Arc::new(MetadataCache::new(1, "", ""));
-    let replicas = ReplicaManager::new(1, dirs, loaded, metadata.clone(), settings, task_senders);
+    (ReplicaManager::new(1, dirs, loaded, metadata, settings, task_senders), task_receivers)
+}
+
+fn start(root: &Path, image: &MetadataImage) -> (ReplicaManager, TaskReceivers) {
+    let (replicas, task_receivers) = load(root, image);
     replicas.apply(&MetadataDelta::between(MetadataImage::empty(), image.clone()), &replicas.begin_turn());
-    metadata.publish(Arc::new(image.clone()));
+    replicas.home.metadata.publish(Arc::new(image.clone()));
     (replicas, task_receivers)
 }
 
@@ -238,6 +242,22 @@ fn lazily_opened_log_in_an_unknown_format_takes_its_directory_offline() {
     assert_eq!(replicas.by_name("t1", name.partition).err(), Some(ErrorCode::KAFKA_STORAGE_ERROR));
     assert!(replicas.dirs[0].is_offline());
     assert_eq!(fs::read(&segment).unwrap(), bytes);
+
+    let other = &unopened(&replicas)[1];
+    assert_eq!(replicas.by_name("t1", other.partition).err(), Some(ErrorCode::KAFKA_STORAGE_ERROR));
+}
+
+#[test]
+fn unopened_log_becomes_a_stray_if_its_topic_is_gone_from_the_first_metadata() {
+    let root = temp_dir();
+    let image = stopped(root.path(), &[1]);
+    let (replicas, _inlets) = load(root.path(), &image);
+
+    apply(&replicas, &mut MetadataImage::empty(), &topic(2, 0));
+
+    let names = fs::read_dir(root.path()).unwrap().map(|entry| entry.unwrap().file_name());
+    assert_eq!(names.filter(|name| name.to_string_lossy().ends_with("-stray")).count(), LEFT);
+    assert!(!replicas.has_unopened());
 }
 
 /// With 100,000 partitions, each byte here costs a tenth of a megabyte.

@@ -365,6 +365,20 @@ mod tests {
         let partition = following_after_loss(dir.path(), 3);
         partition.lock().isr.push(1);
         assert_eq!(repair_at_3(&partition, 5), Repair::Wait);
+
+        partition.repair(&mut partition.lock(), Repair::Wait).unwrap();
+        assert_eq!(partition.lock().log.log_end_offset(), 5);
+    }
+
+    #[test]
+    fn replica_with_a_loss_leads_at_once_if_the_metadata_version_has_no_handover() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut partition = following_after_loss(dir.path(), 3);
+        Arc::get_mut(&mut partition).unwrap().home.metadata = Arc::new(MetadataCache::new(1, "", ""));
+
+        partition.apply(&PartitionRegistration { leader: 1, ..registration(&[2, 1], &[1], 2) }).unwrap();
+
+        assert!(matches!(partition.recover().unwrap(), RecoveryStep::Lead));
     }
 
     /// The wait has a timeout, unless the replica has lost all its records.

@@ -57,13 +57,10 @@ impl Entries {
         Self { synced_to: offset, ..Self::default() }
     }
 
-    /// Reads the file. `None` if it is absent, damaged, or of another version.
+    /// Reads the file. `None` if it is damaged, or of another version.
     pub(super) fn read(dir: &Path) -> Result<Option<Self>, StorageError> {
         let path = dir.join(MANIFEST_FILE);
-        let bytes = match fs::read(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            read => read.map_err(StorageError::of("read", &path))?,
-        };
+        let bytes = fs::read(&path).map_err(StorageError::of("read", &path))?;
 
         let entries = str::from_utf8(&bytes).ok().and_then(Self::parse);
         if entries.is_none() {

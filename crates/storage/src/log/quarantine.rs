@@ -150,3 +150,19 @@ pub(super) fn write_ranges(to: &Path, from: &SegmentFile, ranges: &[Range<u64>])
 
     durable::sync_all(&out, to).map_err(StorageError::of("sync", to))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copy_fails_if_the_segment_is_truncated_under_it() {
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("0.log");
+        fs::write(&path, [1; 10]).unwrap();
+        let file = SegmentFile::open(&path, 0, false).unwrap();
+
+        assert!(write_ranges(&temp.path().join("copy"), &file, &[0..5, 5..10]).is_ok());
+        assert!(write_ranges(&temp.path().join("copy"), &file, &[0..5, 5..11]).is_err());
+    }
+}

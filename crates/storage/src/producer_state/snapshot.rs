@@ -11,7 +11,7 @@
 //! batch. minikafka writes one entry per retained batch, oldest first. Apache Kafka can still read such a file, because
 //! it uses the last entry of each producer.
 
-use bytes::BufMut;
+use bytes::{Buf, BufMut};
 use protocol::batch::NO_SEQUENCE;
 
 use super::{BatchMetadata, ProducerEntry, ProducerStates, is_expired};
@@ -40,30 +40,6 @@ pub enum SnapshotError {
     },
 }
 
-/// Reads the fields of an entry, one after the other.
-struct Fields<'a>(&'a [u8]);
-
-impl Fields<'_> {
-    /// The next `N` bytes. Callers check the length first; missing bytes are read as zeros.
-    fn next<const N: usize>(&mut self) -> [u8; N] {
-        match self.0.split_first_chunk::<N>() {
-            Some((field, rest)) => {
-                self.0 = rest;
-                *field
-            }
-            None => [0; N],
-        }
-    }
-
-    fn i64(&mut self) -> i64 {
-        i64::from_be_bytes(self.next())
-    }
-
-    fn i32(&mut self) -> i32 {
-        i32::from_be_bytes(self.next())
-    }
-}
-
 /// Reads a snapshot. Returns the entries with their producer ids.
 fn decode(bytes: &[u8]) -> Result<Vec<(i64, ProducerEntry)>, SnapshotError> {
     let size = SnapshotError::Size(bytes.len());
@@ -89,17 +65,17 @@ fn decode(bytes: &[u8]) -> Result<Vec<(i64, ProducerEntry)>, SnapshotError> {
 }
 
 fn decode_entry(bytes: &[u8; ENTRY_BYTES]) -> (i64, ProducerEntry) {
-    let mut fields = Fields(bytes);
-    let producer_id = fields.i64();
+    let mut fields = &bytes[..];
+    let producer_id = fields.get_i64();
     let mut entry = ProducerEntry::empty();
-    entry.producer_epoch = i16::from_be_bytes(fields.next());
-    let last_sequence = fields.i32();
-    let last_offset = fields.i64();
-    let offset_delta = fields.i32();
-    entry.last_timestamp = fields.i64();
+    entry.producer_epoch = fields.get_i16();
+    let last_sequence = fields.get_i32();
+    let last_offset = fields.get_i64();
+    let offset_delta = fields.get_i32();
+    entry.last_timestamp = fields.get_i64();
     entry.appended_ms = entry.last_timestamp;
-    entry.coordinator_epoch = fields.i32();
-    entry.current_txn_first_offset = Some(fields.i64()).filter(|first| *first >= 0);
+    entry.coordinator_epoch = fields.get_i32();
+    entry.current_txn_first_offset = Some(fields.get_i64()).filter(|first| *first >= 0);
 
     // A producer without a retained batch is stored with a last offset of -1.
     if last_offset >= 0 {

@@ -156,4 +156,18 @@ mod tests {
         search.left = u64::MAX;
         assert_eq!(search.next_good(1, 0).unwrap(), Some(((lures * lure.len()) as u64, 7)));
     }
+
+    #[test]
+    fn scan_and_search_end_if_the_file_is_truncated_under_them() {
+        let temp = tempfile::tempdir().unwrap();
+        let mut builder = BatchBuilder::new(0);
+        builder.push_pair(0, None, Some(&[1; 100]));
+        let (batch, path) = (builder.build(), temp.path().join("0.log"));
+        std::fs::write(&path, &batch[..batch.len() - 1]).unwrap();
+        let (file, size) = (SegmentFile::open(&path, 0, false).unwrap(), batch.len() as u64);
+
+        assert!(!good_at(&file, 0, size).unwrap());
+        let mut search = Search::new(&file, 2 * size, Bounds { base_offset: 0, limit: i64::MAX });
+        assert_eq!(search.next_good(size, 0).unwrap(), None);
+    }
 }

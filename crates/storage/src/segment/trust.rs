@@ -82,3 +82,30 @@ impl Segment {
         Walk::new(file, position, ends, next_offset, Bounds { base_offset: self.base_offset, limit })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use protocol::batch::BatchBuilder;
+
+    use super::*;
+    use crate::config::LogConfig;
+
+    /// An empty response would make the consumer wait at this offset without an error.
+    #[test]
+    fn batch_that_is_damaged_after_its_lookup_is_reported_as_corrupt() {
+        let temp = tempfile::tempdir().unwrap();
+        let mut builder = BatchBuilder::new(0);
+        builder.push_pair(0, None, Some(b"value"));
+        let (batch, path) = (builder.build(), temp.path().join(FileKind::Log.name(0)));
+        std::fs::write(&path, &batch).unwrap();
+        let segment = Segment::existing(&temp.path().into(), 0, batch.len() as u64, &LogConfig::default(), 0);
+        let found = segment.find(0, i64::MAX).unwrap().unwrap();
+
+        std::fs::write(&path, vec![0; batch.len()]).unwrap();
+
+        assert!(matches!(
+            segment.plausible_end(&found, segment.size(), i64::MAX),
+            Err(ReadError::Corrupt { .. })
+        ));
+    }
+}

@@ -409,7 +409,7 @@ fn leader_epoch_shared_by_several_batches_is_not_treated_as_corrupt() {
 
 /// A log with plain records, then twelve transactions of which every second one aborts, then plain records again. The
 /// producer of the transactions has expired.
-fn with_transactions(temp: &Path) -> Log {
+pub(super) fn with_transactions(temp: &Path) -> Log {
     let (mut log, _) = open(&temp.join("t-0"), &config(), OpenArgs::new_log(NOW));
     (0..12).for_each(|offset| follow(&mut log, offset, 0));
     for sequence in 0..12 {

@@ -7,6 +7,7 @@ use raft::Log as _;
 use storage::names::quarantine_path;
 
 use super::*;
+use crate::store::kraft::stored::StoredLog;
 
 /// The size of a batch that [`append`] writes.
 const BATCH_SIZE: usize = 74;
@@ -298,4 +299,86 @@ fn unparsable_recovery_point_checkpoint_is_rewritten() {
     let mut log = KraftLog::open(temporary.path(), config()).unwrap();
     append(&mut log);
     assert_eq!(fs::read_to_string(&path).unwrap(), text.replace("00001\n", "00002\n"));
+}
+
+#[test]
+fn log_without_its_first_segment_and_without_a_snapshot_is_not_repaired() {
+    let (temporary, [first, middle, _]) = three_segments();
+    fs::remove_file(first).unwrap();
+    fs::write(&middle, "damaged").unwrap();
+
+    assert!(matches!(KraftLog::open(temporary.path(), config()), Err(OpenError::Damaged(_))));
+    assert_eq!(fs::read(middle).unwrap(), b"damaged");
+}
+
+#[test]
+fn log_is_truncated_at_an_unsynced_batch_with_a_corrupt_base_offset() {
+    let (temporary, [.., last]) = three_segments();
+    SyncedEnd::open(last.parent().unwrap(), Some(6), 1).unwrap();
+    let mut bytes = fs::read(&last).unwrap();
+    bytes[BATCH_SIZE + 6] ^= 1;
+    fs::write(&last, &bytes).unwrap();
+
+    assert_eq!(restart(temporary.path()), (5, true));
+}
+
+/// A file that is taken for missing would let the node vote twice, or skip the check of its log end.
+#[test]
+fn unreadable_file_is_an_error_and_does_not_count_as_missing() {
+    let snapshot = file_name(OffsetAndEpoch { offset: 4, epoch: 1 });
+    for name in [raft::quorum_state::FILE_NAME, "recovery-point-offset-checkpoint", &snapshot] {
+        let (temporary, [first, ..]) = three_segments();
+        let _ = fs::remove_file(first.with_file_name(name));
+        fs::create_dir(first.with_file_name(name)).unwrap();
+
+        let opened = KraftLog::open(temporary.path(), config());
+
+        assert!(!opened.is_ok_and(|log| log.read_quorum_state().is_ok()), "{name}");
+    }
+}
+
+#[test]
+fn download_of_a_snapshot_replaces_an_unfinished_one() {
+    let (temporary, _) = three_segments();
+    let mut log = KraftLog::open(temporary.path(), config()).unwrap();
+    let [old, new] = [10, 20].map(|offset| OffsetAndEpoch { offset, epoch: 1 });
+
+    log.start_snapshot(old).unwrap();
+    log.start_snapshot(new).unwrap();
+
+    assert!(!log.partial_path(old).exists() && log.partial_path(new).exists());
+    assert!(log.append_snapshot(old, 0, b"late").is_err() && log.install_snapshot(old).is_err());
+    assert_eq!(log.log_end_offset(), 6);
+}
+
+#[test]
+fn snapshot_that_begins_with_its_footer_is_rejected() {
+    let (temporary, [first, ..]) = three_segments();
+    let (id, footer) =
+        (OffsetAndEpoch { offset: 4, epoch: 1 }, raft::control::snapshot_footer_batch(0, 1, 0));
+    fs::write(first.with_file_name(file_name(id)), footer).unwrap();
+
+    let error = StoredLog::list(first.parent().unwrap()).unwrap().snapshot_records(id).unwrap_err();
+    assert_eq!(error.to_string(), "the snapshot has no header");
+    assert_eq!(
+        KraftLog::open(temporary.path(), config()).unwrap().snapshots[0].last_contained_log_timestamp_ms,
+        None
+    );
+}
+
+#[test]
+fn copy_of_a_log_has_its_snapshot_and_ends_at_the_requested_offset() {
+    let (_temporary, [first, ..]) = three_segments();
+    let snapshot = file_name(OffsetAndEpoch { offset: 3, epoch: 1 });
+    fs::write(first.with_file_name(&snapshot), "a snapshot").unwrap();
+    let stored = StoredLog::list(first.parent().unwrap()).unwrap();
+    let [copy, too_long] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+
+    stored.copy(5, &QuorumState::default(), copy.path()).unwrap();
+    let log = KraftLog::open(copy.path(), config()).unwrap();
+    assert_eq!((log.log_start_offset(), log.log_end_offset()), (3, 5));
+    assert_eq!(fs::read(log.dir().join(snapshot)).unwrap(), b"a snapshot");
+
+    let error = stored.copy(7, &QuorumState::default(), too_long.path()).unwrap_err();
+    assert!(error.to_string().ends_with("lacks the record at offset 6"), "{error}");
 }
