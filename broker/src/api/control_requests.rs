@@ -35,7 +35,7 @@ impl ControlContext {
             zk_metadata: ctx.zk_metadata.clone()?,
             metadata: ctx.metadata.clone(),
             replicas: ctx.replicas.clone(),
-            epoch: ctx.lifecycle.epoch(),
+            epoch: ctx.lifecycle.newest_epoch(),
         })
     }
 }

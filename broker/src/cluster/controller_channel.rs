@@ -57,6 +57,12 @@ pub trait ControllerChannel: Send + Sync + 'static {
     fn lost_touch(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(std::future::pending())
     }
+
+    /// The epoch of this broker's newest registration, if the channel registers it again by itself. That happens in
+    /// ZooKeeper mode, for example after a session expiry.
+    fn registered_epoch(&self) -> Option<i64> {
+        None
+    }
 }
 
 /// Why a call has no response.

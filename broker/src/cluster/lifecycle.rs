@@ -130,6 +130,11 @@ impl Lifecycle {
         self.epoch.load(Ordering::Acquire)
     }
 
+    /// Like [`Lifecycle::epoch`], but includes a registration that the next heartbeat has yet to discover.
+    pub(crate) fn newest_epoch(&self) -> i64 {
+        self.channel.registered_epoch().unwrap_or_else(|| self.epoch())
+    }
+
     /// The number of heartbeats that the controller has accepted. While it grows, the controller is within reach.
     pub(crate) fn accepted_heartbeats(&self) -> u64 {
         self.accepted_heartbeats.load(Ordering::Relaxed)
@@ -248,8 +253,8 @@ impl Lifecycle {
         let (response, _) = send(&*self.channel, Origin::Broker, version, &client_id, &request).await?;
         let is_accepted = response.error_code == 0 && !response.is_fenced;
         self.accepted_heartbeats.fetch_add(is_accepted.into(), Ordering::Relaxed);
-        let known_epoch = self.metadata.image().cluster.broker(self.node_id).map(|known| known.epoch);
-        Ok(LifecycleInput::Heartbeat(response, known_epoch))
+        let in_metadata = || self.metadata.image().cluster.broker(self.node_id).map(|known| known.epoch);
+        Ok(LifecycleInput::Heartbeat(response, self.channel.registered_epoch().or_else(in_metadata)))
     }
 }
 

@@ -73,6 +73,10 @@ impl ControllerChannel for Channel {
         Box::pin(async move { Ok(ControllerResponse { response: response.freeze(), committed_offset }) })
     }
 
+    fn registered_epoch(&self) -> Option<i64> {
+        Some(self.epoch.load(Ordering::Relaxed))
+    }
+
     fn answer_here(&self, request: Bytes) -> ControllerCall {
         let header = RequestHeader::parse(&request).unwrap();
         self.here.lock().unwrap().push(header.api_key);
@@ -382,6 +386,22 @@ async fn control_requests_with_stale_epochs_are_rejected() {
     assert_eq!(told.give_roles(&role("t", 0)).await[1], ErrorCode::STALE_CONTROLLER_EPOCH);
     let outside = told.give_roles(&role("../t", 0)).await;
     assert_eq!(outside[1], ErrorCode::INVALID_TOPIC_EXCEPTION);
+    broker.stop().await;
+}
+
+/// What a request claims does not count. It may be from a controller that knows another ZooKeeper history.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn control_requests_are_checked_against_the_newest_registration() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut told, broker) = Starting::told(dir.path()).await;
+    let meant_for = |broker_epoch| UpdateMetadataRequest { broker_epoch, ..cluster() };
+
+    told.channel.epoch.store(8, Ordering::Relaxed);
+    assert_eq!(told.tell(&meant_for(8)).await, ErrorCode::NONE);
+    assert_eq!(told.tell(&meant_for(5)).await, ErrorCode::STALE_BROKER_EPOCH);
+
+    assert_eq!(told.tell(&meant_for(100)).await, ErrorCode::NONE);
+    assert_eq!(told.tell(&meant_for(8)).await, ErrorCode::NONE);
     broker.stop().await;
 }
 

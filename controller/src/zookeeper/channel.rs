@@ -424,6 +424,11 @@ impl ZkChannel {
         let _ = self.member.applied_offset().subscribe().wait_for(|applied| *applied >= offset).await;
     }
 
+    /// The epoch of this broker's newest registration; -1 before the first.
+    pub fn broker_epoch(&self) -> i64 {
+        *self.member.epoch().borrow()
+    }
+
     /// Completes when the broker epoch differs from that of the last heartbeat, which means that the broker has
     /// registered again.
     pub async fn lost_touch(&self) {

@@ -203,6 +203,10 @@ impl ControllerChannel for MemberLink {
     fn lost_touch(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(self.channel.lost_touch())
     }
+
+    fn registered_epoch(&self) -> Option<i64> {
+        Some(self.channel.broker_epoch())
+    }
 }
 
 fn answer(answer: Result<EncodedResponse, Unavailable>) -> Result<ControllerResponse, ControllerUnavailable> {

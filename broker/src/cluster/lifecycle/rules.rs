@@ -55,7 +55,7 @@ pub(crate) enum LifecycleInput {
     ShutDown,
     /// The response to a registration.
     Registration(BrokerRegistrationResponse),
-    /// The response to a heartbeat, and the epoch of this broker's registration in its metadata.
+    /// The response to a heartbeat, and the epoch of the newest known registration of this broker.
     Heartbeat(BrokerHeartbeatResponse, Option<i64>),
     /// The open request gets no response, for this reason.
     NoResponse(String),

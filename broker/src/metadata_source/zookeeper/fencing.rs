@@ -20,7 +20,7 @@ const PARTITIONS_MAX: i32 = 1 << 20;
 pub(super) struct Stamp {
     is_kraft_controller: bool,
     pub(super) controller_epoch: i32,
-    pub(super) broker_epoch: i64,
+    broker_epoch: i64,
 }
 
 macro_rules! stamp_of {

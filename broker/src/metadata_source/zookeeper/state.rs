@@ -37,8 +37,6 @@ pub(super) struct ZkState {
     image: MetadataImage,
     /// The newest controller that has sent a request.
     controller_epoch: i32,
-    /// The newest registration of this broker that a request was meant for.
-    broker_epoch: i64,
     /// The roles of the replicas here.
     roles: HashMap<TopicPartition, LocalPartition>,
     /// The configurations of topics that the image does not have yet, by their paths.
@@ -55,7 +53,6 @@ impl ZkState {
             me,
             image: MetadataImage::empty(),
             controller_epoch: 0,
-            broker_epoch: -1,
             roles: HashMap::new(),
             configs: HashMap::new(),
             has_observed: false,
@@ -81,14 +78,10 @@ impl ZkState {
         self.image.provenance.last_offset
     }
 
-    /// Notes the epochs of a request, or refuses it.
-    ///
-    /// After a session expiry, `own_epoch` changes only once a request has shown the new registration. A late request
-    /// for the old registration must not undo that one in the meantime.
+    /// Notes the epoch of a controller, or refuses its request.
     pub(super) fn admit(&mut self, stamp: Stamp, own_epoch: i64) -> Result<(), ErrorCode> {
-        stamp.check(self.controller_epoch, own_epoch.max(self.broker_epoch))?;
+        stamp.check(self.controller_epoch, own_epoch)?;
         self.controller_epoch = stamp.controller_epoch;
-        self.broker_epoch = self.broker_epoch.max(stamp.broker_epoch);
         Ok(())
     }
 
@@ -511,15 +504,5 @@ mod tests {
         let (deleted, _) = broker.stop_replica(&stop(-2, true), &usable);
         assert_eq!(deleted.unwrap().local_changes(1).deletes[0].topic_id, TOPIC_ID);
         assert_eq!(broker.roles(), LocalChanges::default());
-    }
-
-    #[test]
-    fn late_request_for_an_old_registration_is_refused_after_one_for_the_new_registration() {
-        let stamp = |broker_epoch| Stamp::from(&UpdateMetadataRequest { broker_epoch, ..Default::default() });
-        let mut broker = ZkState::new(1);
-
-        assert_eq!(broker.admit(stamp(40), 40), Ok(()));
-        assert_eq!(broker.admit(stamp(50), 40), Ok(()));
-        assert_eq!(broker.admit(stamp(40), 40), Err(ErrorCode::STALE_BROKER_EPOCH));
     }
 }

@@ -71,7 +71,7 @@ fn deleting_a_topic_keeps_the_log_of_another_topic_with_the_same_name() {
 }
 
 #[test]
-fn corrupt_batch_fails_its_read_but_not_its_directory() {
+fn corruption_is_reported_to_the_client_and_leaves_the_directory_online() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = manager(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &topic(1, 0));
@@ -155,7 +155,7 @@ fn outdated_stray_log_whose_topic_id_cannot_be_removed_does_not_block_its_replic
 }
 
 #[test]
-fn unreadable_announcement_of_a_restore_counts_as_the_first_restore() {
+fn unparsable_announcement_of_a_restore_counts_as_the_first_restore() {
     let root = tempfile::tempdir().unwrap();
     let signal = root.path().join("0/metadata-restored");
     drop(manager(root.path()));
@@ -164,6 +164,7 @@ fn unreadable_announcement_of_a_restore_counts_as_the_first_restore() {
     let (replicas, _inlets) = manager(root.path());
     assert_eq!(replicas.used_producer_ids().0, Some(metadata::restore::Restore::FIRST));
 
+    make_unusable(&signal);
     replicas.end_restore();
-    assert!(!signal.exists());
+    assert!(!replicas.has_offline_dir(), "a file that cannot be removed only causes a warning");
 }

@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn request_is_sent_again_after_a_lost_connection() {
+    fn request_stays_queued_after_a_lost_connection() {
         let mut queue = queue();
         let request = queue.next().unwrap();
 

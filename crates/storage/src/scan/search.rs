@@ -168,6 +168,6 @@ mod tests {
 
         assert!(!good_at(&file, 0, size).unwrap());
         let mut search = Search::new(&file, 2 * size, Bounds { base_offset: 0, limit: i64::MAX });
-        assert_eq!(search.next_good(size, 0).unwrap(), None);
+        assert_eq!([0, size].map(|from| search.next_good(from, 0).unwrap()), [None, None]);
     }
 }

@@ -78,6 +78,7 @@ fn last_segment_with_records_is_kept_although_the_one_before_it_overlaps() {
 
     let (log, _) = open(&dir, &compacted(), stopped(true));
 
+    assert!(fs::read(path(&dir, FileKind::Log, 30)).unwrap() == segments[3]);
     assert!(read_all(&log, 0, 1 << 20) == segments.concat());
 }
 
@@ -249,6 +250,9 @@ fn cleaner_removes_a_marker_although_the_producer_snapshots_have_vanished() {
     log.set_high_watermark(20);
     log.producers_mut().remove_expired(i64::MAX / 2);
     names_with(&dir, ".snapshot").iter().for_each(|name| fs::remove_file(dir.join(name)).unwrap());
+
+    // Segments that are not joined keep their snapshots.
+    log.set_config(LogConfig { segment_bytes: 1, ..config });
 
     // The first cleaning removes the record, the second sets the marker's delete horizon, and the third removes it.
     let log = RefCell::new(log);
