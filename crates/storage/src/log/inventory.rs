@@ -114,6 +114,10 @@ fn is_unfinished(name: &OsString) -> bool {
 
 /// Completes or rolls back an interrupted deletion or compaction. Returns the number of removed files.
 fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
+    // A killed process may have renamed files without syncing the directory. A power loss could undo those renames, but
+    // keep the removals below that rely on them.
+    durable::sync_dir(dir)?;
+
     let offset_of = |name: &str, suffix: &str| FileKind::parse(name.strip_suffix(suffix)?);
     let mut smallest_cleaned = i64::MAX;
     let mut swaps = Vec::new();
