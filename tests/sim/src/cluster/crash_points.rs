@@ -19,12 +19,29 @@ use crate::kind::Operation;
 use crate::os::disk::PowerLoss;
 use crate::os::{self, FileCall, Tripwire};
 
-const CRASHES: [Option<PowerLoss>; 4] = [
-    None,
-    Some(PowerLoss::NothingSurvives),
-    Some(PowerLoss::NamesSurvive),
-    Some(PowerLoss::AnythingMaySurvive),
+#[derive(Clone, Copy, Debug)]
+enum Crash {
+    Kill,
+    PowerLoss(PowerLoss),
+    /// Recovery sees names that the killed process has not synced. The power fails after it has made this many syncs.
+    KillThenPowerLoss(u64),
+}
+
+const CRASHES: [Crash; 8] = [
+    Crash::Kill,
+    Crash::PowerLoss(PowerLoss::NothingSurvives),
+    Crash::PowerLoss(PowerLoss::NamesSurvive),
+    Crash::PowerLoss(PowerLoss::AnythingMaySurvive),
+    Crash::PowerLoss(PowerLoss::RemovalsSurvive),
+    Crash::KillThenPowerLoss(0),
+    Crash::KillThenPowerLoss(1),
+    Crash::KillThenPowerLoss(u64::MAX),
 ];
+
+/// The last four are about removals, and the first start removes nothing.
+fn crashes(operation: Operation) -> &'static [Crash] {
+    if operation == Operation::FirstStart { &CRASHES[..4] } else { &CRASHES }
+}
 
 /// A single node that syncs every write, so that no other replica can hide a loss. Only truncation needs more nodes.
 pub(super) fn plan(operation: Operation) -> Plan {
@@ -84,12 +101,17 @@ pub(super) async fn crash_during(world: &'static World, operation: Operation, po
         Operation::Move => ("", (FileCall::Rename, "-delete")),
         Operation::FirstStart => ("", (FileCall::Create, ".log")),
     };
-    let power_loss = CRASHES[point as usize % CRASHES.len()];
+    let kinds = crashes(operation);
+    let kind = kinds[point as usize % kinds.len()];
+    let power_loss = if let Crash::PowerLoss(survivors) = kind { Some(survivors) } else { None };
     let crash = os::Crash { machines: vec![world.nodes.machine(victim)], power_loss };
-    let tripwire =
-        Tripwire { calls: FileCall::ALL.to_vec(), path, after: point / CRASHES.len() as u64, crash };
+    let tripwire = Tripwire { calls: FileCall::ALL.to_vec(), path, after: point / kinds.len() as u64, crash };
     world.nodes.with_machine(victim, |machine| machine.tripwire = Some(tripwire));
     let earlier_changes = world.nodes.with_machine(victim, |machine| machine.changes.len());
+
+    if let Crash::KillThenPowerLoss(syncs) = kind {
+        tokio::task::spawn_local(cut_power_during_recovery(world, victim, path, syncs));
+    }
 
     // The supervisor restarts the victim, and the clients retry.
     let is_over = || {
@@ -114,12 +136,30 @@ pub(super) async fn crash_during(world: &'static World, operation: Operation, po
         }
         (None, _) => return false,
     };
-    history::note(format_args!("has crashed node {victim} {moment} (power loss: {power_loss:?})"));
+    history::note(format_args!("has crashed node {victim} {moment} ({kind:?})"));
 
     if operation == Operation::FirstStart {
         work::create_topics(world).await;
     }
     true
+}
+
+/// Waits until the victim has been killed, and starts it again. Cuts its power after some syncs, or else once it runs.
+async fn cut_power_during_recovery(world: &World, victim: i32, path: &'static str, syncs: u64) {
+    while world.nodes.process(victim).is_some() {
+        sleep(Duration::from_millis(5)).await;
+    }
+
+    let power_loss = Some(PowerLoss::RemovalsSurvive);
+    let crash = os::Crash { machines: vec![world.nodes.machine(victim)], power_loss };
+    let tripwire = Tripwire { calls: vec![FileCall::Sync], path, after: syncs, crash };
+    world.nodes.with_machine(victim, |machine| machine.tripwire = Some(tripwire));
+    world.nodes.start(victim);
+
+    sleep(Duration::from_millis(400)).await;
+    if let Some(unfired) = world.nodes.with_machine(victim, |machine| machine.tripwire.take()) {
+        os::crash(&unfired.crash);
+    }
 }
 
 /// Fills the logs with some of every kind of work. Returns the node that will crash.

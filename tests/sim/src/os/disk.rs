@@ -29,6 +29,8 @@ pub(crate) enum PowerLoss {
     NothingSurvives,
     /// All changes of names, but no content.
     NamesSurvive,
+    /// Only the removals of files, which is worst for a program that replaces files.
+    RemovalsSurvive,
     /// Any of them, in any order.
     AnythingMaySurvive,
 }
@@ -271,6 +273,10 @@ impl Disk {
     pub(crate) fn lose_power(&mut self, power_loss: PowerLoss, random: &mut Random) {
         let (names, content) = match power_loss {
             PowerLoss::NothingSurvives => (Survivors::None, Some(Survivors::None)),
+            PowerLoss::RemovalsSurvive => {
+                self.names.write_removals();
+                (Survivors::None, Some(Survivors::None))
+            }
             PowerLoss::NamesSurvive => (Survivors::All, Some(Survivors::None)),
             PowerLoss::AnythingMaySurvive => (random.pick(&Survivors::KINDS), None),
         };

@@ -51,6 +51,7 @@ fn any_power_loss(random: &mut Random) -> PowerLoss {
     random.pick(&[
         PowerLoss::NothingSurvives,
         PowerLoss::NamesSurvive,
+        PowerLoss::RemovalsSurvive,
         PowerLoss::AnythingMaySurvive,
         PowerLoss::AnythingMaySurvive,
     ])

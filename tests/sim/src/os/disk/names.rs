@@ -56,6 +56,11 @@ impl Names {
         self.write(self.unsynced.iter().map(is_covered).collect());
     }
 
+    pub(super) fn write_removals(&mut self) {
+        let is_removal = |entries: &[Entry]| entries.iter().all(|(.., inode)| inode.is_none());
+        self.write(self.unsynced.iter().map(|(_, entries)| is_removal(entries)).collect());
+    }
+
     pub(super) fn lose_power(&mut self, survivors: Survivors, random: &mut Random) {
         self.write(survivors.choose(self.unsynced.len(), random));
         self.unsynced.clear();

@@ -113,3 +113,14 @@ fn full_disk_takes_part_of_a_write_and_then_fails() {
     assert_eq!(disk.write(file, 5, b"fg"), Err(Errno::NOSPC));
     assert_eq!(disk.write(file, 0, b"ABCDE"), Ok(5));
 }
+
+#[test]
+fn removal_can_survive_without_the_creation_of_the_file_that_replaces_it() {
+    let (mut disk, _) = disk_with(b"old");
+    disk.create("b", false).unwrap();
+    disk.remove("a", false).unwrap();
+
+    disk.lose_power(PowerLoss::RemovalsSurvive, &mut Random::new(0));
+
+    assert_eq!(disk.files(), []);
+}
