@@ -63,7 +63,7 @@ async fn read_on(
     if data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE.code() {
         let start = list_offset(client, broker, partition, Boundary::LogStart).await?;
         if start > reading.to {
-            (reading.to, reading.log_start) = (start, start);
+            reading.skip_to(start);
             return Ok(true);
         }
     }

@@ -77,6 +77,12 @@ impl Reading {
         self.to > before
     }
 
+    /// Continues at the log start offset. The deleted records may have had the markers of the open transactions.
+    pub(crate) fn skip_to(&mut self, log_start: i64) {
+        (self.to, self.log_start) = (log_start, log_start);
+        self.open.clear();
+    }
+
     fn end_transaction(&mut self, producer: i64, aborts: bool, marker: i64) {
         if let Some((first, was_skipped)) = self.open.remove(&producer)
             && was_skipped != aborts
