@@ -9,7 +9,7 @@ pub(crate) const USAGE: &str = "\
 cargo xtask sim [--only KIND] [--seeds N] [--first S]     runs N seeds (1000) from S (0) on
 cargo xtask sim --crash-points [--only KIND]              crashes at every file operation of the short operations
 cargo xtask sim --only KIND --seed S                      replays one seed, with the logs of all nodes
-cargo xtask sim --bugs [--seeds N]                        plants each bug, and tries up to N seeds (2000) to find it
+cargo xtask sim --bugs [--seeds N]                        plants known bugs, and tries up to N seeds (2000) to find each
 
 --bug NAME      plants this bug
 --fault NAME    makes this fault half of all faults of a cluster (the names are in tests/sim/src/fault.rs)

@@ -38,7 +38,7 @@ const CRASHES: [Crash; 8] = [
     Crash::KillThenPowerLoss(u64::MAX),
 ];
 
-/// The last four are about removals, and the first start removes nothing.
+/// The last four look for old data that is removed too early, and the first start has no old data.
 fn crashes(operation: Operation) -> &'static [Crash] {
     if operation == Operation::FirstStart { &CRASHES[..4] } else { &CRASHES }
 }

@@ -170,6 +170,7 @@ fn flip_bit(segment: &mut [u8], at: usize, random: &mut Random) {
     let in_batch = at - start;
 
     // A wrong base offset shows only beside the next batch, and a wrong leader epoch only in the last batch.
+    // Where the damage could not show, flip the batch's length or the last batch's epoch instead.
     let at = if BASE_OFFSET_AT.contains(&in_batch) && start == last {
         last + BASE_OFFSET_AT.end + in_batch % 4
     } else if LEADER_EPOCH_AT.contains(&in_batch) {
