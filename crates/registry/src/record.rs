@@ -132,6 +132,11 @@ impl Key {
     }
 }
 
+pub(crate) fn deletion_up_to(subject: &str, version: i32) -> Record {
+    Key::DeleteSubject { subject: subject.to_owned() }
+        .with(&DeleteSubjectValue { subject: subject.to_owned(), version })
+}
+
 fn to_json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("these types have only strings as keys")
 }

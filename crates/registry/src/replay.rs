@@ -3,12 +3,31 @@
 //! Nothing reads the topic between requests, so it may have been truncated or compacted meanwhile. Therefore a read starts with
 //! the last known batch. If that has changed, or if an offset after it is missing, the replay starts again.
 
-use protocol::batch::{batches, verify_crc};
+use bytes::Bytes;
+use protocol::batch::{BatchBuilder, BatchHeader, batches, verify_crc};
 use protocol::compress::{LOG_RATIO, max_decompressed};
 use uuid::Uuid;
 
 use crate::record::Record;
 use crate::state::State;
+
+/// Far above the producer ids that Kafka issues, so that no real producer is affected.
+const FIRST_PRODUCER_ID: i64 = 1 << 62;
+
+/// A batch that counts only if it gets this offset. Kafka drops it if it remembers another one that was made for the same offset.
+pub(crate) fn conditional_batch(records: &[Record], offset: i64, now_ms: i64) -> Bytes {
+    let mut batch = BatchBuilder::default().producer(FIRST_PRODUCER_ID + offset, 0, 0);
+    for Record { key, value } in records {
+        batch.push_pair(now_ms, Some(key), value.as_deref());
+    }
+    batch.build().freeze()
+}
+
+/// Whether a conditional batch came after another write. Kafka appends it if that write was not conditional, or if it is older
+/// than `producer.id.expiration.ms`.
+fn is_late(header: &BatchHeader) -> bool {
+    header.producer_id >= FIRST_PRODUCER_ID && header.base_offset > header.producer_id - FIRST_PRODUCER_ID
+}
 
 #[derive(Clone, Default)]
 pub(crate) struct Replay {
@@ -79,8 +98,14 @@ impl Replay {
                 let record = record.map_err(|error| unreadable(&error))?;
                 let offset = header.base_offset + i64::from(record.offset_delta);
                 count += i64::from(offset >= next);
-                if offset >= next && !header.is_control() {
-                    let key = record.key.unwrap_or_default();
+                if offset < next || header.is_control() {
+                    continue;
+                }
+
+                let key = record.key.unwrap_or_default();
+                if is_late(&header) {
+                    self.state.skip(key);
+                } else {
                     self.apply_record(offset, key, record.value, header.timestamp_of(&record));
                 }
             }

@@ -1,8 +1,9 @@
 //! Runs requests against the topic: read it to its end, decide, write, and read the write back.
 //!
 //! A write is conditional on the end of the log that its decision saw. The batch's producer id is made of that offset, so
-//! Kafka's idempotence drops every other batch that was decided at the same offset. That makes retries safe, and also a second
-//! instance or a delayed request: there is no leader to elect, and nothing runs between requests.
+//! Kafka's idempotence drops every other batch that was decided at the same offset, and the replay skips one that Kafka lets
+//! through. That makes retries safe, and also a second instance or a delayed request: there is no leader to elect, and nothing
+//! runs between requests.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -12,7 +13,6 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use protocol::ErrorCode;
-use protocol::batch::BatchBuilder;
 use protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use protocol::messages::{ProduceRequest, ProduceResponse, TopicName};
 use tokio::time::{sleep, timeout};
@@ -20,8 +20,8 @@ use uuid::Uuid;
 
 use crate::api::{Decision, Request, Response, decide};
 use crate::error::{ApiError, Code};
-use crate::record::{Level, Record, from_name};
-use crate::replay::Replay;
+use crate::record::{Level, from_name};
+use crate::replay::{Replay, conditional_batch};
 use crate::state::State;
 use crate::wire::Decoder;
 
@@ -30,8 +30,6 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// After this time, a request that needs nothing new is answered from memory.
 const STALE_AFTER: Duration = Duration::from_millis(500);
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
-/// Far above the producer ids that Kafka issues, so that no real producer is affected.
-const FIRST_PRODUCER_ID: i64 = 1 << 62;
 
 /// The topic of a registry. Only its partition 0 is used.
 pub trait Topic: Send + Sync {
@@ -272,6 +270,12 @@ impl Registry {
             return Ok(Some(response));
         }
 
+        if let (Some((_, end)), repairs @ [_, ..]) = (position, &*state.repairs()) {
+            self.append(conditional_batch(repairs, end, net::wall_ms())).await?;
+            sleep(RETRY_BACKOFF).await;
+            return Ok(None);
+        }
+
         let Decision { records, response } = decide_off_thread(state, request).await;
         if records.is_empty() {
             return Ok(Some(response));
@@ -363,15 +367,6 @@ fn start_of(topic: &TopicDescription) -> Result<(Uuid, i64), TopicError> {
             Err(TopicError::permanent(format!("it has {partitions} partitions, but must have one")))
         }
     }
-}
-
-/// A batch that Kafka appends only if no other one was made for this offset.
-fn conditional_batch(records: &[Record], offset: i64, now_ms: i64) -> Bytes {
-    let mut batch = BatchBuilder::default().producer(FIRST_PRODUCER_ID + offset, 0, 0);
-    for Record { key, value } in records {
-        batch.push_pair(now_ms, Some(key), value.as_deref());
-    }
-    batch.build().freeze()
 }
 
 /// A large schema takes a while, and a panic in a parser must fail only its own request.

@@ -1,5 +1,7 @@
 //! What the registry knows, as the result of replaying its topic. It is cheap to clone.
 
+mod repair;
+
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -62,6 +64,8 @@ pub(crate) struct State {
     spellings: OrdMap<Key, OrdSet<Vec<u8>>>,
     /// The current records that cannot be honoured, by key, with the reason.
     unsupported: OrdMap<Vec<u8>, String>,
+    /// The keys whose last record was skipped. See [`repair`].
+    overwritten: OrdSet<Key>,
 }
 
 /// The part of the state that outlives its topic, because running serializers have cached these ids.
@@ -287,6 +291,7 @@ impl State {
         let applied = match serde_json::from_value::<Key>(json) {
             Ok(key) => {
                 self.note_spelling(&key, key_bytes, value.is_some());
+                self.overwritten.remove(&key);
                 self.change(key, value, timestamp)
             }
             Err(_) => value.map_or(Ok(()), |_| Err("its type is not supported".to_owned())),

@@ -2,7 +2,7 @@
 
 use super::call::{Call, Reply, Result, reply_after};
 use crate::error::Code;
-use crate::record::{DeleteSubjectValue, HIGHEST_ID_SUBJECT, Key, Record};
+use crate::record::{HIGHEST_ID_SUBJECT, Key, Record, deletion_up_to};
 use crate::state::Version;
 
 pub(super) fn subject(call: &Call<'_>) -> Result<Reply> {
@@ -79,9 +79,4 @@ fn require_unreferenced(call: &Call<'_>, version: &Version, stays: impl Fn(&Vers
 fn removal(call: &Call<'_>, keys: impl IntoIterator<Item = Key>) -> Vec<Record> {
     let tombstones = keys.into_iter().flat_map(|key| call.state.tombstones(&key));
     std::iter::once(deletion_up_to(HIGHEST_ID_SUBJECT, call.state.highest_id())).chain(tombstones).collect()
-}
-
-fn deletion_up_to(subject: &str, version: i32) -> Record {
-    Key::DeleteSubject { subject: subject.to_owned() }
-        .with(&DeleteSubjectValue { subject: subject.to_owned(), version })
 }

@@ -1,6 +1,6 @@
 //! A topic in memory that deduplicates batches and compacts records as Kafka does.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -16,7 +16,10 @@ pub(crate) struct Content {
     /// The offset, the key and the value.
     pub(crate) records: Vec<(i64, String, Option<String>)>,
     end: i64,
-    producers: HashSet<i64>,
+    /// The producer ids that have not expired.
+    pub(crate) producers: HashSet<i64>,
+    /// The base offset and the producer id of the batch that each offset was in.
+    origins: HashMap<i64, (i64, i64)>,
     pub(crate) is_down: bool,
     /// Whether the next write gets an error although it is appended.
     pub(crate) loses_response: bool,
@@ -37,8 +40,10 @@ impl Content {
     pub(crate) fn append(&mut self, request: &ProduceRequest) {
         let bytes = request.topic_data[0].partition_data[0].records.as_ref().unwrap();
         let batch = batches(bytes).next().unwrap().unwrap();
-        if self.producers.insert(batch.header().unwrap().producer_id) {
+        let origin = (self.end, batch.header().unwrap().producer_id);
+        if self.producers.insert(origin.1) {
             for record in batch.records().unwrap().map(Result::unwrap) {
+                self.origins.insert(self.end, origin);
                 let text = |bytes| str::from_utf8(bytes).unwrap();
                 self.push(text(record.key.unwrap()), record.value.map(text));
             }
@@ -100,7 +105,9 @@ impl Topic for Log {
         self.request(move |content| {
             let rest = &content.records[content.records.partition_point(|(offset, ..)| *offset < from)..];
             let batches = rest.iter().take(20).flat_map(|(offset, key, value)| {
-                let mut batch = BatchBuilder::new(*offset);
+                // Each record is returned in a batch of its own, which must be as far from its expected offset as the original.
+                let producer_id = content.origins.get(offset).map_or(-1, |(base, id)| id + (offset - base));
+                let mut batch = BatchBuilder::new(*offset).producer(producer_id, 0, 0);
                 batch.push_pair(1, Some(key.as_bytes()), value.as_deref().map(str::as_bytes));
                 batch.build()
             });

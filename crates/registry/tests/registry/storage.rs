@@ -56,6 +56,54 @@ async fn delayed_write_of_a_dead_instance_cannot_replace_an_acknowledged_one() {
     assert_eq!(call(&log.registry(), "GET /schemas/ids/1").await["schema"], acknowledged["schema"]);
 }
 
+/// Everything that a new instance serves about the subject `s`, without the timestamps.
+async fn everything(log: &Log) -> String {
+    let (registry, mut answers) = (log.registry(), Vec::new());
+    for path in ["config/s", "mode/s", "subjects/s/versions", "subjects/s/versions?deleted=true"] {
+        answers.push(call(&registry, &format!("GET /{path}")).await);
+    }
+    for id in 1..=3 {
+        answers.push(call(&registry, &format!("GET /schemas/ids/{id}/schema")).await);
+    }
+    format!("{answers:?}")
+}
+
+#[tokio::test(start_paused = true)]
+async fn write_that_outlasts_its_producer_id_changes_nothing_even_after_compaction() {
+    let schema = |name: &str| json!({"schema": format!("\"{name}\"")});
+    let changes = [
+        ("POST /subjects/s/versions", schema("long")),
+        ("POST /subjects/s/versions", schema("double")),
+        ("PUT /config/s", json!({"compatibility": "NONE"})),
+        ("PUT /config/s", json!({"compatibility": "FULL"})),
+        ("PUT /mode/s", json!({"mode": "READONLY"})),
+        ("DELETE /subjects/s", json!(null)),
+        ("DELETE /subjects/s/versions/2", json!(null)),
+        ("DELETE /subjects/s/versions/1?permanent=true", json!(null)),
+    ];
+
+    for (late, acknowledged) in changes.iter().flat_map(|one| changes.iter().map(move |other| (one, other))) {
+        let log = Log::default();
+        register_fixed(&log.registry(), "s", 1).await;
+        call(&log.registry(), "DELETE /subjects/s").await;
+        send(&log.registry(), "POST /subjects/s/versions", &schema("int")).await;
+
+        log.0.lock().delayed = Some(Vec::new());
+        assert_eq!(send(&log.registry(), late.0, &late.1).await.1["error_code"], 50002, "{late:?}");
+        let delayed = log.0.lock().delayed.take().unwrap();
+        assert_eq!(send(&log.registry(), acknowledged.0, &acknowledged.1).await.0, 200);
+        let expected = everything(&log).await;
+
+        log.0.lock().producers.clear();
+        log.0.lock().append(&delayed[0]);
+        assert_eq!(everything(&log).await, expected, "{late:?} after {acknowledged:?}");
+
+        assert_eq!(send(&log.registry(), "PUT /config/other", &changes[2].1).await.0, 200);
+        log.0.lock().compact();
+        assert_eq!(everything(&log).await, expected, "{late:?} after {acknowledged:?}, compacted");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn deletion_whose_acknowledgement_is_lost_still_succeeds() {
     let log = Log::default();
