@@ -104,7 +104,7 @@ impl Replay {
 
                 let key = record.key.unwrap_or_default();
                 if is_late(&header) {
-                    self.state.skip(key);
+                    self.state.skip(key, record.value);
                 } else {
                     self.apply_record(offset, key, record.value, header.timestamp_of(&record));
                 }

@@ -166,6 +166,7 @@ impl Registry {
             if replay.position.is_none() {
                 self.topic.create().await?;
             }
+            let _ = timeout(STALE_AFTER, self.repair(replay)).await;
             Ok(())
         };
         loaded
@@ -229,16 +230,19 @@ impl Registry {
         request: &Arc<Request>,
         progress: &Mutex<Progress>,
     ) -> Result<Response, TopicError> {
-        let state = loop {
+        let replay = loop {
             match self.snapshot().await {
-                Ok(replay) => break replay.state,
+                Ok(replay) => break replay,
                 Err(error) => back_off(error, progress).await?,
             }
         };
         progress.lock().has_caught_up = true;
 
+        // A read does not depend on the repair, and the next request tries again.
+        let _ = timeout(STALE_AFTER, self.repair(&replay)).await;
+
         // Decided without the lock first, so that an expensive check or refusal does not keep the writers waiting.
-        let Decision { records, response } = decide_off_thread(state, request).await;
+        let Decision { records, response } = decide_off_thread(replay.state, request).await;
         if records.is_empty() {
             return Ok(response);
         }
@@ -265,17 +269,17 @@ impl Registry {
         request: &Arc<Request>,
         written: &mut Option<(Response, i64)>,
     ) -> Result<Option<Response>, TopicError> {
-        let Replay { state, position, unconfirmed, .. } = self.snapshot().await?;
-        if let Some((response, _)) = written.clone().filter(|_| unconfirmed.0.is_empty()) {
+        let replay = self.snapshot().await?;
+        if let Some((response, _)) = written.clone().filter(|_| replay.unconfirmed.0.is_empty()) {
             return Ok(Some(response));
         }
 
-        if let (Some((_, end)), repairs @ [_, ..]) = (position, &*state.repairs()) {
-            self.append(conditional_batch(repairs, end, net::wall_ms())).await?;
+        if self.repair(&replay).await? {
             sleep(RETRY_BACKOFF).await;
             return Ok(None);
         }
 
+        let Replay { state, position, .. } = replay;
         let Decision { records, response } = decide_off_thread(state, request).await;
         if records.is_empty() {
             return Ok(Some(response));
@@ -301,6 +305,16 @@ impl Registry {
         (replay.unconfirmed, *written) = ((records, end), Some((response, end)));
         drop(replay);
         self.append(batch).await.map(|()| None)
+    }
+
+    /// Writes the records that a late write has overwritten. Returns false if there are none.
+    async fn repair(&self, replay: &Replay) -> Result<bool, TopicError> {
+        match (replay.position, &*replay.state.repairs()) {
+            (Some((_, end)), records @ [_, ..]) => {
+                self.append(conditional_batch(records, end, net::wall_ms())).await.map(|()| true)
+            }
+            _ => Ok(false),
+        }
     }
 
     /// Succeeds also if the batch was dropped in favour of another one.

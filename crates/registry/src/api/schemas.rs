@@ -36,7 +36,11 @@ pub(super) fn by_id(call: &Call<'_>) -> Result<Reply> {
 }
 
 pub(super) fn by_guid(call: &Call<'_>) -> Result<Reply> {
-    let schema = Uuid::try_parse(&call.parameters[0]).ok().and_then(|guid| call.state.with_guid(guid).next());
+    // A schema from before a reset has the same GUID, although its references may have meant other schemas.
+    let candidates =
+        Uuid::try_parse(&call.parameters[0]).into_iter().flat_map(|guid| call.state.with_guid(guid));
+    let schema = candidates.max_by_key(|schema| (call.state.uses(schema.id).next().is_some(), schema.id));
+
     reply(&View {
         subject: None,
         version: None,

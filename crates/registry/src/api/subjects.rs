@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::call::{Call, Reply, Result, in_default_context, reply};
 use super::view::View;
+use crate::state::Version;
 
 pub(super) fn list(call: &Call<'_>) -> Result<Reply> {
     let all = call.state.with_prefix(in_default_context(call.text("subjectPrefix"))?);
@@ -23,13 +24,19 @@ pub(super) fn versions(call: &Call<'_>) -> Result<Reply> {
 }
 
 pub(super) fn version(call: &Call<'_>) -> Result<Reply> {
-    let stand_in = call.state.stand_in(call.subject()?);
-    let version = stand_in.map_or_else(|| call.version(|version| call.shows(version)), Ok)?;
-    reply(&View::of(call, version)?)
+    reply(&View::of(call, readable_version(call)?)?)
+}
+
+/// The version in the path, which may be that of a stand-in.
+fn readable_version<'a>(call: &Call<'a>) -> Result<&'a Version> {
+    match (call.state.stand_in(call.subject()?), call.version_number()) {
+        (Some(stand_in), Ok(None | Some(1))) => Ok(stand_in),
+        _ => call.version(|version| call.shows(version)),
+    }
 }
 
 pub(super) fn text(call: &Call<'_>) -> Result<Reply> {
-    let view = View::of(call, call.version(|version| call.shows(version))?)?;
+    let view = View::of(call, readable_version(call)?)?;
     Ok(Reply { records: Vec::new(), body: view.schema.into_owned().into_bytes() })
 }
 

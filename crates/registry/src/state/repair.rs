@@ -1,18 +1,26 @@
 //! Undoes a write that reached the topic after the state that it was decided on had changed.
 //!
-//! The replay skips such a write, but compaction would keep it in place of the earlier records with the same keys. So the next
-//! write stores the current values of those keys first. That is soon enough, because the active segment is never compacted.
+//! The replay skips such a write, but compaction would keep it in place of the earlier records with the same keys. So whoever
+//! reads it stores the current values of those keys again. Until then it is in the active segment, which is never compacted.
 
 use super::{State, decode};
-use crate::record::{HIGHEST_ID_SUBJECT, Key, ModeValue, Record, deletion_up_to};
+use crate::record::{HIGHEST_ID_SUBJECT, Key, ModeValue, Record, SchemaValue, deletion_up_to};
 
 /// A repair is split into batches of about this size, to stay below `max.message.bytes`.
 const BATCH_BYTES: usize = 512 * 1024;
 
 impl State {
     /// Notes that the last record with this key does not count.
-    pub(crate) fn skip(&mut self, key_bytes: &[u8]) {
+    pub(crate) fn skip(&mut self, key_bytes: &[u8], value: Option<&[u8]>) {
         let Ok(key) = decode::<Key>(key_bytes) else { return };
+
+        // Its id may also be that of an acknowledged schema. That id must stay taken, and must keep its meaning in a copy of the
+        // topic, where nothing is skipped.
+        if let Some(Ok(SchemaValue { id, .. })) = value.map(decode) {
+            self.ids.highest = self.ids.highest.max(id);
+            let owner = self.uses(id).next().map(|version| version.key());
+            self.overwritten.extend(owner);
+        }
 
         // The subject's earlier deletion is repaired by marking each of its versions.
         if let Key::DeleteSubject { subject } = &key {

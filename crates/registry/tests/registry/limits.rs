@@ -29,7 +29,7 @@ async fn incompatibility_names_the_field_and_the_reason() {
         (
             "AVRO",
             ["long", "int"].map(avro),
-            "version 1: id: the reader's union has no branch for the writer's long",
+            "version 1: id: the reader's union has no branch for the writer's long (MISSING_UNION_BRANCH)",
         ),
         (
             "JSON",

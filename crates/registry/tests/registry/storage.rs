@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::log::Log;
 use crate::{call, register_fixed, send};
@@ -98,10 +98,42 @@ async fn write_that_outlasts_its_producer_id_changes_nothing_even_after_compacti
         log.0.lock().append(&delayed[0]);
         assert_eq!(everything(&log).await, expected, "{late:?} after {acknowledged:?}");
 
-        assert_eq!(send(&log.registry(), "PUT /config/other", &changes[2].1).await.0, 200);
         log.0.lock().compact();
         assert_eq!(everything(&log).await, expected, "{late:?} after {acknowledged:?}, compacted");
     }
+}
+
+/// A log in which a late write of the subject `late` has the id of the subject `s`. Returns the response for `s`.
+async fn with_late_write(log: &Log, late: &str) -> Value {
+    log.0.lock().delayed = Some(Vec::new());
+    register_fixed(&log.registry(), late, 1).await;
+    let delayed = log.0.lock().delayed.take().unwrap();
+
+    let acknowledged = register_fixed(&log.registry(), "s", 2).await;
+    log.0.lock().producers.clear();
+    log.0.lock().append(&delayed[0]);
+    acknowledged
+}
+
+#[tokio::test(start_paused = true)]
+async fn id_of_a_late_write_is_not_issued_again() {
+    let log = Log::default();
+    with_late_write(&log, "s").await;
+
+    log.0.lock().compact();
+    assert_eq!(register_fixed(&log.registry(), "t", 3).await["id"], 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn id_keeps_its_meaning_in_a_copy_of_a_repaired_topic() {
+    let (log, copy) = (Log::default(), Log::default());
+    let acknowledged = with_late_write(&log, "z").await;
+    log.registry().load().await.unwrap();
+
+    for (_, key, value) in &log.0.lock().records {
+        copy.0.lock().push(key, value.as_deref());
+    }
+    assert_eq!(call(&copy.registry(), "GET /schemas/ids/1").await["schema"], acknowledged["schema"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -192,7 +224,10 @@ async fn id_with_a_reference_keeps_its_meaning_when_the_log_is_replaced() {
         *log.0.lock() = Default::default();
         drop(suspended);
         register_fixed(&registry, "inner", size).await;
-        assert_eq!(send(&registry, "POST /subjects/outer/versions", &outer).await.1["id"], 2 * size);
+        let registered = send(&registry, "POST /subjects/outer/versions", &outer).await.1;
+        assert_eq!(registered["id"], 2 * size);
+        let by_guid = format!("GET /schemas/guids/{}", registered["guid"].as_str().unwrap());
+        assert_eq!(call(&registry, &by_guid).await["references"], references);
 
         let reference = &call(&registry, "GET /schemas/ids/2").await["references"][0];
         let path = format!(

@@ -1,4 +1,6 @@
 //! Compatibility of Avro schemas, by the rules of schema resolution. Namespaces and logical types do not count.
+//!
+//! Each message ends with the name that Apache Avro has for that kind of mismatch. Applications look for it.
 
 use indexmap::IndexMap;
 
@@ -33,7 +35,7 @@ impl<'a> Comparison<'a> {
             (Type::Named(reader), Type::Named(writer)) => {
                 self.assumptions.check((reader, writer), || self.named(reader, writer))
             }
-            _ => Err(different(reader.name(), writer.name())),
+            _ => Err(different(reader.name(), writer.name(), "TYPE_MISMATCH")),
         })
     }
 
@@ -47,15 +49,19 @@ impl<'a> Comparison<'a> {
             }
         }
 
-        let missing =
-            || format!("the reader's union has no branch for the writer's {}", shortened(writer.name()));
+        let missing = || {
+            format!(
+                "the reader's union has no branch for the writer's {} (MISSING_UNION_BRANCH)",
+                shortened(writer.name())
+            )
+        };
         Err(nearest.unwrap_or_else(|| missing().into()))
     }
 
     fn named(&self, reader_name: &str, writer_name: &str) -> Result<(), Mismatch> {
         let (reader, writer) = (&self.reader.names[reader_name], &self.writer.names[writer_name]);
         if split(reader_name).1 != split(writer_name).1 && !reader.aliases.contains(writer_name) {
-            return Err(different(reader_name, writer_name));
+            return Err(different(reader_name, writer_name, "NAME_MISMATCH"));
         }
 
         match (&reader.definition, &writer.definition) {
@@ -70,7 +76,7 @@ impl<'a> Comparison<'a> {
                     self.budget.spend(symbol.len())?;
                     require(known.contains(symbol), || {
                         format!(
-                            "the reader's enum has neither the symbol {} nor a default",
+                            "the reader's enum has neither the symbol {} nor a default (MISSING_ENUM_SYMBOLS)",
                             shortened(symbol)
                         )
                     })
@@ -78,10 +84,10 @@ impl<'a> Comparison<'a> {
             }
             (Definition::Fixed { size: reader }, Definition::Fixed { size: writer }) => {
                 require(reader == writer, || {
-                    format!("the reader expects {reader} bytes, but the writer has {writer}")
+                    format!("the reader expects {reader} bytes, but the writer has {writer} (FIXED_SIZE_MISMATCH)")
                 })
             }
-            (reader, writer) => Err(different(reader.keyword(), writer.keyword())),
+            (reader, writer) => Err(different(reader.keyword(), writer.keyword(), "TYPE_MISMATCH")),
         }
     }
 
@@ -96,7 +102,7 @@ impl<'a> Comparison<'a> {
         match written.get(name).or_else(|| field.aliases.iter().find_map(|alias| written.get(alias))) {
             Some(writer) => self.types(&field.of, &writer.of),
             None => require(field.default.is_some(), || {
-                "the writer does not have this field, and the reader has no default for it".to_owned()
+                "the writer does not have this field, and the reader has no default for it (READER_FIELD_MISSING_DEFAULT_VALUE)".to_owned()
             }),
         }
     }
@@ -116,6 +122,7 @@ fn is_promotable(from: Primitive, to: Primitive) -> bool {
         )
 }
 
-fn different(reader: &str, writer: &str) -> Mismatch {
-    format!("the reader's {} cannot read the writer's {}", shortened(reader), shortened(writer)).into()
+fn different(reader: &str, writer: &str, kind: &str) -> Mismatch {
+    format!("the reader's {} cannot read the writer's {} ({kind})", shortened(reader), shortened(writer))
+        .into()
 }
