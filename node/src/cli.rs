@@ -48,8 +48,8 @@ pub(crate) enum Command {
     Dev(DevOptions),
     /// Rerun your tests with one Kafka fault at a time, and report the faults that break them
     #[command(
-        after_help = "Exits with 0 if nothing was found, 1 with findings, and 2 if the command fails without faults \
-                            or never talks to a cluster.\n\nExample: minikafka explore -- pytest tests/"
+        after_help = "Exits with 0 if nothing was found, 1 with findings, 2 if the command fails without faults \
+                            or no fault could be tried, and 3 if the exploration is incomplete.\n\nExample: minikafka explore -- pytest tests/"
     )]
     Explore(explore::Options),
     /// Run one node with a server.properties file, like kafka-server-start.sh
@@ -256,7 +256,7 @@ pub(crate) enum SteerOption {
     Loopback,
     /// Anyone who can reach a broker port; use this in a container
     All,
-    /// Disable the control API
+    /// Nobody; the control API is read-only, or disabled on a secured cluster
     Off,
 }
 

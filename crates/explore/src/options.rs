@@ -41,7 +41,7 @@ pub struct Options {
     /// Try only the fault with this id from an earlier report, and show the command's output
     #[arg(long, value_name = "ID", conflicts_with = "faults")]
     pub(crate) replay: Option<String>,
-    /// Treat warnings as findings
+    /// Treat warnings and slow recoveries as findings
     #[arg(long)]
     pub(crate) strict: bool,
     /// Print the report as JSON
