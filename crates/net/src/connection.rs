@@ -47,6 +47,9 @@ use crate::transport::Transport;
 
 /// Requests that are handled before the task yields to others.
 const TURN_REQUESTS: usize = 64;
+/// A connection that has not had to wait for this long yields to others. Tokio would make it yield only after 128 reads, which
+/// is a quarter of a second if each read brings compressed batches.
+const TURN_TIME: Duration = Duration::from_millis(1);
 /// Once this many bytes of responses are waiting, they are written.
 const FLUSH_BYTES: usize = 64 * 1024;
 /// An idle connection keeps an outbox of up to this size, so that a small response needs no allocation.
@@ -215,6 +218,7 @@ async fn serve<S: Service, R>(
         holds: 0,
         is_half_closed: false,
         last_active: Instant::now(),
+        busy_since: None,
         admission,
         frames,
         granted: 0,
@@ -264,6 +268,8 @@ struct Connection<S: Service> {
     /// The peer has closed its sending side.
     is_half_closed: bool,
     last_active: Instant,
+    /// The time of the first read since the connection last waited or yielded.
+    busy_since: Option<Instant>,
     admission: Admission,
     /// Bytes of the parked responses.
     parked_bytes: usize,
@@ -335,8 +341,7 @@ impl<S: Service> Connection<S> {
                 }
             }
             if more {
-                self.account();
-                tokio::task::yield_now().await;
+                self.yield_to_others().await;
                 continue;
             }
             if self.is_half_closed && self.parked.is_empty() {
@@ -352,7 +357,12 @@ impl<S: Service> Connection<S> {
                 () = &mut cancelled => return Box::pin(self.leave()).await,
             };
             match wake {
-                Wake::Read => self.is_active(),
+                Wake::Read => {
+                    self.is_active();
+                    if self.last_active - *self.busy_since.get_or_insert(self.last_active) >= TURN_TIME {
+                        self.yield_to_others().await;
+                    }
+                }
                 Wake::Ready | Wake::Memory => {}
                 Wake::EndOfStream => {
                     self.is_half_closed = true;
@@ -366,6 +376,12 @@ impl<S: Service> Connection<S> {
                 }
             }
         }
+    }
+
+    fn yield_to_others(&mut self) -> impl Future<Output = ()> + use<S> {
+        self.account();
+        self.busy_since = None;
+        tokio::task::yield_now()
     }
 
     /// Applies the rules about time. Returns the time of the next check, or `None` if nobody needs the connection any more.
@@ -683,6 +699,7 @@ impl<S: Service> Connection<S> {
                 return Poll::Ready(read.map_err(End::Io));
             }
             self.account();
+            self.busy_since = None;
             if let Some(period) = self.wanted_period().filter(|_| !self.is_half_closed)
                 && self.period.is_none_or(|running| period < running)
             {

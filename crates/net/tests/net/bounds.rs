@@ -4,6 +4,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use minikafka_net::tasks::Tasks;
@@ -25,8 +26,12 @@ const SOON: Duration = Duration::from_secs(20);
 const A_WHILE: Duration = Duration::from_millis(100);
 
 /// A service for tests. A frame with `l` gets a large answer. One with `w` waits for ever, and only another of its kind may
-/// overtake it. One with `f` waits like a fetch, and its answer says why it has ended. Other frames are sent back.
+/// overtake it. One with `f` waits like a fetch, and its answer says why it has ended. One with `b` keeps the thread busy, and
+/// is answered with [`OTHER_TURNS`]. Other frames are sent back.
 struct Echo;
+
+/// How often another task has run.
+static OTHER_TURNS: AtomicU32 = AtomicU32::new(0);
 
 #[derive(Default)]
 struct Fetch {
@@ -90,6 +95,10 @@ impl Service for Echo {
         let mark = out.begin_frame();
         match frame {
             [b'l', ..] => out.buffer().resize(64 << 20, 7),
+            [b'b', ..] => {
+                std::thread::sleep(Duration::from_millis(3));
+                out.buffer().extend(OTHER_TURNS.load(Ordering::Relaxed).to_be_bytes());
+            }
             _ => out.buffer().extend_from_slice(frame),
         }
         out.end_frame(mark);
@@ -467,4 +476,30 @@ async fn blocked_connection_of_a_disconnected_peer_closes_after_the_idle_timeout
     server.wait_for_connections(1).await;
     assert!(start.elapsed() >= limits.idle, "records with acks=0 could have waited for their turn");
     assert!(timeout(A_WHILE, staying.read_u8()).await.is_err(), "it is still open");
+}
+
+#[tokio::test]
+async fn connection_that_always_has_another_request_lets_other_tasks_run() {
+    const REQUESTS: usize = 40;
+    let server = serve(1, ConnectionLimits::default(), QuotaSettings::default(), 1 << 30).await;
+    tokio::spawn(async {
+        loop {
+            OTHER_TURNS.fetch_add(1, Ordering::Relaxed);
+            tokio::task::yield_now().await;
+        }
+    });
+
+    let address = server.addresses[0];
+    let client = tokio::task::spawn_blocking(move || {
+        let (mut stream, mut responses) =
+            (std::net::TcpStream::connect(address).unwrap(), [[0; 8]; REQUESTS]);
+        std::io::Write::write_all(&mut stream, &frame(&vec![b'b'; 100_000]).repeat(REQUESTS)).unwrap();
+        std::io::Read::read_exact(&mut stream, responses.as_flattened_mut()).unwrap();
+        responses
+    });
+
+    // A turn is over at the second read, and a read completes at most two requests.
+    let responses = client.await.unwrap();
+    let longest_turn = responses.chunk_by(|one, next| one == next).map(<[_]>::len).max();
+    assert!(longest_turn <= Some(4), "{longest_turn:?} requests were handled in one turn");
 }
