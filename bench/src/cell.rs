@@ -3,15 +3,24 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use protocol::batch::BatchBuilder;
+use protocol::compress::Codec;
+
+use crate::orders::Orders;
+
+/// The configuration of a topic that recompresses.
+pub const RECOMPRESSING: &[(&str, &str)] = &[("compression.type", "zstd")];
 
 /// What the clients do in a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Produce requests. Each has one batch of the cell's shape.
     Produce,
+    /// The same for a topic with [`RECOMPRESSING`].
+    Recompress,
     /// Fetch requests. Each asks one partition for as many bytes as a batch of the cell's shape.
     Fetch,
     /// Produce requests to a cluster of three nodes. Each goes to the leader of its partition, and
@@ -24,6 +33,7 @@ impl Kind {
     pub fn name(self) -> &'static str {
         match self {
             Kind::Produce => "produce",
+            Kind::Recompress => "recompress",
             Kind::Fetch => "fetch",
             Kind::Replicated => "replicated",
         }
@@ -42,27 +52,49 @@ pub struct Shape {
     pub name: &'static str,
     /// Bytes of a record's value.
     value: usize,
-    /// The largest size of the batch. It has at least one record, even if that record is larger.
+    /// The largest size of the batch before compression. It has at least one record, even if that record is larger.
     limit: usize,
+    codec: Codec,
 }
 
-/// All shapes: a single record, the default batch of clients, and the largest batch that a broker accepts by default.
-pub const SHAPES: [Shape; 3] = [
-    Shape { name: "100B", value: 100, limit: 0 },
-    Shape { name: "16KiB", value: 100, limit: 16 << 10 },
-    Shape { name: "1MiB", value: 1 << 10, limit: 1 << 20 },
+/// The largest batch that a broker accepts by default.
+pub const LARGEST: Shape = Shape { name: "1MiB", value: 1 << 10, limit: 1 << 20, codec: Codec::None };
+/// What a compressing producer sends if it has many partitions or little traffic.
+pub const SMALL_LZ4: Shape = Shape { name: "16KiB-lz4", value: 1 << 10, limit: 16 << 10, codec: Codec::Lz4 };
+/// The batch that takes longest to validate.
+pub const GZIP: Shape = Shape::compressed("256KiB-gzip", Codec::Gzip);
+
+/// All shapes. The first is a single record, and the second is the default batch of clients.
+pub const SHAPES: [Shape; 8] = [
+    Shape { name: "100B", value: 100, limit: 0, codec: Codec::None },
+    Shape { name: "16KiB", value: 100, limit: 16 << 10, codec: Codec::None },
+    LARGEST,
+    SMALL_LZ4,
+    Shape::compressed("256KiB-lz4", Codec::Lz4),
+    Shape::compressed("256KiB-snappy", Codec::Snappy),
+    Shape::compressed("256KiB-zstd", Codec::Zstd),
+    GZIP,
 ];
 
+/// The current time, as the timestamp of a record.
+pub fn now_ms() -> i64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64
+}
+
 impl Shape {
-    /// Builds an uncompressed batch whose records have the timestamp `now_ms`. Returns it with the number of records.
+    const fn compressed(name: &'static str, codec: Codec) -> Shape {
+        Shape { name, value: 1 << 10, limit: 256 << 10, codec }
+    }
+
+    /// Builds a batch whose records have the timestamp `now_ms`. Returns it with the number of records.
     pub fn batch(&self, now_ms: i64) -> (Bytes, u32) {
-        let value = vec![b'x'; self.value];
-        let mut builder = BatchBuilder::new(0);
+        let mut orders = Orders::default();
+        let mut builder = BatchBuilder::new(0).codec(self.codec, None);
         let mut record = 0;
         // The first record always fits. Each further record has the size of the one before it, or one byte more.
         while record == 0 || builder.size() + record < self.limit {
             let before = builder.size();
-            builder.push_pair(now_ms, None, Some(&value));
+            builder.push_pair(now_ms, None, Some(orders.value(self.value)));
             record = builder.size() - before;
         }
         let count = builder.count().unsigned_abs();
@@ -103,27 +135,35 @@ impl fmt::Display for Cell {
 
 /// All cells of the table.
 pub fn table() -> Vec<Cell> {
-    let mut cells = Vec::new();
-    for kind in [Kind::Produce, Kind::Fetch] {
-        for shape in SHAPES {
-            let depths: &[usize] = match (kind, shape.name) {
-                (Kind::Fetch, _) => &[1],
-                (_, "100B") => &[1, 5, 64],
-                _ => &[5],
-            };
-            for &in_flight in depths {
-                cells.push(Cell { kind, shape, connections: 1, partitions: 1, in_flight });
-            }
-            let in_flight = if kind == Kind::Fetch { 1 } else { 5 };
-            for (connections, partitions) in [(10, 1), (100, 1), (1, 1000), (10, 1000), (100, 1000)] {
-                cells.push(Cell { kind, shape, connections, partitions, in_flight });
-            }
-        }
-    }
-    // One cell has a single leader. In the others, every node leads partitions.
-    for (connections, partitions) in [(1, 1), (3, 3), (3, 100)] {
-        let shape = SHAPES[1];
-        cells.push(Cell { kind: Kind::Replicated, shape, connections, partitions, in_flight: 5 });
-    }
-    cells
+    let [record, default, largest, small_lz4, lz4, snappy, zstd, gzip] = SHAPES;
+    let cells = [
+        (Kind::Produce, record, 1, 1, 1),
+        (Kind::Produce, record, 1, 1, 64),
+        (Kind::Produce, record, 100, 1000, 5),
+        (Kind::Produce, default, 1, 1, 5),
+        (Kind::Produce, default, 100, 1, 5),
+        (Kind::Produce, default, 10, 1000, 5),
+        (Kind::Produce, largest, 1, 1, 5),
+        (Kind::Produce, small_lz4, 1, 200, 5),
+        (Kind::Produce, lz4, 1, 1, 5),
+        (Kind::Produce, snappy, 1, 1, 5),
+        (Kind::Produce, zstd, 1, 1, 5),
+        (Kind::Produce, gzip, 1, 1, 5),
+        (Kind::Recompress, lz4, 1, 1, 5),
+        (Kind::Fetch, record, 1, 1, 1),
+        (Kind::Fetch, default, 1, 1, 1),
+        (Kind::Fetch, default, 100, 1000, 1),
+        (Kind::Fetch, largest, 1, 1, 1),
+        // The first of these has a single leader. In the other, every node leads partitions.
+        (Kind::Replicated, default, 1, 1, 5),
+        (Kind::Replicated, default, 3, 100, 5),
+    ];
+    let cell = |(kind, shape, connections, partitions, in_flight)| Cell {
+        kind,
+        shape,
+        connections,
+        partitions,
+        in_flight,
+    };
+    cells.map(cell).into()
 }

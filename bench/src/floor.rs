@@ -3,15 +3,18 @@
 //! Each connection has a blocking thread. For a produce request, the floor reads the frame, verifies the checksum,
 //! writes the offset into the batch, writes the batch with one `pwrite`, and answers. For a fetch, it sends a
 //! header and calls `sendfile`. Like any good server, it first handles all requests that arrived together, and then
-//! sends their answers at once.
+//! sends their answers at once. It decompresses a compressed batch once, and recompresses it if the topic has a
+//! `compression.type`.
 //!
 //! Several floors can replicate each other, see [`Peers`]. A batch is then acknowledged when all have written it.
 //!
 //! The floor has no validation, no configuration and no recovery. A request may name only one
 //! partition. A topic is created when a request first names it.
 
+mod codecs;
 mod connection;
 mod followers;
+pub mod jobs;
 mod partition;
 mod request;
 
@@ -20,6 +23,8 @@ use std::io;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
+
+use protocol::compress::Codec;
 
 use self::connection::Connection;
 pub use self::followers::Peers;
@@ -52,14 +57,14 @@ pub fn serve(listener: TcpListener, data: PathBuf, peers: Peers) -> io::Result<(
 }
 
 impl Partitions {
-    /// The partition. Creates it if it does not exist.
-    pub(crate) fn get(&self, topic: &str, index: i32) -> io::Result<Arc<Partition>> {
+    /// The partition. If it does not exist, it is created with `codec` as its `compression.type`.
+    pub(crate) fn get(&self, topic: &str, index: i32, codec: Option<Codec>) -> io::Result<Arc<Partition>> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (topic.to_owned(), index);
         if let Some(partition) = open.get(&key) {
             return Ok(partition.clone());
         }
-        let partition = Arc::new(Partition::create(&self.data.join(format!("{topic}-{index}")))?);
+        let partition = Arc::new(Partition::create(&self.data.join(format!("{topic}-{index}")), codec)?);
         open.insert(key, partition.clone());
         Ok(partition)
     }

@@ -26,6 +26,7 @@ pub mod instructions;
 pub mod ladder;
 pub mod load;
 pub mod measure;
+pub mod orders;
 pub mod picture;
 pub mod placement;
 pub mod plan;

@@ -12,15 +12,16 @@ use minikafka_bench::clients::job::Job;
 use minikafka_bench::clients::{self};
 use minikafka_bench::compare::Comparison;
 use minikafka_bench::ladder::Ladder;
+use minikafka_bench::measure::jobs::Job as HeavyJob;
 use minikafka_bench::measure::{
-    dev, groups, idle, latency, rack, registry, requests, restart, startup, synced, tls, transactions,
+    dev, groups, idle, jobs, latency, rack, registry, requests, restart, startup, synced, tls, transactions,
 };
 use minikafka_bench::placement::{Pinned, Placement};
 use minikafka_bench::plan::Plan;
 use minikafka_bench::results::Results;
 use minikafka_bench::section::{
-    CLIENT_LATENCY, CLIENTS, DEV, GROUPS, GROUPS_FAILOVER, IDLE, LATENCY, RACK, REGISTRY, REPLICATED,
-    REPLICATED_LATENCY, REQUESTS, RESTART, STARTUP, SYNCED, Section, TLS, TRANSACTIONS,
+    BESIDE, CLIENT_LATENCY, CLIENTS, DEV, GROUPS, GROUPS_FAILOVER, IDLE, JOBS, LATENCY, RACK, REGISTRY,
+    REPLICATED, REPLICATED_LATENCY, REQUESTS, RESTART, STARTUP, SYNCED, Section, TLS, TRANSACTIONS,
 };
 use minikafka_bench::server::{Server, Side};
 use minikafka_bench::turns::Rounds;
@@ -145,6 +146,10 @@ enum What {
     Produce,
     Fetch,
     Latency,
+    /// Compaction, and reading a backlog from the disk
+    Jobs,
+    /// The latency of a small producer during such jobs
+    Beside,
     Transactions,
     Tls,
     Groups,
@@ -162,7 +167,7 @@ enum What {
 impl What {
     fn of(kind: Kind) -> What {
         match kind {
-            Kind::Produce => What::Produce,
+            Kind::Produce | Kind::Recompress => What::Produce,
             Kind::Fetch => What::Fetch,
             Kind::Replicated => What::Replicated,
         }
@@ -179,7 +184,7 @@ struct Run {
     /// Only cells whose name contains this text; can be repeated
     #[arg(long)]
     only: Vec<String>,
-    /// Only this batch shape (100B, 16KiB, 1MiB). If no cell of the table has these options, a new cell is made
+    /// Only this batch shape (such as 100B, 16KiB or 256KiB-zstd). If no cell of the table has these options, a new cell is made
     #[arg(long)]
     shape: Option<Shape>,
     /// Only cells with this number of connections
@@ -310,6 +315,8 @@ fn client_job(words: &[String]) -> io::Result<()> {
 #[derive(Clone, Copy)]
 enum Other {
     Latency(u64),
+    Job(HeavyJob),
+    Beside(HeavyJob),
     Transactions,
     Tls,
     Groups,
@@ -335,6 +342,8 @@ fn other_cells(partitions: Option<usize>) -> Vec<(String, Other)> {
     let latency = RATES.map(|rate| (format!("latency-{rate}"), Other::Latency(rate)));
     let idle = idle::CELLS.map(|(p, c)| (format!("idle-{p}p-{c}c"), Other::Idle(p, c)));
     let mut cells = Vec::from(latency);
+    cells.extend(jobs::COSTS.map(|job| (format!("job-{job}"), Other::Job(job))));
+    cells.extend(jobs::BESIDE.map(|job| (format!("beside-{job}"), Other::Beside(job))));
     cells.push(("transactions".to_owned(), Other::Transactions));
     cells.push(("tls".to_owned(), Other::Tls));
     let (groups, members) = (groups::GROUPS, groups::GROUPS * groups::MEMBERS);
@@ -405,6 +414,8 @@ impl Run {
     fn others(&self) -> Vec<(String, Other)> {
         let what = |other| match other {
             Other::Latency(_) => What::Latency,
+            Other::Job(_) => What::Jobs,
+            Other::Beside(_) => What::Beside,
             Other::Transactions => What::Transactions,
             Other::Tls => What::Tls,
             Other::Groups | Other::GroupsFailover => What::Groups,
@@ -475,6 +486,7 @@ fn measure(run: &Run) -> io::Result<()> {
         run.cells().into_iter().partition(|cell| cell.kind == Kind::Replicated);
     if !cells.is_empty() {
         let servers = bench.servers()?;
+        requests::warm_up(&cells, &plan, &servers)?;
         for cell in &cells {
             let rounds = requests::run(cell, &plan, &servers)?;
             bench.show(&REQUESTS, &cell.to_string(), &bench.sides.clone(), &rounds)?;
@@ -486,6 +498,7 @@ fn measure(run: &Run) -> io::Result<()> {
     if !replicated.is_empty() {
         let sides = bench.sides.clone();
         let clusters = clusters(&sides)?;
+        requests::warm_up(&replicated, &plan, &clusters)?;
         for cell in &replicated {
             let rounds = requests::run(cell, &plan, &clusters)?;
             bench.show(&REPLICATED, &cell.to_string(), &sides, &rounds)?;
@@ -506,6 +519,8 @@ fn measure_other(bench: &mut Bench, plan: &Plan, name: &str, other: Other) -> io
             let servers = bench.servers()?;
             bench.show(&LATENCY, name, &sides, &latency::run(rate, plan, &servers)?)
         }
+        Other::Job(job) => bench.show(&JOBS, name, &sides, &jobs::cost(job, plan, &sides)?),
+        Other::Beside(job) => bench.show(&BESIDE, name, &sides, &jobs::delay(job, plan, &sides)?),
         Other::Transactions => {
             let sides = bench.without_floor();
             let servers = sides.iter().map(|side| Server::start(*side)).collect::<io::Result<Vec<_>>>()?;

@@ -3,6 +3,7 @@
 pub mod dev;
 pub mod groups;
 pub mod idle;
+pub mod jobs;
 pub mod latency;
 pub mod rack;
 pub mod registry;

@@ -94,6 +94,20 @@ const LATENCIES: &[Column] = &[
     column("others", 2),
 ];
 
+/// A heavy job from start to end. With several nodes, processor time and memory are their sum.
+pub const JOBS: Section = Section {
+    name: "jobs",
+    columns: &[compared("cpu ns/rec", 0), compared("seconds", 2), column("peak MiB", 1)],
+    drawn: 0,
+};
+
+/// The latency of a small producer during a heavy job, and the duration of that job.
+pub const BESIDE: Section = Section {
+    name: "beside a job",
+    columns: &[compared("p50 us", 0), compared("p99 us", 0), column("max us", 0), column("seconds", 2)],
+    drawn: 1,
+};
+
 /// Produce requests per second with `flush.messages=1` and slow syncs, from 1 and from 16 producers.
 pub const SYNCED: Section = Section {
     name: "slow syncs",

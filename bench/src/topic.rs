@@ -4,13 +4,16 @@ use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use minikafka_tests::cluster::create_assigned;
+use minikafka_tests::cluster::{create_assigned, text};
 use minikafka_tests::wire::{Wire, name};
 use protocol::ErrorCode;
 use protocol::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
+use protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
 use protocol::messages::delete_topics_request::DeleteTopicState;
 use protocol::messages::fetch_request::FetchPartition;
-use protocol::messages::{BrokerId, CreatePartitionsRequest, DeleteTopicsRequest};
+use protocol::messages::{BrokerId, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest};
 
 use crate::frames::{FETCH_VERSION, fetch_request};
 use crate::server::{Server, Side};
@@ -45,8 +48,7 @@ impl<'a> Topics<'a> {
 
     /// Creates a topic and waits until every partition can be read. Returns the topic's name.
     pub fn create(&mut self, partitions: usize) -> io::Result<String> {
-        self.made.set(self.made.get() + 1);
-        let topic = format!("bench-{}", self.made.get());
+        let topic = self.new_name();
         let nodes = self.wires.len();
         let first = if self.side == Side::Floor { partitions } else { partitions.min(IN_REQUEST) };
         let error = if nodes == 1 {
@@ -70,6 +72,45 @@ impl<'a> Topics<'a> {
             }
         }
         Ok(topic)
+    }
+
+    /// Like [`Topics::create`], but with these configurations, and with a single replica on the first node.
+    pub fn create_on_first_node(
+        &mut self,
+        partitions: usize,
+        configs: &[(&str, &str)],
+    ) -> io::Result<String> {
+        let topic = self.new_name();
+        let config = |&(key, value): &(&str, &str)| {
+            CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
+        };
+        let replica = |index| {
+            CreatableReplicaAssignment::default()
+                .with_partition_index(index)
+                .with_broker_ids(vec![BrokerId(1)])
+        };
+        let created = CreatableTopic::default()
+            .with_name(name(&topic))
+            .with_num_partitions(-1)
+            .with_replication_factor(-1)
+            .with_assignments((0..partitions as i32).map(replica).collect())
+            .with_configs(configs.iter().chain(&[("min.insync.replicas", "1")]).map(config).collect());
+
+        let request = CreateTopicsRequest::default().with_topics(vec![created]);
+        let error = ErrorCode(self.wires[0].call(7, &request)?.topics[0].error_code);
+        if error != ErrorCode::NONE {
+            return Err(io::Error::other(format!("CreateTopics {topic}: {error:?}")));
+        }
+
+        if self.side != Side::Floor {
+            wait_served(&mut self.wires[0], &topic, 0..partitions)?;
+        }
+        Ok(topic)
+    }
+
+    fn new_name(&self) -> String {
+        self.made.set(self.made.get() + 1);
+        format!("bench-{}", self.made.get())
     }
 
     fn grow(&mut self, topic: &str, partitions: std::ops::Range<usize>) -> io::Result<()> {

@@ -10,9 +10,12 @@ use minikafka_bench::frames::Frames;
 use minikafka_bench::ladder::{self, operations::OPERATIONS, stage::Stage, things::THINGS};
 use minikafka_bench::load::{Burst, Limit, Load, Walk};
 use minikafka_tests::needs::Need;
-use minikafka_tests::wire::Wire;
+use minikafka_tests::wire::{Wire, name};
 use protocol::ErrorCode;
-use protocol::batch::batches;
+use protocol::batch::{BatchBuilder, BatchHeader, batches, verify_crc};
+use protocol::compress::Codec;
+use protocol::messages::CreateTopicsRequest;
+use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 
 const CLIENTS: usize = 3;
 const PARTITIONS: usize = 2;
@@ -57,6 +60,62 @@ fn baseline_server_stores_and_returns_every_batch_shape() {
         let all = 2 * REQUESTS as i64 * i64::from(records);
         assert_eq!(ends.sum::<i64>(), all, "{}: every record once", shape.name);
     }
+}
+
+/// The offset and the value of each record in a log.
+fn records_of(log: &[u8]) -> Vec<(i64, Vec<u8>)> {
+    let (mut records, mut scratch) = (Vec::new(), Vec::new());
+    for batch in batches(log).map(Result::unwrap) {
+        verify_crc(batch.bytes).unwrap();
+        let base_offset = batch.header().unwrap().base_offset;
+        let opened = batch.open_records(usize::MAX, &mut scratch).unwrap().map(Result::unwrap);
+        records.extend(
+            opened.map(|one| (base_offset + i64::from(one.offset_delta), one.value.unwrap().to_vec())),
+        );
+    }
+    records
+}
+
+#[test]
+fn baseline_server_recompresses_every_codec_without_changing_a_record() {
+    let data = tempfile::tempdir().unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut wire = Wire::connect(&listener.local_addr().unwrap().to_string()).unwrap();
+    let dir = data.path().to_path_buf();
+    std::thread::spawn(move || floor::serve(listener, dir, Peers::default()));
+
+    let config =
+        CreatableTopicConfig::default().with_name("compression.type".into()).with_value(Some("zstd".into()));
+    for shape in &SHAPES[3..] {
+        let topic = CreatableTopic::default().with_name(name(shape.name)).with_num_partitions(1);
+        let topics = vec![topic.with_configs(vec![config.clone()])];
+        wire.call(7, &CreateTopicsRequest::default().with_topics(topics)).unwrap();
+        let (batch, _) = shape.batch(1);
+        wire.produce(shape.name, 0, batch.clone()).unwrap();
+
+        let (_, _, stored) = wire.fetch(shape.name, 0, 0, 1).unwrap();
+        assert_eq!(BatchHeader::parse(&stored).unwrap().codec(), Some(Codec::Zstd), "{}", shape.name);
+        assert!(records_of(&stored) == records_of(&batch), "{}", shape.name);
+    }
+}
+
+#[test]
+fn baseline_jobs_copy_a_log_and_keep_the_last_record_of_each_key() {
+    let data = tempfile::tempdir().unwrap();
+    let [log, copied, compacted] = ["log", "copied", "compacted"].map(|file| data.path().join(file));
+    let batch = |(base_offset, keys): (i64, [&str; 2])| {
+        let mut batch = BatchBuilder::new(base_offset).codec(Codec::Lz4, None);
+        for key in keys.map(str::as_bytes) {
+            batch.push_pair(1, Some(key), Some(key));
+        }
+        batch.build()
+    };
+    std::fs::write(&log, [(0, ["a", "b"]), (2, ["b", "c"]), (4, ["a", "c"])].map(batch).concat()).unwrap();
+
+    floor::jobs::copy(&log, &copied).unwrap();
+    assert_eq!(floor::jobs::compact(&copied, &compacted, 3).unwrap(), 3);
+    let kept = [(2, b"b".to_vec()), (4, b"a".to_vec()), (5, b"c".to_vec())];
+    assert_eq!(records_of(&std::fs::read(compacted).unwrap()), kept);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use protocol::compress::Codec;
 use protocol::messages::{
     ApiKey, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest, DeleteTopicsResponse,
 };
@@ -155,7 +156,7 @@ impl Connection {
             return Ok(partition.clone());
         }
         let topic = String::from_utf8_lossy(topic).into_owned();
-        let partition = self.partitions.get(&topic, index)?;
+        let partition = self.partitions.get(&topic, index, None)?;
         self.last = Some((topic, index, partition.clone()));
         Ok(partition)
     }
@@ -255,8 +256,10 @@ impl Connection {
             let request = CreateTopicsRequest::decode(&mut body, version).map_err(io::Error::other)?;
             let mut topics = Vec::new();
             for topic in request.topics {
-                for index in 0..topic.num_partitions {
-                    self.partitions.get(&topic.name, index)?;
+                let config = topic.configs.iter().find(|config| &*config.name == "compression.type");
+                let codec = config.and_then(|config| Codec::from_name(config.value.as_ref()?));
+                for index in 0..topic.num_partitions.max(topic.assignments.len() as i32) {
+                    self.partitions.get(&topic.name, index, codec)?;
                 }
                 topics.push(CreatableTopicResult::default().with_name(topic.name));
             }

@@ -1,5 +1,6 @@
 //! A log of the floor: one file, and the position of each batch in it.
 
+use std::cell::RefCell;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -8,13 +9,22 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use protocol::batch::{patch_base_offset, patch_leader_epoch, verify_crc};
+use protocol::compress::Codec;
+
+use super::codecs::{AT_CODEC, Compressor, Decompressor};
 
 /// Position of the record count in a batch.
 const AT_COUNT: usize = 57;
 
+thread_local! {
+    static CODECS: RefCell<(Decompressor, Compressor)> = RefCell::default();
+}
+
 /// One partition.
 pub(crate) struct Partition {
     file: File,
+    /// `compression.type`, unless it is `producer`.
+    codec: Option<Codec>,
     log: Mutex<Log>,
     grown: Condvar,
 }
@@ -46,9 +56,9 @@ pub(crate) struct Slice {
 }
 
 impl Partition {
-    pub(crate) fn create(path: &Path) -> io::Result<Partition> {
+    pub(crate) fn create(path: &Path, codec: Option<Codec>) -> io::Result<Partition> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
-        Ok(Partition { file, log: Mutex::default(), grown: Condvar::new() })
+        Ok(Partition { file, codec, log: Mutex::default(), grown: Condvar::new() })
     }
 
     pub(crate) fn file(&self) -> &File {
@@ -59,6 +69,20 @@ impl Partition {
     /// committed at once.
     pub(crate) fn append(&self, batch: &mut [u8], is_alone: bool) -> io::Result<(i64, End)> {
         verify_crc(batch).map_err(io::Error::other)?;
+        if batch[AT_CODEC] & 7 == 0 {
+            return self.store(batch, is_alone);
+        }
+
+        CODECS.with_borrow_mut(|(decompressor, compressor)| {
+            let records = decompressor.open(batch)?;
+            match self.codec {
+                Some(codec) => self.store(compressor.batch(batch, records, codec)?, is_alone),
+                None => self.store(batch, is_alone),
+            }
+        })
+    }
+
+    fn store(&self, batch: &mut [u8], is_alone: bool) -> io::Result<(i64, End)> {
         patch_leader_epoch(batch, 0);
         let mut log = self.lock();
         let base = log.end.offset;

@@ -4,12 +4,12 @@
 use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use minikafka_tests::node::process;
 
-use crate::cell::{Cell, Kind};
+use crate::cell::{Cell, Kind, RECOMPRESSING, now_ms};
 use crate::frames::Frames;
 use crate::load::{Limit, Load, Walk};
 use crate::plan::Plan;
@@ -29,20 +29,24 @@ const FILL_IN_FLIGHT: usize = 32;
 /// The most requests that fill a topic.
 const FILL_REQUESTS: u64 = 100_000;
 
+/// Lets a JVM run every cell before the first one is measured. Otherwise, the first cell would pay for compiling the code that
+/// they all share.
+pub fn warm_up(cells: &[Cell], plan: &Plan, servers: &[Server]) -> io::Result<()> {
+    for server in servers.iter().filter(|server| server.side == Side::Kafka) {
+        for cell in cells {
+            let warm = Instant::now() + plan.jvm_warm;
+            repeat(cell, plan, server, |_| Ok(Instant::now() < warm))?;
+        }
+    }
+    Ok(())
+}
+
 /// Measures a cell on all servers. The columns are those of [`crate::section::REQUESTS`] and
 /// [`crate::section::REPLICATED`].
 pub fn run(cell: &Cell, plan: &Plan, servers: &[Server]) -> io::Result<Rounds> {
-    let mut stages = Vec::new();
-    for server in servers {
-        let mut stage = Stage::set(cell, plan, server, FILL_REQUESTS)?;
-        if server.side == Side::Kafka {
-            let warm = Instant::now() + plan.jvm_warm;
-            while Instant::now() < warm {
-                stage.round()?;
-            }
-        }
-        stages.push(stage);
-    }
+    let stages = servers.iter().map(|server| Stage::set(cell, plan, server, FILL_REQUESTS));
+    let mut stages = stages.collect::<io::Result<Vec<_>>>()?;
+
     // The first round is not counted: code and connections are still cold.
     let mut rounds = turns::run(stages.len(), 1, plan.rounds, |side| stages[side].round())?;
     for (stage, rounds) in stages.iter_mut().zip(&mut rounds) {
@@ -99,8 +103,7 @@ struct Stage<'a> {
 
 impl<'a> Stage<'a> {
     fn set(cell: &'a Cell, plan: &'a Plan, server: &'a Server, fill: u64) -> io::Result<Stage<'a>> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let (batch, records) = cell.shape.batch(now.as_millis() as i64);
+        let (batch, records) = cell.shape.batch(now_ms());
         let topics = Topics::of(server)?;
         let written = PARTITION_BYTES;
         let mut stage = Stage { cell, plan, server, topics, batch, records, filled: None, written };
@@ -127,7 +130,10 @@ impl<'a> Stage<'a> {
         let Cell { connections, in_flight, partitions, .. } = *self.cell;
         let (name, frames, walk) = match &self.filled {
             None => {
-                let name = self.topics.create(partitions)?;
+                let name = match self.cell.kind {
+                    Kind::Recompress => self.topics.create_on_first_node(partitions, RECOMPRESSING)?,
+                    _ => self.topics.create(partitions)?,
+                };
                 let frames = Frames::produce(&name, partitions, &self.batch, self.plan.acks);
                 (name, frames, Walk::NONE)
             }
@@ -219,7 +225,7 @@ fn mib(pids: &[u32], kib: impl Fn(u32) -> u64) -> f64 {
 
 /// Writes and deletes a file of this size. After that, the host has already provided the memory
 /// pages that the round needs.
-fn warm_pages(dir: &Path, bytes: u64) -> io::Result<()> {
+pub(super) fn warm_pages(dir: &Path, bytes: u64) -> io::Result<()> {
     let path = dir.with_extension("warm");
     let block = vec![1; 1 << 20];
     let mut file = fs::File::create(&path)?;

@@ -5,11 +5,11 @@
 //! does not hold the pages of two full directories.
 
 use std::io;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use minikafka_tests::node::process;
 
-use crate::cell::SHAPES;
+use crate::cell::{SHAPES, now_ms};
 use crate::frames::Frames;
 use crate::load::{Limit, Load, Walk};
 use crate::plan::Plan;
@@ -39,8 +39,7 @@ pub fn run(plan: &Plan, sides: &[Side]) -> io::Result<[Rounds; 2]> {
 
 fn fill(server: &Server, bytes: u64) -> io::Result<String> {
     let topic = Topics::of(server)?.create(PARTITIONS)?;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let (batch, _) = SHAPES[1].batch(now.as_millis() as i64);
+    let (batch, _) = SHAPES[1].batch(now_ms());
     let frames = Frames::produce(&topic, PARTITIONS, &batch, -1);
     let mut load = Load::connect(&server.addresses(), 1, IN_FLIGHT, frames, Walk::NONE)?;
     load.burst(Limit { requests: bytes / batch.len() as u64, time: Duration::MAX })?;

@@ -7,12 +7,12 @@
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use minikafka_tests::needs::Need;
 use protocol::ErrorCode;
 
-use crate::cell::SHAPES;
+use crate::cell::{SHAPES, now_ms};
 use crate::frames::Frames;
 use crate::load::{Limit, Load, Walk};
 use crate::plan::Plan;
@@ -65,8 +65,7 @@ fn synced_topic(plan: &Plan, server: &Server) -> io::Result<String> {
 
 /// Requests per second.
 fn rate(server: &Server, topic: &str, producers: usize, acks: i16, time: Duration) -> io::Result<f64> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let frames = Frames::produce(topic, 1, &SHAPES[0].batch(now.as_millis() as i64).0, acks);
+    let frames = Frames::produce(topic, 1, &SHAPES[0].batch(now_ms()).0, acks);
     let mut load = Load::connect(&[server.address()], producers, 1, frames, Walk::NONE)?;
     let burst = load.burst(Limit { requests: u64::MAX, time })?;
     Ok(burst.requests as f64 / burst.wall.as_secs_f64())

@@ -6,14 +6,14 @@
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 use minikafka_tests::certificates::Authority;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use crate::cell::SHAPES;
+use crate::cell::{SHAPES, now_ms};
 use crate::frames::{Frames, KEPT};
 use crate::plan::Plan;
 use crate::server::{Server, Side};
@@ -83,8 +83,7 @@ struct Cost {
 
 /// Writes batches to a new topic.
 fn measure(plan: &Plan, server: &Server, mut stream: impl Read + Write) -> io::Result<Cost> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let (batch, _) = SHAPES[1].batch(now.as_millis() as i64);
+    let (batch, _) = SHAPES[1].batch(now_ms());
     let mut topics = Topics::of(server)?;
     let topic = topics.create(1)?;
     let frames = Frames::produce(&topic, 1, &batch, plan.acks);

@@ -57,11 +57,12 @@ impl DecompressionBudget {
         records: &mut [u8],
         args: &ValidateArgs<'_>,
     ) -> Result<Validated, ValidateError> {
+        // The last batch of a turn may exceed what is left. Restarting it would waste what was decompressed so far.
         let few =
-            ValidateArgs { max_decompressed_bytes: self.left.min(args.max_decompressed_bytes), ..*args };
+            ValidateArgs { max_decompressed_bytes: TURN_BYTES.min(args.max_decompressed_bytes), ..*args };
         let here = (!self.is_heavy && self.left > 0).then(|| validate::validate(records, &few));
         let validated = match here {
-            Some(Err(ValidateError::Decompress(DecompressError::TooLarge(limit)))) if limit == self.left => {
+            Some(Err(ValidateError::Decompress(DecompressError::TooLarge(TURN_BYTES)))) => {
                 aside(|| validate::validate(records, args))
             }
             Some(validated) => validated,

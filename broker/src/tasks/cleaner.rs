@@ -253,7 +253,7 @@ impl Cleaner {
             replicated_offset,
             memory_bytes: memory_bytes / self.threads() as u64,
             load_factor: settings.log_cleaner_io_buffer_load_factor,
-            hashers: [RandomState::new(), RandomState::new()],
+            hash_seed: RandomState::new(),
             stop: &|bytes| self.keep_pace(bytes, &is_over) || is_over() || space.is_exhausted(bytes),
         };
         let lock = || LockedLog(partition.lock());

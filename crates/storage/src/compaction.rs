@@ -38,7 +38,7 @@ use std::hash::RandomState;
 
 pub(crate) use filter::LastOfProducer;
 pub(crate) use job::{CleanedGroup, CleaningJob, Source};
-pub use offset_map::OffsetMap;
+pub use offset_map::{KeyHash, OffsetMap};
 pub use select::{Cleanable, dirtiest};
 
 use crate::error::StorageError;
@@ -54,8 +54,8 @@ pub struct CleanArgs<'a> {
     pub memory_bytes: u64,
     /// `log.cleaner.io.buffer.load.factor`: how full the offset map may get.
     pub load_factor: f64,
-    /// Randomly seeded hashers for the offset map.
-    pub hashers: [RandomState; 2],
+    /// The random seed of the offset map's hash function.
+    pub hash_seed: RandomState,
     /// A callback that the cleaner calls between batches, with the number of bytes read and written since the last
     /// call. The callback may block to throttle the cleaner. If it returns true, the cleaning ends with
     /// [`CleanError::Stopped`].

@@ -141,6 +141,11 @@ impl<'a> Records<'a> {
         self.left
     }
 
+    /// The size of the records that are not read yet.
+    pub fn bytes_left(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// Checks all records, and passes the facts about each one to `visit`. This costs less than iterating.
     // In a function of its own, the loop keeps its state in registers.
     #[inline(never)]

@@ -21,10 +21,10 @@
 use std::collections::HashMap;
 
 use bytes::BytesMut;
-use protocol::batch::{BatchBuilder, BatchHeader, RawBatch, RecordRef, TimestampType};
+use protocol::batch::{BatchBuilder, BatchHeader, HEADER_SIZE, RawBatch, RecordRef, TimestampType};
 use protocol::compress::{LOG_RATIO, max_decompressed};
 
-use super::offset_map::OffsetMap;
+use super::offset_map::{KeyHash, OffsetMap};
 use super::transactions::{Marker, Transactions};
 use crate::advances::Advances;
 use crate::producer_state::marker::EndTxn;
@@ -99,13 +99,15 @@ impl Rules<'_> {
             keeps_all = false;
         } else {
             let records = batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), scratch);
-            for record in records.map_err(|e| e.to_string())? {
-                let record = record.map_err(|e| e.to_string())?;
-                if header.is_control() || self.keeps(header, &record) {
-                    has_tombstones |= record.value.is_none();
-                    kept.push(record);
-                } else {
-                    keeps_all = false;
+            let (mut records, mut next) = (records.map_err(|e| e.to_string())?, Vec::new());
+            while self.map.read_ahead(&mut records, &mut next).map_err(|e| e.to_string())? {
+                for (record, key) in &next {
+                    if header.is_control() || self.keeps(header, record, *key) {
+                        has_tombstones |= record.value.is_none();
+                        kept.push(*record);
+                    } else {
+                        keeps_all = false;
+                    }
                 }
             }
         }
@@ -173,14 +175,14 @@ impl Rules<'_> {
         }
     }
 
-    fn keeps(&self, header: &BatchHeader, record: &RecordRef<'_>) -> bool {
+    fn keeps(&self, header: &BatchHeader, record: &RecordRef<'_>, key: Option<KeyHash>) -> bool {
         // Records beyond the end of the offset map are left for the next cleaning.
         let offset = header.base_offset + i64::from(record.offset_delta);
         if offset > self.map.latest_offset() {
             return true;
         }
 
-        let Some(key) = record.key else { return false };
+        let Some(key) = key else { return false };
         let is_latest = self.map.get(key).is_none_or(|latest| offset >= latest);
         is_latest && (record.value.is_some() || !self.is_expired(header))
     }
@@ -197,8 +199,8 @@ impl Rules<'_> {
 }
 
 /// A builder for a batch with the same producer, leader epoch, last offset and flags as `header`.
-fn builder(header: &BatchHeader, base_offset: i64) -> BatchBuilder {
-    let builder = BatchBuilder::new(base_offset)
+fn builder(header: &BatchHeader, base_offset: i64, record_bytes: usize) -> BatchBuilder {
+    let builder = BatchBuilder::with_capacity(base_offset, HEADER_SIZE + record_bytes)
         .last_offset(header.last_offset())
         .leader_epoch(header.partition_leader_epoch)
         .producer(header.producer_id, header.producer_epoch, header.base_sequence)
@@ -215,7 +217,8 @@ fn rebuild(header: &BatchHeader, horizon_ms: Option<i64>, records: &[RecordRef<'
     // record, and the offset deltas count back from it. Adding the first record's delta, which is negative, gives the
     // base offset.
     let below = records.first().filter(|_| header.is_wrapper()).map_or(0, |first| first.offset_delta);
-    let mut builder = builder(header, header.base_offset + i64::from(below));
+    let record_bytes = records.iter().map(|record| record.size).sum();
+    let mut builder = builder(header, header.base_offset + i64::from(below), record_bytes);
     if let Some(codec) = header.codec() {
         builder = builder.codec(codec, None);
     }
@@ -232,6 +235,6 @@ fn rebuild(header: &BatchHeader, horizon_ms: Option<i64>, records: &[RecordRef<'
 
 /// Keeps only the header of the batch.
 fn empty(header: &BatchHeader, batch: &RawBatch<'_>) -> CleanedBatch {
-    let bytes = builder(header, header.base_offset).max_timestamp(header.max_timestamp).build();
+    let bytes = builder(header, header.base_offset, 0).max_timestamp(header.max_timestamp).build();
     if bytes == batch.bytes { CleanedBatch::Keep } else { CleanedBatch::Rewrite(bytes) }
 }

@@ -91,7 +91,7 @@ impl CleaningJob {
     fn build_map(&self, args: &mut CleanArgs<'_>) -> Result<OffsetMap, CleanError> {
         let start = self.first_dirty_offset;
         let keys = u64::try_from(self.upper_bound.saturating_sub(start)).unwrap_or(0);
-        let mut map = OffsetMap::new(args.memory_bytes, args.load_factor, keys, args.hashers.clone());
+        let mut map = OffsetMap::new(args.memory_bytes, args.load_factor, keys, &args.hash_seed);
 
         // Count the already cleaned part of the log as covered by the offset map. Expired tombstones in that part are
         // then removed even if there are no dirty records.
@@ -175,16 +175,19 @@ fn add_keys(
     scratch: &mut Vec<u8>,
 ) -> Result<bool, String> {
     let records = batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), scratch);
-    for record in records.map_err(|e| e.to_string())? {
-        let record = record.map_err(|e| e.to_string())?;
-        let offset = header.base_offset + i64::from(record.offset_delta);
-        if offset < start {
-            continue;
+    let (mut records, mut next) = (records.map_err(|e| e.to_string())?, Vec::new());
+
+    while map.read_ahead(&mut records, &mut next).map_err(|e| e.to_string())? {
+        for (record, key) in &next {
+            let offset = header.base_offset + i64::from(record.offset_delta);
+            if offset < start {
+                continue;
+            }
+            if key.is_some_and(|key| !map.put(key, offset)) {
+                return Ok(false);
+            }
+            map.set_latest_offset(offset);
         }
-        if record.key.is_some_and(|key| !map.put(key, offset)) {
-            return Ok(false);
-        }
-        map.set_latest_offset(offset);
     }
     Ok(true)
 }

@@ -9,63 +9,100 @@
 //! Source: Kafka's `SkimpyOffsetMap`, which uses MD5.
 
 use std::hash::{BuildHasher, RandomState};
+use std::hint::black_box;
 
-/// Bytes of a slot.
-const SLOT_SIZE: usize = 24;
-const HASH_SIZE: usize = 16;
+use protocol::batch::{RecordFormatError, RecordRef, Records};
+use siphasher::sip128::SipHasher13;
+
 /// The smallest number of slots, even if less memory is allowed.
 const MIN_SLOTS: u64 = 1024;
+/// If memory allows, the table stays this empty. At a load of 0.9, the search for an absent key visits 50 slots instead of 9.
+const PREFERRED_LOAD: f64 = 0.75;
+/// The number of records whose slots are fetched from memory together.
+const READ_AHEAD: usize = 64;
+
+/// The two halves of a key's hash, and the offset plus one.
+type Slot = [u64; 3];
+
+/// The hash of a key, for one map.
+#[derive(Debug, Clone, Copy)]
+pub struct KeyHash([u64; 2]);
 
 /// A bounded map from key to offset.
 #[derive(Debug)]
 pub struct OffsetMap {
     /// The table. It is allocated as zeroed memory, so the operating system only provides a page when it is first used.
-    slots: Vec<u8>,
+    slots: Vec<Slot>,
     max_keys: u64,
     keys: u64,
     latest_offset: i64,
-    hashers: [RandomState; 2],
+    hasher: SipHasher13,
 }
 
 impl OffsetMap {
     /// Creates a map for up to `keys` keys. It uses at most `memory_bytes` (or 24 KiB, if that is more), and fills at
     /// most the fraction `load_factor` of its slots.
-    pub fn new(memory_bytes: u64, load_factor: f64, keys: u64, hashers: [RandomState; 2]) -> Self {
+    pub fn new(memory_bytes: u64, load_factor: f64, keys: u64, seed: &RandomState) -> Self {
         let load_factor = if load_factor > 0.0 && load_factor < 1.0 { load_factor } else { 0.9 };
 
         // At least one slot always stays free, so that every probe terminates.
-        let wanted = (keys as f64 / load_factor) as u64 + 2;
-        let allowed = (memory_bytes / SLOT_SIZE as u64).max(MIN_SLOTS);
+        let wanted = ((keys as f64 / load_factor.min(PREFERRED_LOAD)) as u64).saturating_add(2);
+        let allowed = (memory_bytes / size_of::<Slot>() as u64).max(MIN_SLOTS);
         let slots = wanted.min(allowed);
         OffsetMap {
-            slots: vec![0; slots as usize * SLOT_SIZE],
+            slots: vec![[0; 3]; slots as usize],
             max_keys: ((slots as f64 * load_factor) as u64).clamp(1, slots - 1),
             keys: 0,
             latest_offset: -1,
-            hashers,
+            hasher: SipHasher13::new_with_keys(seed.hash_one(0), seed.hash_one(1)),
         }
     }
 
+    /// Hashes a key.
+    pub fn hash(&self, key: &[u8]) -> KeyHash {
+        KeyHash(self.hasher.hash(key).as_u64().into())
+    }
+
+    /// Replaces the content of `next` with a few records and the hashes of their keys. Returns false at the end.
+    ///
+    /// Nearly every lookup in a large table misses the processor's caches. Reading the slots here, in one short loop, lets
+    /// the processor wait for all of them at the same time.
+    pub(crate) fn read_ahead<'r>(
+        &self,
+        records: &mut Records<'r>,
+        next: &mut Vec<(RecordRef<'r>, Option<KeyHash>)>,
+    ) -> Result<bool, RecordFormatError> {
+        next.clear();
+        for record in records.take(READ_AHEAD) {
+            let record = record?;
+            next.push((record, record.key.map(|key| self.hash(key))));
+        }
+
+        for hash in next.iter().filter_map(|(_, hash)| *hash) {
+            black_box(self.slots[self.first_slot(hash)]);
+        }
+        Ok(!next.is_empty())
+    }
+
     /// Stores the offset of a key. Returns false, and changes nothing, if the key is new and the map is full.
-    pub fn put(&mut self, key: &[u8], offset: i64) -> bool {
-        let hash = self.hash(key);
+    pub fn put(&mut self, hash: KeyHash, offset: i64) -> bool {
         let at = self.slot_of(hash);
 
-        if self.stored(at) == 0 {
+        if let [_, _, 0] = self.slots[at] {
             if self.keys >= self.max_keys {
                 return false;
             }
             self.keys += 1;
-            self.slots[at..at + HASH_SIZE].copy_from_slice(&hash.to_ne_bytes());
         }
 
-        self.slots[at + HASH_SIZE..at + SLOT_SIZE].copy_from_slice(&(offset as u64 + 1).to_ne_bytes());
+        let KeyHash([high, low]) = hash;
+        self.slots[at] = [high, low, offset as u64 + 1];
         true
     }
 
     /// The last offset of a key.
-    pub fn get(&self, key: &[u8]) -> Option<i64> {
-        let stored = self.stored(self.slot_of(self.hash(key)));
+    pub fn get(&self, hash: KeyHash) -> Option<i64> {
+        let [_, _, stored] = self.slots[self.slot_of(hash)];
         stored.checked_sub(1).map(|offset| offset as i64)
     }
 
@@ -89,29 +126,21 @@ impl OffsetMap {
         self.latest_offset = self.latest_offset.max(offset);
     }
 
-    fn hash(&self, key: &[u8]) -> u128 {
-        let [high, low] = &self.hashers;
-        u128::from(high.hash_one(key)) << 64 | u128::from(low.hash_one(key))
+    /// Scales the hash to the number of slots, which is faster than a division.
+    fn first_slot(&self, KeyHash([high, _]): KeyHash) -> usize {
+        ((u128::from(high) * self.slots.len() as u128) >> 64) as usize
     }
 
-    /// The byte position of the slot that holds `hash`. If there is none, the position of the free slot to insert it
-    /// into.
-    fn slot_of(&self, hash: u128) -> usize {
-        let slots = self.slots.len() / SLOT_SIZE;
-        let mut slot = (hash % slots as u128) as usize;
+    /// The slot that holds `hash`. If there is none, the free slot to insert it into.
+    fn slot_of(&self, hash: KeyHash) -> usize {
+        let mut at = self.first_slot(hash);
         loop {
-            let at = slot * SLOT_SIZE;
-            if self.stored(at) == 0 || self.slots[at..at + HASH_SIZE] == hash.to_ne_bytes() {
+            let [high, low, stored] = self.slots[at];
+            if stored == 0 || [high, low] == hash.0 {
                 return at;
             }
-            slot = (slot + 1) % slots;
+            at = if at + 1 == self.slots.len() { 0 } else { at + 1 };
         }
-    }
-
-    fn stored(&self, at: usize) -> u64 {
-        let mut bytes = [0; 8];
-        bytes.copy_from_slice(&self.slots[at + HASH_SIZE..at + SLOT_SIZE]);
-        u64::from_ne_bytes(bytes)
     }
 }
 
@@ -119,33 +148,34 @@ impl OffsetMap {
 mod tests {
     use super::*;
 
-    fn map(keys: u64) -> OffsetMap {
-        OffsetMap::new(1 << 20, 0.9, keys, [RandomState::new(), RandomState::new()])
-    }
-
     /// Also checks that a full map rejects new keys.
     #[test]
     fn offset_map_keeps_the_last_offset_of_each_key() {
-        let mut map = map(1000);
-        for offset in 0..5000_i64 {
-            assert!(map.put(&(offset % 1000).to_be_bytes(), offset));
+        let mut map = OffsetMap::new(1 << 20, 0.75, 1000, &RandomState::new());
+        let hashes = Vec::from_iter((0..2000_i64).map(|key| map.hash(&key.to_be_bytes())));
+        let (known, others) = hashes.split_at(1000);
+
+        for (offset, hash) in (0..5000).zip(known.iter().cycle()) {
+            assert!(map.put(*hash, offset));
         }
         assert_eq!(map.len(), 1000);
-        for key in 0..1000_i64 {
-            assert_eq!(map.get(&key.to_be_bytes()), Some(4000 + key));
+        for (offset, hash) in (4000..).zip(known) {
+            assert_eq!(map.get(*hash), Some(offset));
         }
-        assert_eq!(map.get(b"other"), None);
-        let room = (0..100_000_i64).take_while(|key| map.put(&(1000 + key).to_be_bytes(), 9)).count();
+        assert!(others.iter().all(|hash| map.get(*hash).is_none()));
+
+        let room = others.iter().take_while(|hash| map.put(**hash, 9)).count();
         assert!(room < 10, "{room}");
-        assert!(map.put(&0_i64.to_be_bytes(), 7000), "a key that is there is never refused");
-        assert_eq!(map.get(&0_i64.to_be_bytes()), Some(7000));
+        assert!(map.put(known[0], 7000), "a key that is there is never refused");
+        assert_eq!(map.get(known[0]), Some(7000));
     }
 
     #[test]
     fn offset_map_size_is_limited_by_memory_and_key_count() {
-        let hashers = || [RandomState::new(), RandomState::new()];
-        assert_eq!(OffsetMap::new(240_000, 0.5, u64::from(u32::MAX), hashers()).slots.len(), 240_000);
-        assert!(OffsetMap::new(1 << 40, 0.9, 10, hashers()).slots.len() < 400);
-        assert_eq!(OffsetMap::new(0, f64::NAN, 1 << 40, hashers()).slots.len(), 24 * 1024);
+        let bytes =
+            |memory, load, keys| size_of_val(&*OffsetMap::new(memory, load, keys, &RandomState::new()).slots);
+        assert_eq!(bytes(240_000, 0.5, u64::from(u32::MAX)), 240_000);
+        assert!(bytes(1 << 40, 0.9, 10) < 400);
+        assert_eq!(bytes(0, f64::NAN, 1 << 40), 24 * 1024);
     }
 }

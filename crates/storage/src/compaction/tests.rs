@@ -34,13 +34,12 @@ fn config() -> LogConfig {
 }
 
 fn args(now_ms: i64) -> CleanArgs<'static> {
-    let hashers = [RandomState::new(), RandomState::new()];
     CleanArgs {
         now_ms,
         replicated_offset: i64::MAX,
         memory_bytes: 1 << 20,
         load_factor: 0.9,
-        hashers,
+        hash_seed: RandomState::new(),
         stop: &|_| false,
     }
 }

@@ -95,16 +95,15 @@ impl CleanedSegment {
 
     /// Appends a batch. Its offsets must be above those of the batches before it.
     pub(crate) fn append(&mut self, header: &BatchHeader, bytes: &[u8]) -> Result<(), StorageError> {
-        let path = Self::path(&self.dir, FileKind::Log, self.base_offset);
-        self.out.write_all(bytes).map_err(StorageError::of("write", path))?;
+        let path = || Self::path(&self.dir, FileKind::Log, self.base_offset);
+        self.out.write_all(bytes).map_err(|error| StorageError::of("write", path())(error))?;
         self.indexes.note(self.base_offset, self.interval, header, self.size, &mut self.largest);
         self.size += bytes.len() as u64;
         self.next_offset = header.next_offset();
 
         if self.size - self.synced >= SYNC_CHUNK {
             let synced = self.out.flush().and_then(|()| durable::sync_data(self.out.get_ref(), &self.dir));
-            synced
-                .map_err(StorageError::of("sync", Self::path(&self.dir, FileKind::Log, self.base_offset)))?;
+            synced.map_err(StorageError::of("sync", path()))?;
             self.synced = self.size;
         }
         Ok(())

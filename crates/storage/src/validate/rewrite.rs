@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use protocol::batch::{BatchBuilder, BatchHeader, RawBatch, TimestampType};
+use protocol::batch::{BatchBuilder, BatchHeader, HEADER_SIZE, RawBatch, TimestampType};
 use protocol::compress::Codec;
 
 use super::{RecordCheck, ValidateArgs, ValidateError, ValidatedBatch};
@@ -37,8 +37,10 @@ fn rewrite_through(
     (codec, level): (Codec, Option<i32>),
     args: &ValidateArgs<'_>,
 ) -> Result<ValidatedBatch, ValidateError> {
-    let mut check = RecordCheck::new(header, args);
-    let mut builder = BatchBuilder::new(0)
+    let raw = RawBatch { position: 0, bytes: batch };
+    let records = raw.open_records(super::max_decompressed(batch.len(), args), scratch)?;
+
+    let mut builder = BatchBuilder::with_capacity(0, HEADER_SIZE + records.bytes_left())
         .codec(codec, level)
         .producer(header.producer_id, header.producer_epoch, header.base_sequence)
         .transactional(header.is_transactional());
@@ -47,9 +49,9 @@ fn rewrite_through(
     }
 
     // Validate each record and copy it to the new batch, which assigns consecutive offsets.
-    let raw = RawBatch { position: 0, bytes: batch };
+    let mut check = RecordCheck::new(header, args);
     let mut opened_bytes = 0;
-    for record in raw.open_records(super::max_decompressed(raw.bytes.len(), args), scratch)? {
+    for record in records {
         let record = record?;
         check.record(record.timestamp_delta, record.offset_delta, record.key.is_some());
         opened_bytes += match header.codec() {

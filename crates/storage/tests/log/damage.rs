@@ -58,7 +58,7 @@ fn clean_with(log: &RefCell<Log>, now_ms: i64, meanwhile: impl Fn(&mut Log)) -> 
         replicated_offset: i64::MAX,
         memory_bytes: 1 << 20,
         load_factor: 0.9,
-        hashers: [RandomState::new(), RandomState::new()],
+        hash_seed: RandomState::new(),
         stop: &|_| false,
     };
 

@@ -283,7 +283,7 @@ fn compacted_segment_matches_kafka_byte_for_byte() {
         memory_bytes: 1 << 20,
         replicated_offset: i64::MAX,
         load_factor: 0.9,
-        hashers: [RandomState::new(), RandomState::new()],
+        hash_seed: RandomState::new(),
         stop: &|_| false,
     };
     let mut doomed = DoomedFiles::default();

@@ -251,7 +251,7 @@ fn clean_all(log: &RefCell<Log>) -> u64 {
         replicated_offset: i64::MAX,
         memory_bytes: 1 << 20,
         load_factor: 0.9,
-        hashers: [RandomState::new(), RandomState::new()],
+        hash_seed: RandomState::new(),
         stop: &|_| false,
     };
     let mut doomed = DoomedFiles::default();

@@ -226,13 +226,12 @@ fn compact(mut log: Log) -> Log {
     let _ = log.roll(NOW_MS);
     let Ok(Some(cleanable)) = log.cleanable(NOW_MS) else { return log };
     let log = RefCell::new(log);
-    let keys = [RandomState::new(), RandomState::new()];
     let args = CleanArgs {
         now_ms: NOW_MS,
         memory_bytes: 64 * 1024,
         replicated_offset: i64::MAX,
         load_factor: 0.9,
-        hashers: keys,
+        hash_seed: RandomState::new(),
         stop: &|_| false,
     };
     let mut doomed = storage::DoomedFiles::default();
