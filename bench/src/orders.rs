@@ -1,4 +1,4 @@
-//! Record values that compress like those of a real application: orders in JSON, to about a quarter with zstd.
+//! Record values that compress like those of a real application: orders in JSON.
 
 use std::fmt::Write as _;
 

@@ -50,7 +50,8 @@ pub(super) const TABLES: &[Table] = &[
         heading: "CPU time per request",
         runs: &[
             "produce fetch --only 100B-1c-1p-1k --only produce-16KiB-1c-1p --only produce-16KiB-100c-1p \
-             --only fetch-1MiB-1c-1p --vs floor,kafka --rounds 11 --seconds 0.5 --jvm-warm 35 --no-syscalls",
+             --only 1MiB-1c-1p --only KiB-lz4 --only 256KiB --vs floor,kafka --rounds 7 --seconds 0.5 --jvm-warm 15 \
+             --no-syscalls",
             "replicated --only 16KiB-1c-1p --vs floor,kafka --rounds 11 --seconds 0.5 --jvm-warm 150 --no-syscalls",
         ],
         sides: &[Ours, Floor, Kafka],
@@ -59,8 +60,42 @@ pub(super) const TABLES: &[Table] = &[
             ("Produce 16 KiB, µs", "produce-16KiB-1c-1p-5k", "cpu us/req"),
             ("Produce 16 KiB from 100 connections, µs", "produce-16KiB-100c-1p-5k", "cpu us/req"),
             ("Produce 16 KiB to three replicas, µs", "replicated-16KiB-1c-1p-5k", "cpu us/req"),
+            ("Produce 1 MiB, µs", "produce-1MiB-1c-1p-5k", "cpu us/req"),
+            ("Produce 16 KiB with lz4 to 200 partitions, µs", "produce-16KiB-lz4-1c-200p-5k", "cpu us/req"),
+            ("Produce 256 KiB with lz4, µs", "produce-256KiB-lz4-1c-1p-5k", "cpu us/req"),
+            ("The same with snappy, µs", "produce-256KiB-snappy-1c-1p-5k", "cpu us/req"),
+            ("The same with zstd, µs", "produce-256KiB-zstd-1c-1p-5k", "cpu us/req"),
+            ("The same with gzip, µs", "produce-256KiB-gzip-1c-1p-5k", "cpu us/req"),
+            ("The same with lz4, recompressed to zstd, µs", "recompress-256KiB-lz4-1c-1p-5k", "cpu us/req"),
             ("Fetch one 100-byte record, µs", "fetch-100B-1c-1p-1k", "cpu us/req"),
             ("Fetch 1 MiB, µs", "fetch-1MiB-1c-1p-1k", "cpu us/req"),
+        ],
+    },
+    Table {
+        heading: "Compaction and cold reads",
+        runs: &["jobs --only 1M --only backlog --only new-replica --vs floor,kafka --rounds 3 --jvm-warm 25"],
+        sides: &[Ours, Floor, Kafka],
+        rows: &[
+            ("Compact a log with a million keys, ns", "job-compaction-1M", "cpu ns/rec"),
+            ("Serve a consumer from the disk, ns", "job-backlog", "cpu ns/rec"),
+            ("Copy a log from the disk to a new replica, ns", "job-new-replica", "cpu ns/rec"),
+        ],
+    },
+    Table {
+        heading: "Latency beside heavy work",
+        runs: &["beside --vs kafka --rounds 3 --jvm-warm 15"],
+        sides: &[Ours, Kafka],
+        rows: &[
+            ("During compaction, µs", "beside-compaction-1M", "p99 us"),
+            ("While a consumer reads from the disk, µs", "beside-backlog", "p99 us"),
+            ("While a new replica is copied, µs", "beside-new-replica", "p99 us"),
+            (
+                "Beside four producers whose batches are recompressed, µs",
+                "beside-recompress-16KiB-lz4",
+                "p99 us",
+            ),
+            ("Beside four producers with gzip, µs", "beside-produce-256KiB-gzip", "p99 us"),
+            ("Beside four producers of 1 MiB batches, µs", "beside-produce-1MiB", "p99 us"),
         ],
     },
     Table {
@@ -98,6 +133,10 @@ pub(super) const TABLES: &[Table] = &[
             ("First transactional InitProducerId, ms", "dev-kraft", "txn ms"),
             ("Cluster reset with no clients connected, ms", "dev-kraft", "reset ms"),
             ("Clock advance that expires 1,000 segments and 10,000 offsets, ms", "dev-kraft", "advance ms"),
+            ("Process start to first registered schema, with one broker, ms", "dev-registry", "first ms"),
+            ("Memory of a standalone Schema Registry with 10,000 schemas, MiB", "dev-registry", "peak MiB"),
+            ("Time of a schema lookup with 10,000 schemas, relative to 100", "dev-registry", "lookup ratio"),
+            ("The same for a registration", "dev-registry", "register ratio"),
         ],
     },
     Table {
