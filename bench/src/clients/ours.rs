@@ -7,8 +7,9 @@ use client::{Client, ClientBuilder, Consumer, Delivery, Record, Result};
 
 use super::job::{Job, Latencies, PRODUCER, Span, Task, each_millisecond};
 
-/// So many records wait for their results before the oldest result is read.
-const OPEN: usize = 10_000;
+/// So many bytes of values wait for their results before the oldest result is read. rdkafka's queue has the same limit. With less
+/// than a full batch for each partition, the producer would mostly wait for `linger.ms`.
+const OPEN_BYTES: usize = 32 << 20;
 
 /// Does the job, and returns the line with its result.
 pub async fn run(job: Job) -> Result<String> {
@@ -31,7 +32,8 @@ fn builder(job: &Job) -> Result<ClientBuilder> {
 async fn produce(job: &Job) -> Result<String> {
     let producer = builder(job)?.build()?.producer()?;
     let values = job.values();
-    let mut open: VecDeque<Delivery> = VecDeque::with_capacity(OPEN);
+    let max_open = OPEN_BYTES / job.size;
+    let mut open: VecDeque<Delivery> = VecDeque::with_capacity(max_open);
     let mut span = Span::begin();
     for record in 0..job.records {
         if record == job.warm() {
@@ -44,7 +46,7 @@ async fn produce(job: &Job) -> Result<String> {
         open.push_back(
             producer.send(Record::to(&job.topic).partition(job.partition(record)).value(value)).await?,
         );
-        if open.len() == OPEN
+        if open.len() == max_open
             && let Some(delivery) = open.pop_front()
         {
             delivery.await?;
