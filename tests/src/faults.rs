@@ -34,7 +34,11 @@ impl Injection {
     /// Makes reads of the files in `dir` hang, if their data is not in the page cache.
     pub fn hang_reads(pid: u32, dir: &Path) -> Injection {
         // The first call only reads from the page cache.
-        Injection::of(pid, &files(dir), &[("preadv2", "error=EAGAIN"), ("read,pread64", "delay_enter=600s")])
+        Injection::of(
+            pid,
+            &files(dir),
+            &[("preadv2", "error=EAGAIN"), ("read,pread64,sendfile", "delay_enter=600s")],
+        )
     }
 
     /// Makes the calls hang that create or rename a file or folder at `path`. It need not exist.

@@ -59,12 +59,14 @@ impl ColdPart {
     pub fn load_in_pieces(&self, mut begin: impl FnMut()) {
         match &self.0 {
             Part::Records(file, bytes) => {
-                let mut chunk = vec![0; CHUNK_BYTES.min((bytes.end - bytes.start) as usize)];
                 let mut at = bytes.start;
                 while at < bytes.end {
                     begin();
-                    let wanted = (chunk.len() as u64).min(bytes.end - at) as usize;
-                    match file.read_at(&mut chunk[..wanted], at) {
+                    let wanted = (CHUNK_BYTES as u64).min(bytes.end - at) as usize;
+
+                    // An ordinary read costs several times as much, but needs no further file descriptor.
+                    let loaded = file.with_file(|file| platform::load(file.as_fd(), at, wanted));
+                    match loaded.or_else(|_| file.read_at(&mut vec![0; wanted], at)) {
                         Ok(n) if n > 0 => at += n as u64,
                         _ => return,
                     }

@@ -6,7 +6,7 @@ use std::num::NonZeroU64;
 use std::os::fd::BorrowedFd;
 use std::path::Path;
 
-use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, syncfs};
+use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, sendfile, syncfs};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 use super::{open_lock_file, try_lock, try_lock_as_java};
@@ -38,6 +38,13 @@ impl DirLock {
 pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64) -> bool {
     let read = preadv2(file, &mut [IoSliceMut::new(&mut [0])], position, ReadWriteFlags::NOWAIT);
     !matches!(read, Err(Errno::AGAIN))
+}
+
+/// Reads a range of a file into the page cache without copying it, and returns the number of bytes. Unlike
+/// `POSIX_FADV_WILLNEED`, this waits for the disk and keeps the kernel's read-ahead going.
+pub(crate) fn load(file: BorrowedFd<'_>, mut position: u64, length: usize) -> io::Result<usize> {
+    let null = File::options().write(true).open("/dev/null")?;
+    Ok(sendfile(null, file, Some(&mut position), length)?)
 }
 
 /// Reserves disk space without changing the file's size. Does nothing if the file system does not support that.

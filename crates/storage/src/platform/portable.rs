@@ -75,6 +75,11 @@ pub(crate) fn is_cached(_file: BorrowedFd<'_>, _position: u64) -> bool {
     true
 }
 
+/// Always fails, because there is no portable way to fill the page cache without copying the data.
+pub(crate) fn load(_file: BorrowedFd<'_>, _position: u64, _length: usize) -> io::Result<usize> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 /// Does nothing. `posix_fallocate` would increase the file's size, but the size must show where the records end.
 pub(crate) fn reserve(_file: &File, _bytes: u64) -> io::Result<()> {
     Ok(())
