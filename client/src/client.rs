@@ -358,10 +358,15 @@ impl Client {
         }
     }
 
+    /// The current connection to a target, for requests that must not be repeated on another one. Only for minikafka's own crates.
+    #[doc(hidden)]
+    pub async fn connection(&self, target: Target<'_>) -> Result<net::client::Connection> {
+        self.link.connections.to(&self.find(target).await?).await
+    }
+
     /// The level of a feature that the cluster has agreed on. 0 if it does not know the feature.
     pub(crate) async fn feature_level(&self, target: Target<'_>, name: &str) -> Result<i16> {
-        let node = self.find(target).await?;
-        Ok(self.link.connections.to(&node).await?.versions().finalized(name))
+        Ok(self.connection(target).await?.versions().finalized(name))
     }
 
     /// Forgets where the target is, so that the next attempt asks again.

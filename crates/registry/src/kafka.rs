@@ -1,11 +1,14 @@
 //! The registry's topic on any Kafka cluster, reached as a client.
 
+use std::ops::RangeInclusive;
+
 use client::{Client, NewTopic, OffsetAt, Resource, Target, TopicPartition};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use net::client::ClientError;
 use protocol::ErrorCode;
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use protocol::messages::{FetchRequest, ProduceRequest, ProduceResponse, TopicName};
+use protocol::messages::{FetchRequest, FetchResponse, ProduceRequest, ProduceResponse, TopicName};
 use uuid::Uuid;
 
 use crate::service::{Fetched, Topic, TopicDescription, TopicError};
@@ -13,6 +16,9 @@ use crate::service::{Fetched, Topic, TopicDescription, TopicError};
 const FETCH_BYTES: i32 = 1024 * 1024;
 /// From this version on, Fetch identifies a topic by its id.
 const FETCH_WITH_IDS: i16 = 13;
+const FETCH_VERSIONS: RangeInclusive<i16> = 4..=FETCH_WITH_IDS;
+/// Version 13 identifies the topic by its id, so the write cannot reach another topic with the same name.
+const PRODUCE_VERSIONS: RangeInclusive<i16> = 3..=13;
 
 /// A topic and the client that reaches it.
 pub(crate) struct KafkaTopic {
@@ -30,6 +36,12 @@ impl From<client::Error> for TopicError {
     }
 }
 
+impl From<ClientError> for TopicError {
+    fn from(error: ClientError) -> Self {
+        Self::new(error, None)
+    }
+}
+
 impl KafkaTopic {
     /// If the topic must be created, it gets `replicas` replicas, or one on each broker if there are fewer.
     pub(crate) fn new(client: Client, name: &str, replicas: i16) -> Self {
@@ -38,6 +50,16 @@ impl KafkaTopic {
 
     fn leader(&self) -> Target<'_> {
         Target::Leader(&self.name, 0)
+    }
+
+    fn fetch_request(&self, version: i16, id: Uuid, offset: i64) -> FetchRequest {
+        let partition =
+            FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(FETCH_BYTES);
+        let topic = FetchTopic::default().with_partitions(vec![partition]);
+        FetchRequest::default().with_topics(vec![match version {
+            FETCH_WITH_IDS.. => topic.with_topic_id(id),
+            _ => topic.with_topic(TopicName(self.name.clone().into())),
+        }])
     }
 
     async fn find(&self) -> Result<Option<client::Topic>, TopicError> {
@@ -94,37 +116,50 @@ impl Topic for KafkaTopic {
     }
 
     fn fetch(&self, id: Uuid, offset: i64) -> BoxFuture<'_, Result<Option<Fetched>, TopicError>> {
-        let request = move |version| {
-            let partition =
-                FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(FETCH_BYTES);
-            let topic = FetchTopic::default().with_partitions(vec![partition]);
-            FetchRequest::default().with_topics(vec![match version {
-                FETCH_WITH_IDS.. => topic.with_topic_id(id),
-                _ => topic.with_topic(TopicName(self.name.clone().into())),
-            }])
-        };
-
         let fetch = async move {
             if self.find().await?.is_none_or(|topic| topic.id != id) {
                 return Ok(None);
             }
 
-            let response = self.client.call_as(self.leader(), request).await?.body;
-            let partition = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
-            let code =
-                ErrorCode(partition.as_ref().map_or(response.error_code, |partition| partition.error_code));
-            match (code, partition) {
-                (ErrorCode::NONE, Some(partition)) => {
-                    Ok(Some(Fetched::new(partition.records.unwrap_or_default(), partition.high_watermark)))
-                }
-                (ErrorCode::OFFSET_OUT_OF_RANGE, _) => Ok(None),
-                _ => Err(TopicError::new(code.message(), Some(code))),
-            }
+            let request = |version| self.fetch_request(version, id, offset);
+            fetched(self.client.call_as(self.leader(), request).await?.body)
         };
         fetch.boxed()
     }
 
-    fn produce(&self, request: ProduceRequest) -> BoxFuture<'_, Result<ProduceResponse, TopicError>> {
-        async move { Ok(self.client.call(self.leader(), &request).await?) }.boxed()
+    /// Checks the end of the log and writes on the same connection, without retries. If this process is paused in between, the
+    /// broker closes that connection as idle, long before it forgets the producer id of a competing write.
+    fn produce(
+        &self,
+        request: ProduceRequest,
+        end: i64,
+    ) -> BoxFuture<'_, Result<ProduceResponse, TopicError>> {
+        let produce = async move {
+            let id = request.topic_data.first().map(|topic| topic.topic_id).unwrap_or_default();
+            let connection = self.client.connection(self.leader()).await?;
+
+            let (_, response) =
+                connection.request(FETCH_VERSIONS, |version| self.fetch_request(version, id, end)).await?;
+            if fetched(response)?.is_none_or(|fetched| fetched.high_watermark != end) {
+                return Err(TopicError::new("another instance has written first", None));
+            }
+
+            Ok(connection.request(PRODUCE_VERSIONS, |_| request).await?.1)
+        };
+        produce.boxed()
+    }
+}
+
+/// Returns `None` if the log does not have the offset.
+fn fetched(response: FetchResponse) -> Result<Option<Fetched>, TopicError> {
+    let partition = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
+    let code = ErrorCode(partition.as_ref().map_or(response.error_code, |partition| partition.error_code));
+
+    match (code, partition) {
+        (ErrorCode::NONE, Some(partition)) => {
+            Ok(Some(Fetched::new(partition.records.unwrap_or_default(), partition.high_watermark)))
+        }
+        (ErrorCode::OFFSET_OUT_OF_RANGE, _) => Ok(None),
+        _ => Err(TopicError::new(code.message(), Some(code))),
     }
 }

@@ -23,10 +23,10 @@ pub(crate) fn conditional_batch(records: &[Record], offset: i64, now_ms: i64) ->
     batch.build().freeze()
 }
 
-/// Whether a conditional batch came after another write. Kafka appends it if that write was not conditional, or if it is older
-/// than `producer.id.expiration.ms`.
+/// Whether a conditional batch came after the log had changed. Kafka appends it if the log was truncated, or if the write before
+/// it was not conditional or is older than `producer.id.expiration.ms`.
 fn is_late(header: &BatchHeader) -> bool {
-    header.producer_id >= FIRST_PRODUCER_ID && header.base_offset > header.producer_id - FIRST_PRODUCER_ID
+    header.producer_id >= FIRST_PRODUCER_ID && header.base_offset != header.producer_id - FIRST_PRODUCER_ID
 }
 
 #[derive(Clone, Default)]

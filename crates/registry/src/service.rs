@@ -45,8 +45,12 @@ pub trait Topic: Send + Sync {
     /// Reads without waiting for new records. Returns `None` if the topic with this id is gone, or does not have the offset.
     fn fetch(&self, id: Uuid, offset: i64) -> BoxFuture<'_, Result<Option<Fetched>, TopicError>>;
 
-    /// Sends the request to the partition's leader.
-    fn produce(&self, request: ProduceRequest) -> BoxFuture<'_, Result<ProduceResponse, TopicError>>;
+    /// Sends the request to the partition's leader. It may fail instead if the log does not end at `end`.
+    fn produce(
+        &self,
+        request: ProduceRequest,
+        end: i64,
+    ) -> BoxFuture<'_, Result<ProduceResponse, TopicError>>;
 }
 
 /// What a registry checks before it uses a topic.
@@ -64,7 +68,7 @@ pub struct TopicDescription {
 #[non_exhaustive]
 pub struct Fetched {
     batches: Bytes,
-    high_watermark: i64,
+    pub(crate) high_watermark: i64,
 }
 
 /// Why Kafka has not done something.
@@ -160,16 +164,15 @@ impl Registry {
     ///
     /// Kafka is not available, or the topic cannot be used. The second value tells whether another attempt may succeed.
     pub async fn load(&self) -> Result<(), (String, bool)> {
-        let replay = &mut *self.replay.lock().await;
         let loaded = async {
-            self.catch_up(replay).await?;
+            let replay = self.snapshot().await?;
             if replay.position.is_none() {
                 self.topic.create().await?;
             }
-            let _ = timeout(STALE_AFTER, self.repair(replay)).await;
-            Ok(())
+            let _ = timeout(TIMEOUT, self.repair(replay.clone())).await;
+            Ok(replay)
         };
-        loaded
+        let replay = loaded
             .await
             .map_err(|error: TopicError| (error.to_api(self.topic.name()).message, error.is_retriable()))?;
 
@@ -239,7 +242,7 @@ impl Registry {
         progress.lock().has_caught_up = true;
 
         // A read does not depend on the repair, and the next request tries again.
-        let _ = timeout(STALE_AFTER, self.repair(&replay)).await;
+        let _ = timeout(STALE_AFTER, self.repair(replay.clone())).await;
 
         // Decided without the lock first, so that an expensive check or refusal does not keep the writers waiting.
         let Decision { records, response } = decide_off_thread(replay.state, request).await;
@@ -274,9 +277,8 @@ impl Registry {
             return Ok(Some(response));
         }
 
-        if self.repair(&replay).await? {
-            sleep(RETRY_BACKOFF).await;
-            return Ok(None);
+        if !replay.state.repairs().is_empty() {
+            return self.repair(replay).await.map(|()| None);
         }
 
         let Replay { state, position, .. } = replay;
@@ -284,7 +286,7 @@ impl Registry {
         if records.is_empty() {
             return Ok(Some(response));
         }
-        let Some((_, end)) = position else {
+        let Some((id, end)) = position else {
             self.topic.create().await?;
             let is_created = self.snapshot().await?.position.is_some();
             return is_created
@@ -304,27 +306,30 @@ impl Registry {
         }
         (replay.unconfirmed, *written) = ((records, end), Some((response, end)));
         drop(replay);
-        self.append(batch).await.map(|()| None)
+        self.append(batch, id, end).await.map(|()| None)
     }
 
-    /// Writes the records that a late write has overwritten. Returns false if there are none.
-    async fn repair(&self, replay: &Replay) -> Result<bool, TopicError> {
-        match (replay.position, &*replay.state.repairs()) {
-            (Some((_, end)), records @ [_, ..]) => {
-                self.append(conditional_batch(records, end, net::wall_ms())).await.map(|()| true)
-            }
-            _ => Ok(false),
+    /// Writes all records that late writes have overwritten. Its first batch may roll the segment, so the others cannot wait.
+    async fn repair(&self, mut replay: Replay) -> Result<(), TopicError> {
+        while let (Some((id, end)), records @ [_, ..]) = (replay.position, &*replay.state.repairs()) {
+            self.append(conditional_batch(records, end, net::wall_ms()), id, end).await?;
+
+            // Another instance may have written first, and its batch needs time to replicate.
+            sleep(RETRY_BACKOFF).await;
+            replay = self.snapshot().await?;
         }
+        Ok(())
     }
 
     /// Succeeds also if the batch was dropped in favour of another one.
-    async fn append(&self, batch: Bytes) -> Result<(), TopicError> {
+    async fn append(&self, batch: Bytes, topic_id: Uuid, end: i64) -> Result<(), TopicError> {
         let topic = TopicProduceData::default()
             .with_name(TopicName(self.topic.name().to_owned().into()))
+            .with_topic_id(topic_id)
             .with_partition_data(vec![PartitionProduceData::default().with_records(Some(batch))]);
         let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT.as_millis() as i32);
 
-        let response = self.topic.produce(request.with_topic_data(vec![topic])).await?;
+        let response = self.topic.produce(request.with_topic_data(vec![topic]), end).await?;
         let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
         match ErrorCode(partitions.next().map_or(0, |partition| partition.error_code)) {
             ErrorCode::NONE

@@ -161,6 +161,22 @@ fn acknowledged_schemas_survive_concurrent_instances_and_a_kill() {
     }
 }
 
+/// A blind retry after a long pause could reach a broker that has forgotten a competing write.
+#[test]
+fn standalone_registry_reads_the_topic_again_before_it_writes_on_a_new_connection() {
+    let kafka = Steered::start(&[]);
+    let registry = Standalone::spawn(kafka.bootstrap(), &[]);
+    let url = registry.url();
+
+    kafka.post("rules", json!({"when": {"api": "Produce"}, "then": {"close": true}, "times": 1}));
+    assert_eq!(register(&url, "s", 1), Some(1));
+
+    let log = kafka.get("requests");
+    let apis = Vec::from_iter(log["requests"].as_array().unwrap().iter().map(|entry| &entry["api"]));
+    let before_writes = apis.windows(2).filter(|pair| pair[1] == "Produce").map(|pair| pair[0]);
+    assert_eq!(Vec::from_iter(before_writes), ["Fetch", "Fetch"], "{apis:?}");
+}
+
 #[test]
 fn standalone_registry_refuses_a_topic_that_could_lose_schemas() {
     let kafka = Steered::start(&[]);

@@ -1,7 +1,8 @@
 //! Undoes a write that reached the topic after the state that it was decided on had changed.
 //!
 //! The replay skips such a write, but compaction would keep it in place of the earlier records with the same keys. So whoever
-//! reads it stores the current values of those keys again. Until then it is in the active segment, which is never compacted.
+//! reads it stores the current values of those keys again. Until the next write, it is in the active segment, which is never
+//! compacted.
 
 use super::{State, decode};
 use crate::record::{HIGHEST_ID_SUBJECT, Key, ModeValue, Record, SchemaValue, deletion_up_to};

@@ -115,7 +115,7 @@ impl Topic for Log {
         })
     }
 
-    fn produce(&self, request: ProduceRequest) -> BoxFuture<'_, Result<ProduceResponse, TopicError>> {
+    fn produce(&self, request: ProduceRequest, _: i64) -> BoxFuture<'_, Result<ProduceResponse, TopicError>> {
         self.request(move |content| {
             if let Some(delayed) = &mut content.delayed {
                 delayed.push(request);

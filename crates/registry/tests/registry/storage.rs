@@ -125,6 +125,40 @@ async fn id_of_a_late_write_is_not_issued_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn one_read_completes_a_repair_of_several_batches() {
+    let log = Log::default();
+    log.0.lock().delayed = Some(Vec::new());
+    register_fixed(&log.registry(), "s", 1).await;
+    let delayed = log.0.lock().delayed.take().unwrap();
+
+    for subject in ["a", "s"] {
+        let large = json!({"type": "fixed", "name": "F", "size": 1, "doc": subject.repeat(300_000)});
+        let route = format!("POST /subjects/{subject}/versions");
+        assert_eq!(send(&log.registry(), &route, &json!({"schema": large.to_string()})).await.0, 200);
+    }
+    log.0.lock().producers.clear();
+    log.0.lock().append(&delayed[0]);
+
+    call(&log.registry(), "GET /subjects").await;
+    log.0.lock().compact();
+    assert_eq!(call(&log.registry(), "GET /subjects/s/versions/1").await["id"], 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn write_that_arrives_after_a_truncation_changes_nothing() {
+    let log = Log::default();
+    register_fixed(&log.registry(), "a", 1).await;
+    register_fixed(&log.registry(), "b", 2).await;
+    log.0.lock().delayed = Some(Vec::new());
+    register_fixed(&log.registry(), "s", 3).await;
+    let delayed = std::mem::take(&mut *log.0.lock()).delayed.unwrap();
+
+    let acknowledged = register_fixed(&log.registry(), "s", 4).await;
+    log.0.lock().append(&delayed[0]);
+    assert_eq!(call(&log.registry(), "GET /subjects/s/versions/1").await["schema"], acknowledged["schema"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn id_keeps_its_meaning_in_a_copy_of_a_repaired_topic() {
     let (log, copy) = (Log::default(), Log::default());
     let acknowledged = with_late_write(&log, "z").await;

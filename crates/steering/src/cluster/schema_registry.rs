@@ -126,7 +126,11 @@ impl Topic for OwnTopic {
         fetch.boxed()
     }
 
-    fn produce(&self, request: ProduceRequest) -> BoxFuture<'_, Result<ProduceResponse, TopicError>> {
+    fn produce(
+        &self,
+        request: ProduceRequest,
+        _end: i64,
+    ) -> BoxFuture<'_, Result<ProduceResponse, TopicError>> {
         let produce = async {
             let leader = self.image()?.and_then(|topic| topic.partition(0)?.leader());
             let leader = leader.ok_or_else(|| unavailable("it has no leader"))?;
