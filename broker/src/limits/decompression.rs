@@ -4,34 +4,33 @@
 //! connection decompresses only a small amount. If the batch has more, its validation restarts as blocking work, while
 //! another thread serves the other connections. The connection's next request then runs that way too, if a slot is free.
 
-use protocol::compress::DecompressError;
+use protocol::compress::{Codec, DecompressError};
 use storage::validate::{self, ValidateArgs, ValidateError, Validated};
 
 use crate::limits::heavy_requests::aside;
 
 /// How many connections may decompress large batches at once. Apache Kafka has as many request handler threads.
 pub(crate) const MAX_CONCURRENT: usize = 8;
-/// How many bytes a connection may decompress before it yields to others. Decompression runs at 1 to 5 GB/s.
-const TURN_BYTES: usize = 1024 * 1024;
+/// The most work that runs on the thread that serves the connection. Work is counted in bytes of lz4 or snappy, which
+/// decompress at 1 to 5 GB/s.
+const INLINE_BYTES: usize = 1024 * 1024;
+/// After this much work, a connection yields to others before its next request.
+const TURN_BYTES: usize = INLINE_BYTES / 2;
+/// Decompressing gzip or zstd takes this many times longer.
+const SLOW_CODEC_WEIGHT: usize = 3;
 /// Compressing a record takes this many times longer than checking it.
 const REWRITE_WEIGHT: usize = 8;
 
 /// The recent decompression work of one connection.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct DecompressionBudget {
-    /// The bytes that may still be decompressed before the connection yields.
-    left: usize,
+    /// The work since the connection's turn began.
+    used: usize,
     is_heavy: bool,
 }
 
-impl Default for DecompressionBudget {
-    fn default() -> Self {
-        Self { left: TURN_BYTES, is_heavy: false }
-    }
-}
-
 impl DecompressionBudget {
-    /// Whether the last batch alone exceeded [`TURN_BYTES`]. The next one probably does too.
+    /// Whether the last batch alone exceeded [`INLINE_BYTES`]. The next one probably does too.
     pub(crate) fn is_heavy(&self) -> bool {
         self.is_heavy
     }
@@ -43,12 +42,12 @@ impl DecompressionBudget {
 
     /// Whether the connection must yield to others.
     pub(crate) fn is_spent(&self) -> bool {
-        self.left == 0
+        self.used >= TURN_BYTES
     }
 
     /// Renews the allowance after the connection has yielded.
     pub(crate) fn turn_ended(&mut self) {
-        self.left = TURN_BYTES;
+        self.used = 0;
     }
 
     /// Calls [`validate::validate`]. If that is much work, another thread serves the other connections meanwhile.
@@ -59,23 +58,30 @@ impl DecompressionBudget {
     ) -> Result<Validated, ValidateError> {
         // The last batch of a turn may exceed what is left. Restarting it would waste what was decompressed so far.
         let few =
-            ValidateArgs { max_decompressed_bytes: TURN_BYTES.min(args.max_decompressed_bytes), ..*args };
-        let here = (!self.is_heavy && self.left > 0).then(|| validate::validate(records, &few));
+            ValidateArgs { max_decompressed_bytes: INLINE_BYTES.min(args.max_decompressed_bytes), ..*args };
+        let here = (!self.is_heavy && self.used < INLINE_BYTES).then(|| validate::validate(records, &few));
         let validated = match here {
-            Some(Err(ValidateError::Decompress(DecompressError::TooLarge(TURN_BYTES)))) => {
+            Some(Err(ValidateError::Decompress(DecompressError::TooLarge(INLINE_BYTES)))) => {
                 aside(|| validate::validate(records, args))
             }
             Some(validated) => validated,
             None => aside(|| validate::validate(records, args)),
         };
+
         let work = match &validated {
             Ok(done) if done.rewritten.is_some() => done.opened_bytes.saturating_mul(REWRITE_WEIGHT),
+            Ok(done) if matches!(done.first.codec(), Some(Codec::Gzip | Codec::Zstd)) => {
+                done.opened_bytes.saturating_mul(SLOW_CODEC_WEIGHT)
+            }
             Ok(done) => done.opened_bytes,
             Err(ValidateError::Decompress(_)) => usize::MAX,
             Err(_) => 0,
         };
-        self.left = self.left.saturating_sub(work);
-        self.is_heavy = work > TURN_BYTES;
+        self.used = self.used.saturating_add(work);
+        self.is_heavy = work > INLINE_BYTES;
         validated
     }
 }
+
+#[cfg(test)]
+mod tests;

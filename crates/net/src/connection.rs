@@ -49,7 +49,7 @@ use crate::transport::Transport;
 const TURN_REQUESTS: usize = 64;
 /// A connection that has not had to wait for this long yields to others. Tokio would make it yield only after 128 reads, which
 /// is a quarter of a second if each read brings compressed batches.
-const TURN_TIME: Duration = Duration::from_millis(1);
+const TURN_TIME: Duration = Duration::from_micros(500);
 /// Once this many bytes of responses are waiting, they are written.
 const FLUSH_BYTES: usize = 64 * 1024;
 /// An idle connection keeps an outbox of up to this size, so that a small response needs no allocation.
@@ -268,7 +268,7 @@ struct Connection<S: Service> {
     /// The peer has closed its sending side.
     is_half_closed: bool,
     last_active: Instant,
-    /// The time of the first read since the connection last waited or yielded.
+    /// When the connection last resumed after a wait or a yield.
     busy_since: Option<Instant>,
     admission: Admission,
     /// Bytes of the parked responses.
@@ -378,10 +378,10 @@ impl<S: Service> Connection<S> {
         }
     }
 
-    fn yield_to_others(&mut self) -> impl Future<Output = ()> + use<S> {
+    async fn yield_to_others(&mut self) {
         self.account();
-        self.busy_since = None;
-        tokio::task::yield_now()
+        tokio::task::yield_now().await;
+        self.busy_since = Some(Instant::now());
     }
 
     /// Applies the rules about time. Returns the time of the next check, or `None` if nobody needs the connection any more.

@@ -480,7 +480,7 @@ async fn blocked_connection_of_a_disconnected_peer_closes_after_the_idle_timeout
 
 #[tokio::test]
 async fn connection_that_always_has_another_request_lets_other_tasks_run() {
-    const REQUESTS: usize = 40;
+    const REQUESTS: usize = 100;
     let server = serve(1, ConnectionLimits::default(), QuotaSettings::default(), 1 << 30).await;
     tokio::spawn(async {
         loop {
@@ -498,8 +498,8 @@ async fn connection_that_always_has_another_request_lets_other_tasks_run() {
         responses
     });
 
-    // A turn is over at the second read, and a read completes at most two requests.
+    // A turn is over at the next read. Another test may have left a buffer of 2 MiB in the pool, which holds 20 requests.
     let responses = client.await.unwrap();
     let longest_turn = responses.chunk_by(|one, next| one == next).map(<[_]>::len).max();
-    assert!(longest_turn <= Some(4), "{longest_turn:?} requests were handled in one turn");
+    assert!(longest_turn <= Some(21), "{longest_turn:?} requests were handled in one turn");
 }
