@@ -29,6 +29,8 @@ use crate::wire::Decoder;
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// After this time, a request that needs nothing new is answered from memory.
 const STALE_AFTER: Duration = Duration::from_millis(500);
+/// How long a read waits for a repair. It must cover several large batches, and leave time to respond.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(8);
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 /// The topic of a registry. Only its partition 0 is used.
@@ -169,7 +171,7 @@ impl Registry {
             if replay.position.is_none() {
                 self.topic.create().await?;
             }
-            let _ = timeout(TIMEOUT, self.repair(replay.clone())).await;
+            let _ = timeout(REPAIR_TIMEOUT, self.repair(replay.clone())).await;
             Ok(replay)
         };
         let replay = loaded
@@ -242,7 +244,7 @@ impl Registry {
         progress.lock().has_caught_up = true;
 
         // A read does not depend on the repair, and the next request tries again.
-        let _ = timeout(STALE_AFTER, self.repair(replay.clone())).await;
+        let _ = timeout(REPAIR_TIMEOUT, self.repair(replay.clone())).await;
 
         // Decided without the lock first, so that an expensive check or refusal does not keep the writers waiting.
         let Decision { records, response } = decide_off_thread(replay.state, request).await;
