@@ -9,7 +9,10 @@ const KINDS: [&str; 7] = ["async fn", "fn", "struct", "enum", "trait", "type", "
 fn without_example(text: &str) -> Vec<&str> {
     let (mut found, mut has_example) = (Vec::new(), false);
     for line in text.lines().map(str::trim).take_while(|line| *line != "#[cfg(test)]") {
-        if line.starts_with("///") || line.starts_with("#[doc") {
+        if line == "#[doc(hidden)]" {
+            // No user would see its example.
+            has_example = true;
+        } else if line.starts_with("///") || line.starts_with("#[doc") {
             has_example |= ["```", "an example", "have examples"].iter().any(|sign| line.contains(sign));
         } else if !line.starts_with("#[") {
             let item =
