@@ -248,7 +248,13 @@ fn kill_and_harm(mut cluster: Cluster, harmed: &[usize]) {
             let (error, _, records) = answer.expect("an answer to Fetch");
             error == ErrorCode::NONE && batches(&records).flatten().count() == 30
         });
-        assert_eq!(cluster.produce(topic, 0, "goes on"), 30);
+
+        // The leader may still change. This producer is not idempotent, so its retry can then append the record twice.
+        assert!(cluster.produce(topic, 0, "goes on") >= 30);
+        assert!(
+            cluster.wait_identical(&brokers, topic, 0).starts_with(&log),
+            "{topic}: records have changed"
+        );
     }
 }
 
