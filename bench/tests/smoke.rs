@@ -66,12 +66,13 @@ fn baseline_server_stores_and_returns_every_batch_shape() {
 fn records_of(log: &[u8]) -> Vec<(i64, Vec<u8>)> {
     let (mut records, mut scratch) = (Vec::new(), Vec::new());
     for batch in batches(log).map(Result::unwrap) {
-        verify_crc(batch.bytes).unwrap();
-        let base_offset = batch.header().unwrap().base_offset;
-        let opened = batch.open_records(usize::MAX, &mut scratch).unwrap().map(Result::unwrap);
-        records.extend(
-            opened.map(|one| (base_offset + i64::from(one.offset_delta), one.value.unwrap().to_vec())),
-        );
+        verify_crc(batch.bytes).expect("the checksum is right");
+        let base_offset = batch.header().expect("a header").base_offset;
+        let opened = batch.open_records(usize::MAX, &mut scratch).expect("records").map(Result::unwrap);
+        records
+            .extend(opened.map(|one| {
+                (base_offset + i64::from(one.offset_delta), one.value.expect("a value").to_vec())
+            }));
     }
     records
 }
