@@ -177,7 +177,7 @@ impl Rules<'_> {
 
     fn keeps(&self, header: &BatchHeader, record: &RecordRef<'_>, key: Option<KeyHash>) -> bool {
         // Records beyond the end of the offset map are left for the next cleaning.
-        let offset = header.base_offset + i64::from(record.offset_delta);
+        let offset = offset_in_batch(header, record);
         if offset > self.map.latest_offset() {
             return true;
         }
@@ -196,6 +196,16 @@ impl Rules<'_> {
         header.delete_horizon_ms().is_some_and(|at| at.saturating_sub(older_by(at)) <= self.now_ms)
             && header.last_offset() < self.replicated_offset
     }
+}
+
+/// The offset by which a record is compared with other records, and with the end of a cleaning.
+///
+/// As in Kafka, a producer's offset deltas in an uncompressed batch are not validated. Limiting them to the batch keeps such a
+/// record from standing in for the offsets of other batches.
+pub(super) fn offset_in_batch(header: &BatchHeader, record: &RecordRef<'_>) -> i64 {
+    // The deltas in a wrapper message of format 0 or 1 count back from its last record.
+    let lowest = if header.is_wrapper() { i32::MIN } else { 0 };
+    header.base_offset + i64::from(record.offset_delta.max(lowest).min(header.last_offset_delta))
 }
 
 /// A builder for a batch with the same producer, leader epoch, last offset and flags as `header`.

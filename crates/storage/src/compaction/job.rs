@@ -11,7 +11,7 @@ use std::time::SystemTime;
 use protocol::batch::{BatchHeader, RawBatch};
 use protocol::compress::{LOG_RATIO, max_decompressed};
 
-use super::filter::{CleanedBatch, LastOfProducer, Rules};
+use super::filter::{CleanedBatch, LastOfProducer, Rules, offset_in_batch};
 use super::offset_map::OffsetMap;
 use super::transactions::Transactions;
 use super::{CleanArgs, CleanError};
@@ -179,7 +179,7 @@ fn add_keys(
 
     while map.read_ahead(&mut records, &mut next).map_err(|e| e.to_string())? {
         for (record, key) in &next {
-            let offset = header.base_offset + i64::from(record.offset_delta);
+            let offset = offset_in_batch(header, record);
             if offset < start {
                 continue;
             }

@@ -453,6 +453,30 @@ fn tombstone_is_kept_exactly_until_its_delete_horizon() {
     assert_eq!(offsets(&bench), [1, 3]);
 }
 
+#[test]
+fn offset_delta_outside_its_batch_neither_moves_the_checkpoint_nor_hides_a_newer_value() {
+    for delta in [50, i32::MAX, -1, -50] {
+        let mut bench = sealed(&[&[1, 2]]);
+        let mut odd = BatchBuilder::new(2).leader_epoch(3).last_offset(2);
+        odd.push_at(
+            2 + i64::from(delta),
+            NOW,
+            &RecordData { key: Some(b"k\x02"), value: Some(b"odd"), headers: &[] },
+        );
+        bench.log.borrow_mut().append_as_follower(&odd.build(), NOW).unwrap();
+        bench.append(-1, &[Some(3)], 0, false);
+        bench.log.borrow_mut().roll(NOW).unwrap();
+
+        assert_eq!(clean_again(&mut bench, i64::MAX), [0, 2, 3], "{delta}");
+        assert_eq!(bench.log.borrow().clean_offset(), 4, "{delta}");
+
+        // Later records replace both the ordinary record and the odd one.
+        bench.append(-1, &[Some(1), Some(2)], 0, false);
+        bench.log.borrow_mut().roll(NOW).unwrap();
+        assert_eq!(clean_again(&mut bench, i64::MAX), [3, 4], "{delta}");
+    }
+}
+
 /// Cleans the whole log again, after every horizon. Returns the offsets of all records, including markers.
 fn clean_again(bench: &mut Bench, replicated_offset: i64) -> Vec<i64> {
     bench.now += 1000;
