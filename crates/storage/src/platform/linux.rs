@@ -1,9 +1,10 @@
 //! The Linux backend.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, IoSliceMut};
 use std::num::NonZeroU64;
 use std::os::fd::BorrowedFd;
+use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
 use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, sendfile, syncfs};
@@ -43,8 +44,16 @@ pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64) -> bool {
 /// Reads a range of a file into the page cache without copying it, and returns the number of bytes. Unlike
 /// `POSIX_FADV_WILLNEED`, this waits for the disk and keeps the kernel's read-ahead going.
 pub(crate) fn load(file: BorrowedFd<'_>, mut position: u64, length: usize) -> io::Result<usize> {
-    let null = File::options().write(true).open("/dev/null")?;
+    let null = open_device(Path::new("/dev/null"))?;
     Ok(sendfile(null, file, Some(&mut position), length)?)
+}
+
+/// In a chroot, a device's path may be an ordinary file, which must not receive records.
+fn open_device(path: &Path) -> io::Result<File> {
+    if !fs::metadata(path)?.file_type().is_char_device() {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+    File::options().write(true).open(path)
 }
 
 /// Reserves disk space without changing the file's size. Does nothing if the file system does not support that.
@@ -58,4 +67,16 @@ pub(crate) fn reserve(file: &File, bytes: u64) -> io::Result<()> {
 /// Evicts a range of a file from the page cache. The file must have been synced, because dirty pages are not evicted.
 pub(crate) fn evict(file: BorrowedFd<'_>, position: u64, length: u64) -> io::Result<()> {
     Ok(fadvise(file, position, NonZeroU64::new(length), Advice::DontNeed)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ordinary_file_is_not_taken_for_the_null_device() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        assert!(open_device(file.path()).is_err());
+        assert!(open_device(Path::new("/dev/null")).is_ok());
+    }
 }
