@@ -78,7 +78,7 @@ fn add_targets(shell: &Shell) -> Result<bool, Failed> {
     Ok(has("rustup") && CHECKS.iter().all(add) && has_targets(shell)?)
 }
 
-/// Settings of cargo that take the place of the build scripts of aws-lc and zstd. Both crates bring their Rust
+/// Settings of cargo that take the place of the build scripts of aws-lc, lz4 and zstd. These crates bring their Rust
 /// declarations with them. A build script is known by the `links` of its package, and that of aws-lc has the version in it.
 fn without_c(shell: &Shell, target: &str) -> Result<Vec<String>, Failed> {
     let lock = fs::read_to_string(shell.root().join("Cargo.lock"));
@@ -94,6 +94,7 @@ fn without_c(shell: &Shell, target: &str) -> Result<Vec<String>, Failed> {
             version("aws-lc-sys")?
         ),
         format!("target.{target}.aws_lc_rs_{}_sys.rustc-cfg=[]", version("aws-lc-rs")?),
+        format!("target.{target}.lz4.rustc-cfg=[]"),
         format!("target.{target}.zstd.rustc-cfg=[]"),
     ])
 }

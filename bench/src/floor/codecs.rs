@@ -4,14 +4,16 @@
 
 use std::io;
 
-use lzzzz::{lz4, lz4f};
+use lz4::block;
 use protocol::batch::{BatchHeader, HEADER_SIZE, LENGTH_OVERHEAD, patch_crc};
 use protocol::compress::Codec;
 use zstd::bulk;
 
 /// The records of a batch must fit into this many bytes.
 const RECORD_BYTES: usize = 2 << 20;
-const LZ4_HEADER: usize = 7;
+/// The start of a frame with independent blocks of [`LZ4_BLOCK`] bytes.
+const LZ4_HEADER: [u8; 7] = [0x04, 0x22, 0x4D, 0x18, 0x60, 0x40, 0x82];
+const LZ4_BLOCK: usize = 64 * 1024;
 const SNAPPY_HEADER: usize = 16;
 /// This bit in the length of an LZ4 block means that it is not compressed.
 const LZ4_STORED: u32 = 1 << 31;
@@ -41,7 +43,7 @@ impl Decompressor {
             Codec::None => return Ok(body),
             Codec::Gzip => self.gzip.gzip_decompress(body, out).map_err(io::Error::other)?,
             Codec::Snappy => snappy_blocks(&body[SNAPPY_HEADER..], out)?,
-            Codec::Lz4 => lz4_blocks(&body[LZ4_HEADER..], out)?,
+            Codec::Lz4 => lz4_blocks(&body[LZ4_HEADER.len()..], out)?,
             Codec::Zstd => self.zstd.decompress_to_buffer(body, out)?,
         };
         Ok(&out[..size])
@@ -64,7 +66,7 @@ fn lz4_blocks(mut blocks: &[u8], out: &mut [u8]) -> io::Result<usize> {
         let length = u32::from_le_bytes(*length);
         let (block, rest) = rest.split_at((length & !LZ4_STORED) as usize);
         if length & LZ4_STORED == 0 {
-            size += lz4::decompress(block, &mut out[size..])?;
+            size += block::decompress_to_buffer(block, Some((out.len() - size) as i32), &mut out[size..])?;
         } else {
             out[size..][..block.len()].copy_from_slice(block);
             size += block.len();
@@ -88,10 +90,7 @@ impl Compressor {
         let (header, body) = self.batch.split_at_mut(HEADER_SIZE);
         let size = match codec {
             Codec::Zstd => self.zstd.compress_to_buffer(records, body)?,
-            Codec::Lz4 => {
-                let frame = lz4f::PreferencesBuilder::new().block_mode(lz4f::BlockMode::Independent).build();
-                lz4f::compress(records, body, &frame)?
-            }
+            Codec::Lz4 => lz4_frame(records, body)?,
             _ => return Err(io::Error::other(format!("the floor cannot write {}", codec.name()))),
         };
 
@@ -104,4 +103,18 @@ impl Compressor {
         patch_crc(batch);
         Ok(batch)
     }
+}
+
+fn lz4_frame(records: &[u8], out: &mut [u8]) -> io::Result<usize> {
+    let mut size = LZ4_HEADER.len();
+    out[..size].copy_from_slice(&LZ4_HEADER);
+
+    for chunk in records.chunks(LZ4_BLOCK) {
+        let length = block::compress_to_buffer(chunk, None, false, &mut out[size + 4..])?;
+        out[size..][..4].copy_from_slice(&(length as u32).to_le_bytes());
+        size += 4 + length;
+    }
+
+    out[size..][..4].fill(0);
+    Ok(size + 4)
 }

@@ -164,11 +164,21 @@ pub fn decompress_into(
 }
 
 /// Compresses `input` into a new buffer. `level` has the meaning of Kafka's configurations, and `None` is the codec's
-/// default. A level out of range is moved to the nearest valid one. LZ4 has only one level here, snappy has none.
+/// default. A level out of range is moved to the nearest valid one. Snappy has no levels.
 pub fn compress(codec: Codec, level: Option<i32>, input: &[u8]) -> BytesMut {
     let mut out = BytesMut::new();
     compress_into(codec, level, input, &mut out);
     out
+}
+
+/// Whether compressing at this level is slower than at Kafka's default. It can be a hundred times slower.
+pub fn is_slow_level(codec: Codec, level: i32) -> bool {
+    match codec {
+        Codec::None | Codec::Snappy => false,
+        Codec::Gzip => level > gzip::DEFAULT_LEVEL,
+        Codec::Lz4 => level != lz4::DEFAULT_LEVEL,
+        Codec::Zstd => level > zstandard::DEFAULT_LEVEL,
+    }
 }
 
 /// Compresses `input` and appends the result to `out`. See [`compress`].
@@ -177,7 +187,7 @@ pub fn compress_into(codec: Codec, level: Option<i32>, input: &[u8], out: &mut B
         Codec::None => out.extend_from_slice(input),
         Codec::Gzip => gzip::compress(level, input, out),
         Codec::Snappy => snappy::compress(input, out),
-        Codec::Lz4 => lz4::compress(input, out),
+        Codec::Lz4 => lz4::compress(level, input, out),
         Codec::Zstd => zstandard::compress(level, input, out),
     }
 }

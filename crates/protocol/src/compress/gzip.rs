@@ -8,6 +8,8 @@ use flate2::{Compression, Crc, Decompress, FlushDecompress, Status};
 use super::decompressor::{Decompressor, PIECE};
 use super::{Codec, DecompressError};
 
+/// What level -1, Kafka's default, stands for.
+pub(super) const DEFAULT_LEVEL: i32 = 6;
 const FHCRC: u8 = 2;
 const FEXTRA: u8 = 4;
 const FNAME: u8 = 8;
@@ -115,7 +117,13 @@ fn header_len(input: &[u8]) -> Result<usize, DecompressError> {
         }
     }
     if flags & FHCRC != 0 {
-        left = left.get(2..).ok_or(TRUNCATED)?;
+        let mut crc = Crc::new();
+        crc.update(&input[..input.len() - left.len()]);
+        let (stored, after) = left.split_first_chunk::<2>().ok_or(TRUNCATED)?;
+        if u16::from_le_bytes(*stored) != crc.sum() as u16 {
+            return Err(corrupt("header checksum mismatch"));
+        }
+        left = after;
     }
     Ok(input.len() - left.len())
 }

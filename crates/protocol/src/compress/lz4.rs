@@ -1,7 +1,9 @@
 //! LZ4 frames, in the form that Kafka's `Lz4BlockInputStream` and `Lz4BlockOutputStream` use (KIP-57).
+//!
+//! Blocks are decoded by liblz4, as in the Java client and librdkafka. Other decoders accept blocks that those consumers reject.
 
 use bytes::{BufMut, BytesMut};
-use lz4_flex::block;
+use lz4::block::{self, CompressionMode};
 use twox_hash::XxHash32;
 
 use super::decompressor::Decompressor;
@@ -18,6 +20,8 @@ const VERSION: u8 = 1 << 6;
 /// Descriptor of the frames that are written here: independent blocks of 64 KiB.
 const WRITTEN: [u8; 2] = [VERSION | INDEPENDENT, 4 << 4];
 const BLOCK: usize = 64 * 1024;
+/// Kafka's default level. It selects the fast compressor, and every other level the high-compression one.
+pub(super) const DEFAULT_LEVEL: i32 = 9;
 /// The format cannot expand one byte to more than this.
 const MAX_RATIO: usize = 255;
 const TRUNCATED: DecompressError = DecompressError::Truncated(Codec::Lz4);
@@ -36,6 +40,7 @@ pub(super) struct Reader {
 struct Frame {
     max_block: usize,
     block_checksum: bool,
+    content_checksum: bool,
 }
 
 impl Reader {
@@ -52,7 +57,10 @@ impl Reader {
             };
             let word = take_u32(input)?;
             if word & !STORED == 0 {
-                // The content checksum is not checked, as in Kafka. The CRC of the batch covers the bytes.
+                // As in Kafka, the content checksum must be there but is not verified. The CRC of the batch covers the bytes.
+                if frame.content_checksum {
+                    take_u32(input)?;
+                }
                 self.done = true;
                 break;
             }
@@ -92,7 +100,11 @@ fn take_header(input: &mut &[u8]) -> Result<Frame, DecompressError> {
         return Err(corrupt("descriptor checksum mismatch"));
     }
     *input = rest;
-    Ok(Frame { max_block: 1 << (2 * id + 8), block_checksum: flags & BLOCK_CHECKSUM != 0 })
+    Ok(Frame {
+        max_block: 1 << (2 * id + 8),
+        block_checksum: flags & BLOCK_CHECKSUM != 0,
+        content_checksum: flags & CONTENT_CHECKSUM != 0,
+    })
 }
 
 fn take_block(
@@ -115,7 +127,7 @@ fn take_block(
         return Ok(len);
     }
     let room = tools.room(frame.max_block.min(len * MAX_RATIO + 64));
-    block::decompress_into(block, room).map_err(|_| corrupt("invalid block"))
+    block::decompress_to_buffer(block, Some(room.len() as i32), room).map_err(|_| corrupt("invalid block"))
 }
 
 fn descriptor_checksum(descriptor: &[u8]) -> u8 {
@@ -145,14 +157,17 @@ pub(crate) fn set_old_lz4_checksum(frame: &mut [u8]) {
     }
 }
 
-/// Appends a frame.
-pub(super) fn compress(input: &[u8], out: &mut BytesMut) {
+/// Appends a frame. Kafka's levels are 1 to 17.
+pub(super) fn compress(level: Option<i32>, input: &[u8], out: &mut BytesMut) {
     out.put_u32_le(MAGIC);
     out.extend_from_slice(&WRITTEN);
     out.put_u8(descriptor_checksum(&WRITTEN));
-    let mut packed = vec![0; block::get_maximum_output_size(input.len().min(BLOCK))];
+
+    let level = level.filter(|level| *level != DEFAULT_LEVEL);
+    let mode = level.map(|level| CompressionMode::HIGHCOMPRESSION(level.clamp(1, 17)));
+    let mut packed = vec![0; block::compress_bound(input.len().min(BLOCK)).unwrap_or(0)];
     for chunk in input.chunks(BLOCK) {
-        match block::compress_into(chunk, &mut packed) {
+        match block::compress_to_buffer(chunk, mode, false, &mut packed) {
             Ok(len) if len < chunk.len() => {
                 out.put_u32_le(len as u32);
                 out.extend_from_slice(&packed[..len]);

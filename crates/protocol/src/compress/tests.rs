@@ -92,6 +92,70 @@ fn lz4_frames_and_raw_snappy_from_other_encoders_are_decoded() {
     assert_eq!(decompress(Codec::Snappy, &raw, LIMIT).unwrap(), input);
 }
 
+/// A frame with one block: the literal `a`, matches of these lengths that repeat it, and then `literals` more.
+fn lz4_ending_with(matches: &[usize], literals: usize) -> Vec<u8> {
+    let mut block = Vec::new();
+    for (index, length) in matches.iter().map(|length| length - 4).enumerate() {
+        let token = length.min(15) as u8;
+        block.extend(if index == 0 { vec![0x10 | token, b'a'] } else { vec![token] });
+        block.extend([1, 0]);
+        if let Some(more) = length.checked_sub(15) {
+            block.extend(vec![255; more / 255]);
+            block.push((more % 255) as u8);
+        }
+    }
+    block.push((literals as u8) << 4);
+    block.extend(vec![b'a'; literals]);
+
+    let empty = compress(Codec::Lz4, None, b"");
+    let (header, end_mark) = empty.split_at(7);
+    [header, &(block.len() as u32).to_le_bytes(), &block, end_mark].concat()
+}
+
+/// Apache Kafka 4.4 rejects the same blocks.
+#[test]
+fn lz4_block_with_an_end_that_consumers_cannot_read_is_rejected() {
+    let size = |frame: Vec<u8>| decompress(Codec::Lz4, &frame, LIMIT).ok().map(|bytes| bytes.len());
+
+    for literals in 0..=2 {
+        assert_eq!(size(lz4_ending_with(&[100], literals)), None, "{literals}");
+    }
+    assert_eq!(size(lz4_ending_with(&[100], 5)), Some(106));
+
+    // The last match of a full block must start at least 12 bytes before the end.
+    assert_eq!(size(lz4_ending_with(&[65_526, 4], 5)), None);
+    assert_eq!(size(lz4_ending_with(&[65_523, 7], 5)), Some(65_536));
+}
+
+#[test]
+fn lz4_frame_without_its_announced_content_checksum_is_rejected() {
+    let frame = frame_lz4(lz4_flex::frame::BlockSize::Max64KB, true, false, b"hello");
+    let cut = &frame[..frame.len() - 4];
+    assert_eq!(decompress(Codec::Lz4, cut, LIMIT), Err(DecompressError::Truncated(Codec::Lz4)));
+}
+
+#[test]
+fn lz4_level_other_than_the_default_compresses_better() {
+    let text: String = (0..20_000).map(|i| format!("order {} of {}, ", i * 7919 % 1000, i % 37)).collect();
+    let size = |level| compress(Codec::Lz4, level, text.as_bytes()).len();
+    assert_eq!(size(Some(9)), size(None));
+    assert!(size(Some(17)) < size(None));
+}
+
+#[test]
+fn gzip_header_checksum_is_verified() {
+    let plain = compress(Codec::Gzip, None, b"hello");
+    let mut header = plain[..10].to_vec();
+    header[3] |= 2;
+    let mut crc = flate2::Crc::new();
+    crc.update(&header);
+
+    let with =
+        |sum: u32| decompress(Codec::Gzip, &[&header, &sum.to_le_bytes()[..2], &plain[10..]].concat(), LIMIT);
+    assert_eq!(with(crc.sum()).unwrap(), b"hello");
+    assert!(matches!(with(!crc.sum()), Err(DecompressError::Corrupt { .. })));
+}
+
 #[test]
 fn concatenated_frames_are_decoded() {
     let (a, b) = (b"first ".repeat(50), b"second".repeat(9));

@@ -9,7 +9,7 @@ use super::decompressor::{Decompressor, PIECE};
 use super::{Codec, DecompressError};
 
 /// Kafka's default level.
-const DEFAULT_LEVEL: i32 = 3;
+pub(super) const DEFAULT_LEVEL: i32 = 3;
 /// A larger compression context is freed after use. The default level needs 1.3 MB.
 const MAX_KEPT_BYTES: usize = 4 * 1024 * 1024;
 
