@@ -4,8 +4,9 @@
 //! connection decompresses only a small amount. If the batch has more, its validation restarts as blocking work, while
 //! another thread serves the other connections. The connection's next request then runs that way too, if a slot is free.
 
-use protocol::compress::{Codec, DecompressError};
-use storage::validate::{self, ValidateArgs, ValidateError, Validated};
+use protocol::batch::BatchHeader;
+use protocol::compress::{Codec, DecompressError, is_slow_level};
+use storage::validate::{self, CompressionType, ValidateArgs, ValidateError, Validated};
 
 use crate::limits::heavy_requests::aside;
 
@@ -18,6 +19,8 @@ const INLINE_BYTES: usize = 1024 * 1024;
 const TURN_BYTES: usize = INLINE_BYTES / 2;
 /// Decompressing gzip or zstd takes this many times longer.
 const SLOW_CODEC_WEIGHT: usize = 3;
+/// The weight of a compressed byte of gzip or zstd. Their blocks can take long to decode and still have no content.
+const SLOW_INPUT_WEIGHT: usize = 16;
 /// Compressing a record takes this many times longer than checking it.
 const REWRITE_WEIGHT: usize = 8;
 
@@ -57,9 +60,11 @@ impl DecompressionBudget {
         args: &ValidateArgs<'_>,
     ) -> Result<Validated, ValidateError> {
         // The last batch of a turn may exceed what is left. Restarting it would waste what was decompressed so far.
+        let expected = expected_work(records, args.compression);
+        let is_light = !self.is_heavy && self.used < INLINE_BYTES && expected <= INLINE_BYTES;
         let few =
             ValidateArgs { max_decompressed_bytes: INLINE_BYTES.min(args.max_decompressed_bytes), ..*args };
-        let here = (!self.is_heavy && self.used < INLINE_BYTES).then(|| validate::validate(records, &few));
+        let here = is_light.then(|| validate::validate(records, &few));
         let validated = match here {
             Some(Err(ValidateError::Decompress(DecompressError::TooLarge(INLINE_BYTES)))) => {
                 aside(|| validate::validate(records, args))
@@ -68,19 +73,39 @@ impl DecompressionBudget {
             None => aside(|| validate::validate(records, args)),
         };
 
-        let work = match &validated {
+        let reported = match &validated {
             Ok(done) if done.rewritten.is_some() => done.opened_bytes.saturating_mul(REWRITE_WEIGHT),
             Ok(done) if matches!(done.first.codec(), Some(Codec::Gzip | Codec::Zstd)) => {
                 done.opened_bytes.saturating_mul(SLOW_CODEC_WEIGHT)
             }
             Ok(done) => done.opened_bytes,
-            Err(ValidateError::Decompress(_)) => usize::MAX,
+
+            // An error does not say how much was decompressed before it.
+            Err(_) if expected > 0 => usize::MAX,
             Err(_) => 0,
         };
+        let work = reported.max(expected);
         self.used = self.used.saturating_add(work);
         self.is_heavy = work > INLINE_BYTES;
         validated
     }
+}
+
+/// The work to expect before a batch is opened. It is 0 if the batch is neither decompressed nor compressed.
+fn expected_work(records: &[u8], topic: CompressionType) -> usize {
+    let Some(source) = BatchHeader::parse(records).ok().and_then(|header| header.codec()) else { return 0 };
+
+    let weight = match (source, topic) {
+        // Even a batch with the topic's codec is compressed again if its offset deltas are not consecutive.
+        (_, CompressionType::Codec { codec, level: Some(level) }) if is_slow_level(codec, level) => {
+            usize::MAX
+        }
+        (Codec::Gzip | Codec::Zstd, _) => SLOW_INPUT_WEIGHT,
+        (_, CompressionType::Codec { codec, .. }) if codec != source => REWRITE_WEIGHT,
+        (Codec::Lz4 | Codec::Snappy, _) => 1,
+        (Codec::None, _) => 0,
+    };
+    records.len().saturating_mul(weight)
 }
 
 #[cfg(test)]

@@ -1,17 +1,22 @@
 //! Tests when a connection yields, and when it moves to another thread.
 
-use protocol::batch::{BatchBuilder, TimestampType};
-use storage::validate::{CompressionType, DEFAULT_MAX_DECOMPRESSED_BYTES};
+use bytes::BytesMut;
+use protocol::batch::{BatchBuilder, HEADER_SIZE, LENGTH_OVERHEAD, TimestampType, patch_crc};
+use storage::validate::DEFAULT_MAX_DECOMPRESSED_BYTES;
 use storage::{AppendOrigin, TopicPartition};
 
 use super::*;
 
-/// The budget of a connection that has produced one batch.
-fn after(codec: Codec, kib: usize) -> DecompressionBudget {
+/// A batch with one record, which has no key.
+fn batch(codec: Codec, kib: usize) -> BytesMut {
     let mut batch = BatchBuilder::new(0).codec(codec, None);
     batch.push_pair(0, None, Some(&vec![7; kib * 1024]));
-    let args = ValidateArgs {
-        topic_partition: &TopicPartition::new("t", 0),
+    batch.build()
+}
+
+fn args(topic_partition: &TopicPartition) -> ValidateArgs<'_> {
+    ValidateArgs {
+        topic_partition,
         origin: AppendOrigin::Client,
         now_ms: 0,
         max_message_bytes: u32::MAX,
@@ -22,10 +27,13 @@ fn after(codec: Codec, kib: usize) -> DecompressionBudget {
         timestamp_after_max_ms: i64::MAX,
         max_decompressed_bytes: DEFAULT_MAX_DECOMPRESSED_BYTES,
         max_decompressed_record_bytes: usize::MAX,
-    };
+    }
+}
 
+/// The budget of a connection that has produced one batch.
+fn after(codec: Codec, kib: usize) -> DecompressionBudget {
     let mut budget = DecompressionBudget::default();
-    budget.validate(&mut batch.build(), &args).unwrap();
+    budget.validate(&mut batch(codec, kib), &args(&TopicPartition::new("t", 0))).unwrap();
     budget
 }
 
@@ -43,4 +51,46 @@ fn slow_codec_moves_to_another_thread_sooner() {
     assert!(after(Codec::Gzip, 900).is_heavy());
     assert!(!after(Codec::Lz4, 900).is_heavy());
     assert!(after(Codec::Lz4, 2000).is_heavy());
+}
+
+#[test]
+fn rejected_batch_counts_as_heavy_only_if_it_was_compressed() {
+    let partition = TopicPartition::new("t", 0);
+    for codec in Codec::ALL {
+        let mut budget = DecompressionBudget::default();
+        budget
+            .validate(&mut batch(codec, 900), &ValidateArgs { compacted: true, ..args(&partition) })
+            .unwrap_err();
+        assert_eq!(budget.is_heavy(), codec != Codec::None, "{codec:?}");
+    }
+}
+
+#[test]
+fn gzip_blocks_without_content_count_as_work() {
+    const GZIP_HEADER: usize = 10;
+    const EMPTY_BLOCK: [u8; 5] = [0, 0, 0, 0xff, 0xff];
+    let small = batch(Codec::Gzip, 1);
+    let (start, rest) = small.split_at(HEADER_SIZE + GZIP_HEADER);
+    let mut padded = [start, &EMPTY_BLOCK.repeat(50_000), rest].concat();
+    let length = (padded.len() - LENGTH_OVERHEAD) as i32;
+    padded[8..LENGTH_OVERHEAD].copy_from_slice(&length.to_be_bytes());
+    patch_crc(&mut padded);
+
+    let mut budget = DecompressionBudget::default();
+    budget.validate(&mut padded, &args(&TopicPartition::new("t", 0))).unwrap();
+    assert!(budget.is_heavy());
+}
+
+#[test]
+fn large_or_slow_recompression_is_known_to_be_heavy_before_it_starts() {
+    let is_heavy = |kib, codec, level| {
+        expected_work(&batch(Codec::None, kib), CompressionType::Codec { codec, level: Some(level) })
+            > INLINE_BYTES
+    };
+
+    for (codec, default, slow) in [(Codec::Gzip, -1, 9), (Codec::Lz4, 9, 17), (Codec::Zstd, 3, 19)] {
+        assert!(!is_heavy(100, codec, default), "{codec:?}");
+        assert!(is_heavy(200, codec, default), "{codec:?}");
+        assert!(is_heavy(1, codec, slow), "{codec:?}");
+    }
 }
