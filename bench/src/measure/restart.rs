@@ -21,6 +21,8 @@ use crate::turns::Rounds;
 const PARTITIONS: usize = 1000;
 /// Open requests of the client that fills the topic.
 const IN_FLIGHT: usize = 32;
+/// A broker accepts connections at once, but responds only after its recovery, which is as slow as the disk.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Measures clean and unclean restarts. The columns are those of [`crate::section::RESTART`].
 ///
@@ -57,6 +59,7 @@ fn restart(server: &mut Server, topic: &str, clean: bool) -> io::Result<Vec<f64>
     let started = Instant::now();
     server.spawn()?;
     let (mut wire, accepted) = server.accepting()?;
+    wire.set_limit(RECOVERY_TIMEOUT)?;
     wait_served(&mut wire, topic, 0..PARTITIONS)?;
     let served = started.elapsed();
     let pid = server.pid();
