@@ -89,4 +89,8 @@ impl TopicLog for InternalTopic {
     fn is_stalled(&self, partition: i32) -> bool {
         self.replicas.by_name(self.name, partition).is_ok_and(|partition| !partition.responds_soon())
     }
+
+    fn is_offline(&self, partition: i32) -> bool {
+        self.replicas.by_name(self.name, partition).is_ok_and(|partition| partition.is_offline())
+    }
 }

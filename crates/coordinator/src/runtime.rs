@@ -269,6 +269,11 @@ pub trait TopicLog: Send + Sync + 'static {
     /// Whether an append could hang because the disk is unresponsive. The call may block until it can tell a
     /// slow disk from a stalled one.
     fn is_stalled(&self, partition: i32) -> bool;
+
+    /// Whether the partition's log directory has failed. Another broker may then lead it before this one learns that.
+    fn is_offline(&self, _partition: i32) -> bool {
+        false
+    }
 }
 
 /// Maps the error of a failed coordinator write to the error code for the client.

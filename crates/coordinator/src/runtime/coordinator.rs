@@ -464,6 +464,9 @@ impl<S: Shard> Coordinator<S> {
         let cell = &*self.cell(partition).ok_or(ErrorCode::NOT_COORDINATOR)?;
         let mut inner = cell.lock(&*self.log)?;
         let (leader_epoch, shard) = match &mut inner.state {
+            CellState::Active { .. } if self.log.is_offline(partition) => {
+                return Err(ErrorCode::NOT_COORDINATOR);
+            }
             CellState::Active { epoch, shard } => (*epoch, shard),
             CellState::Loading { .. } => return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
             CellState::Resigned { .. } => return Err(ErrorCode::NOT_COORDINATOR),

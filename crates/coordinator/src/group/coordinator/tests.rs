@@ -26,12 +26,17 @@ struct MemoryLog {
     end: Mutex<HashMap<i32, i64>>,
     held: Mutex<bool>,
     fails: Mutex<bool>,
+    offline: Mutex<Option<i32>>,
     coordinator: OnceLock<std::sync::Weak<GroupCoordinator>>,
 }
 
 impl TopicLog for MemoryLog {
     fn is_stalled(&self, _partition: i32) -> bool {
         false
+    }
+
+    fn is_offline(&self, partition: i32) -> bool {
+        *self.offline.lock() == Some(partition)
     }
 
     fn append(&self, partition: i32, leader_epoch: i32, mut batch: BytesMut) -> Result<Appended, ErrorCode> {
@@ -118,6 +123,19 @@ async fn offset_commit_responds_at_once_if_its_record_is_already_replicated() {
     let (coordinator, _) = coordinator();
     assert!(matches!(coordinator.commit("g", commit(5)), Reply::Ready(Some(Ok(())))));
     assert_eq!(offset(&coordinator, "g").await, Ok(5));
+}
+
+/// The next coordinator may have acknowledged a newer offset already.
+#[tokio::test(start_paused = true)]
+async fn offsets_are_not_served_from_a_partition_whose_log_directory_has_failed() {
+    let (coordinator, log) = coordinator();
+    for group in ["g", "h"] {
+        coordinator.commit(group, commit(5)).await.unwrap();
+    }
+
+    *log.offline.lock() = Some(coordinator.partition_for("g"));
+    assert_eq!(offset(&coordinator, "g").await, Err(ErrorCode::NOT_COORDINATOR));
+    assert_eq!(offset(&coordinator, "h").await, Ok(5));
 }
 
 #[tokio::test(start_paused = true)]
