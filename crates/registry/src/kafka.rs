@@ -1,16 +1,21 @@
 //! The registry's topic on any Kafka cluster, reached as a client.
 
 use std::ops::RangeInclusive;
+use std::sync::Once;
 
 use client::{Client, NewTopic, OffsetAt, Resource, Target, TopicPartition};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use net::client::ClientError;
+use net::client::{ClientError, Connection};
 use protocol::ErrorCode;
+use protocol::messages::describe_configs_request::DescribeConfigsResource;
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use protocol::messages::{FetchRequest, FetchResponse, ProduceRequest, ProduceResponse, TopicName};
+use protocol::messages::{
+    DescribeConfigsRequest, FetchRequest, FetchResponse, ProduceRequest, ProduceResponse, TopicName,
+};
 use uuid::Uuid;
 
+use crate::fencing;
 use crate::service::{Fetched, Topic, TopicDescription, TopicError};
 
 const FETCH_BYTES: i32 = 1024 * 1024;
@@ -19,12 +24,15 @@ const FETCH_WITH_IDS: i16 = 13;
 const FETCH_VERSIONS: RangeInclusive<i16> = 4..=FETCH_WITH_IDS;
 /// Version 13 identifies the topic by its id, so the write cannot reach another topic with the same name.
 const PRODUCE_VERSIONS: RangeInclusive<i16> = 3..=13;
+const DESCRIBE_CONFIGS_VERSIONS: RangeInclusive<i16> = 1..=4;
+const BROKER_RESOURCE: i8 = 4;
 
 /// A topic and the client that reaches it.
 pub(crate) struct KafkaTopic {
     client: Client,
     name: String,
     replicas: i16,
+    warning: Once,
 }
 
 impl From<client::Error> for TopicError {
@@ -45,11 +53,7 @@ impl From<ClientError> for TopicError {
 impl KafkaTopic {
     /// If the topic must be created, it gets `replicas` replicas, or one on each broker if there are fewer.
     pub(crate) fn new(client: Client, name: &str, replicas: i16) -> Self {
-        Self { client, name: name.to_owned(), replicas }
-    }
-
-    fn leader(&self) -> Target<'_> {
-        Target::Leader(&self.name, 0)
+        Self { client, name: name.to_owned(), replicas, warning: Once::new() }
     }
 
     fn fetch_request(&self, version: i16, id: Uuid, offset: i64) -> FetchRequest {
@@ -68,6 +72,32 @@ impl KafkaTopic {
             Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Ok(None),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Runs before each write, because brokers can differ, and their configs can change.
+    async fn check_fencing(&self, broker: i32, connection: &Connection) -> Result<(), TopicError> {
+        let resource = DescribeConfigsResource::default()
+            .with_resource_type(BROKER_RESOURCE)
+            .with_resource_name(broker.to_string().into())
+            .with_configuration_keys(Some(fencing::KEYS.map(Into::into).into()));
+        let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+        let (_, response) = connection.request(DESCRIBE_CONFIGS_VERSIONS, |_| request).await?;
+
+        let result = response.results.into_iter().next().unwrap_or_default();
+        match ErrorCode(result.error_code) {
+            ErrorCode::NONE => {}
+            ErrorCode::CLUSTER_AUTHORIZATION_FAILED => self.warning.call_once(|| {
+                tracing::warn!(
+                    "Cannot check that producer.id.expiration.ms is more than twice connections.max.idle.ms. \
+                     Allow DescribeConfigs on the cluster"
+                );
+            }),
+            code => return Err(TopicError::new(format!("DescribeConfigs: {}", code.message()), None)),
+        }
+
+        let config =
+            |key: &str| result.configs.iter().find(|entry| *entry.name == *key)?.value.as_ref()?.parse().ok();
+        fencing::check(broker, config).map_err(TopicError::permanent)
     }
 }
 
@@ -122,13 +152,13 @@ impl Topic for KafkaTopic {
             }
 
             let request = |version| self.fetch_request(version, id, offset);
-            fetched(self.client.call_as(self.leader(), request).await?.body)
+            fetched(self.client.call_as(Target::Leader(&self.name, 0), request).await?.body)
         };
         fetch.boxed()
     }
 
     /// Checks the end of the log and writes on the same connection, without retries. If this process is paused in between, the
-    /// broker closes that connection as idle, long before it forgets the producer id of a competing write.
+    /// broker closes that connection as idle, before it forgets the producer id of a competing write.
     fn produce(
         &self,
         request: ProduceRequest,
@@ -136,7 +166,10 @@ impl Topic for KafkaTopic {
     ) -> BoxFuture<'_, Result<ProduceResponse, TopicError>> {
         let produce = async move {
             let id = request.topic_data.first().map(|topic| topic.topic_id).unwrap_or_default();
-            let connection = self.client.connection(self.leader()).await?;
+            let leader = self.find().await?.and_then(|topic| topic.partitions.first()?.leader);
+            let leader = leader.ok_or_else(|| TopicError::new("it has no leader", None))?;
+            let connection = self.client.connection(Target::Node(leader)).await?;
+            self.check_fencing(leader, &connection).await?;
 
             let (_, response) =
                 connection.request(FETCH_VERSIONS, |version| self.fetch_request(version, id, end)).await?;

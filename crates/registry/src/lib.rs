@@ -15,6 +15,7 @@
 mod api;
 mod config;
 mod error;
+mod fencing;
 mod json;
 mod kafka;
 mod limits;

@@ -190,6 +190,38 @@ fn standalone_registry_refuses_a_topic_that_could_lose_schemas() {
         .unwrap();
 }
 
+#[test]
+fn standalone_registry_refuses_changes_while_the_broker_could_accept_a_delayed_write() {
+    let node = Node::fresh(Target::from_env(), &[("producer.id.expiration.ms", "60000")]);
+    let registry = Standalone::spawn(&node.bootstrap(), &[]);
+    let url = registry.url();
+
+    let (status, error) = call(&url, "POST /subjects/s/versions", &numbered(1)).unwrap();
+    let message = error["message"].as_str().unwrap();
+    assert_eq!(status, 500);
+    assert!(
+        message.contains("producer.id.expiration.ms=60000 and connections.max.idle.ms=600000"),
+        "{message}"
+    );
+    assert_eq!(get(&url, "/subjects"), json!([]));
+}
+
+#[test]
+fn standalone_registry_warns_if_it_may_not_read_the_configs_of_the_broker() {
+    let kafka = Steered::start(&[]);
+    assert_eq!(register(kafka.schema_registry_url(), "s", 1), Some(1));
+    let registry = Standalone::spawn(kafka.bootstrap(), &[]);
+    let url = registry.url();
+
+    let denied = json!({"error": "CLUSTER_AUTHORIZATION_FAILED"});
+    kafka.post("rules", json!({"when": {"api": "DescribeConfigs"}, "then": denied}));
+    assert_eq!(register(&url, "s", 2), Some(2));
+    registry
+        .output
+        .wait(0, WAIT_TIMEOUT, |line| line.contains("Allow DescribeConfigs").then_some(()))
+        .unwrap();
+}
+
 /// Each client registers the same three schemas in its own way, and must read the records of all.
 #[test]
 #[ignore = "needs Python"]
