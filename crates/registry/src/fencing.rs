@@ -14,13 +14,14 @@ pub(crate) fn check(broker: i32, config: impl Fn(&str) -> Option<i64>) -> Result
     let expiration = EXPIRATIONS.into_iter().find_map(|key| Some((key, config(key)?)));
     let (Some((key, expiration)), Some(idle)) = (expiration, config(IDLE)) else { return Ok(()) };
 
-    // A negative value means that connections are never closed.
-    if idle >= 0 && expiration > idle.saturating_mul(2) {
-        return Ok(());
-    }
+    // A negative value means that connections are never closed. Kafka's expirations are 32-bit numbers.
+    let remedy = match i32::try_from(idle.saturating_mul(2)) {
+        Ok(bound @ 0..) if expiration > bound.into() => return Ok(()),
+        Ok(bound @ 0..) => format!("Raise {key} above {bound}"),
+        _ => format!("Set {IDLE} to a positive value below half of {key}"),
+    };
     Err(format!(
-        "broker {broker} has {key}={expiration} and {IDLE}={idle}, so a delayed write could replace a schema. \
-         Set {IDLE} to a positive value below half of {key}"
+        "broker {broker} has {key}={expiration} and {IDLE}={idle}, so a delayed write could replace a schema. {remedy}"
     ))
 }
 

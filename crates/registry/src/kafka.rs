@@ -32,7 +32,9 @@ pub(crate) struct KafkaTopic {
     client: Client,
     name: String,
     replicas: i16,
-    warning: Once,
+    /// Each kind of warning is logged once, because requests repeat the check.
+    unchecked_warning: Once,
+    refusal_warning: Once,
 }
 
 impl From<client::Error> for TopicError {
@@ -53,7 +55,13 @@ impl From<ClientError> for TopicError {
 impl KafkaTopic {
     /// If the topic must be created, it gets `replicas` replicas, or one on each broker if there are fewer.
     pub(crate) fn new(client: Client, name: &str, replicas: i16) -> Self {
-        Self { client, name: name.to_owned(), replicas, warning: Once::new() }
+        Self {
+            client,
+            name: name.to_owned(),
+            replicas,
+            unchecked_warning: Once::new(),
+            refusal_warning: Once::new(),
+        }
     }
 
     fn fetch_request(&self, version: i16, id: Uuid, offset: i64) -> FetchRequest {
@@ -86,7 +94,7 @@ impl KafkaTopic {
         let result = response.results.into_iter().next().unwrap_or_default();
         match ErrorCode(result.error_code) {
             ErrorCode::NONE => {}
-            ErrorCode::CLUSTER_AUTHORIZATION_FAILED => self.warning.call_once(|| {
+            ErrorCode::CLUSTER_AUTHORIZATION_FAILED => self.unchecked_warning.call_once(|| {
                 tracing::warn!(
                     "Cannot check that producer.id.expiration.ms is more than twice connections.max.idle.ms. \
                      Allow DescribeConfigs on the cluster"
@@ -97,7 +105,10 @@ impl KafkaTopic {
 
         let config =
             |key: &str| result.configs.iter().find(|entry| *entry.name == *key)?.value.as_ref()?.parse().ok();
-        fencing::check(broker, config).map_err(TopicError::permanent)
+        fencing::check(broker, config).map_err(|why| {
+            self.refusal_warning.call_once(|| tracing::warn!("Refusing changes, because {why}"));
+            TopicError::permanent(why)
+        })
     }
 }
 

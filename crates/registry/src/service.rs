@@ -325,6 +325,11 @@ impl Registry {
 
     /// Succeeds also if the batch was dropped in favour of another one.
     async fn append(&self, batch: Bytes, topic_id: Uuid, end: i64) -> Result<(), TopicError> {
+        // The topic may have been changed since it was loaded.
+        if let Some(description) = self.topic.describe().await? {
+            check(&description)?;
+        }
+
         let topic = TopicProduceData::default()
             .with_name(TopicName(self.topic.name().to_owned().into()))
             .with_topic_id(topic_id)
@@ -347,13 +352,20 @@ impl Registry {
             let (id, next) = match replay.position {
                 Some(position) => position,
                 None => match self.topic.describe().await? {
-                    Some(description) => *replay.position.insert(start_of(&description)?),
+                    Some(description) => {
+                        check(&description)?;
+                        *replay.position.insert((description.id, description.start_offset))
+                    }
                     None => break,
                 },
             };
 
             let from = overlap.take().unwrap_or(next);
             let Some(Fetched { batches, high_watermark }) = self.topic.fetch(id, from).await? else {
+                tracing::warn!(
+                    "The topic {} was deleted or truncated, so schemas may be lost",
+                    self.topic.name()
+                );
                 replay.restart();
                 return Err(TopicError::new("it was deleted or truncated", None));
             };
@@ -378,9 +390,10 @@ async fn back_off(error: TopicError, progress: &Mutex<Progress>) -> Result<(), T
     Ok(())
 }
 
-fn start_of(topic: &TopicDescription) -> Result<(Uuid, i64), TopicError> {
+/// Refuses a topic that could lose schemas.
+fn check(topic: &TopicDescription) -> Result<(), TopicError> {
     match (topic.partitions, topic.cleanup_policy.trim()) {
-        (1, "compact") => Ok((topic.id, topic.start_offset)),
+        (1, "compact") => Ok(()),
         (1, policy) => Err(TopicError::permanent(format!(
             "its cleanup.policy is {policy}, so schemas could be deleted. Set it to compact"
         ))),

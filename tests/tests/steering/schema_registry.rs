@@ -199,10 +199,8 @@ fn standalone_registry_refuses_changes_while_the_broker_could_accept_a_delayed_w
     let (status, error) = call(&url, "POST /subjects/s/versions", &numbered(1)).unwrap();
     let message = error["message"].as_str().unwrap();
     assert_eq!(status, 500);
-    assert!(
-        message.contains("producer.id.expiration.ms=60000 and connections.max.idle.ms=600000"),
-        "{message}"
-    );
+    assert!(message.contains("Raise producer.id.expiration.ms above 1200000"), "{message}");
+    registry.output.wait(0, WAIT_TIMEOUT, |line| line.contains("Refusing changes").then_some(())).unwrap();
     assert_eq!(get(&url, "/subjects"), json!([]));
 }
 

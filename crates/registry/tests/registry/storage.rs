@@ -245,6 +245,20 @@ async fn topic_that_is_not_compacted_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn changes_are_refused_for_as_long_as_the_topic_is_no_longer_compacted() {
+    let log = Log::default();
+    let registry = log.registry();
+    register_fixed(&registry, "s", 1).await;
+
+    log.0.lock().cleanup_policy = Some("delete");
+    let message = register_fixed(&registry, "t", 2).await["message"].to_string();
+    assert!(message.contains("cleanup.policy is delete"), "{message}");
+
+    log.0.lock().cleanup_policy = None;
+    assert_eq!(register_fixed(&registry, "t", 2).await["id"], 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn id_with_a_reference_keeps_its_meaning_when_the_log_is_replaced() {
     let log = Log::default();
     let registry = log.registry();
