@@ -11,6 +11,9 @@ use minikafka_tests::scrape::exchange;
 use minikafka_tests::setup;
 use minikafka_tests::steered::Steered;
 use minikafka_tests::wait::wait_for;
+use minikafka_tests::wire::Wire;
+use protocol::messages::CreateAclsRequest;
+use protocol::messages::create_acls_request::AclCreation;
 use serde_json::{Value, json};
 
 fn status(url: &str, line: &str) -> Option<u16> {
@@ -206,14 +209,28 @@ fn standalone_registry_refuses_changes_while_the_broker_could_accept_a_delayed_w
 
 #[test]
 fn standalone_registry_warns_if_it_may_not_read_the_configs_of_the_broker() {
-    let kafka = Steered::start(&[]);
-    assert_eq!(register(kafka.schema_registry_url(), "s", 1), Some(1));
-    let registry = Standalone::spawn(kafka.bootstrap(), &[]);
-    let url = registry.url();
+    let kafka = Steered::start(&[
+        "--override=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "--override=allow.everyone.if.no.acl.found=true",
+    ]);
+    let on_cluster = |operation, permission| {
+        AclCreation::default()
+            .with_resource_type(4)
+            .with_resource_name("kafka-cluster".into())
+            .with_resource_pattern_type(3)
+            .with_principal("User:*".into())
+            .with_host("*".into())
+            .with_operation(operation)
+            .with_permission_type(permission)
+    };
+    let (all, describe_configs, deny, allow) = (2, 10, 2, 3);
+    let acls = vec![on_cluster(all, allow), on_cluster(describe_configs, deny)];
+    let mut wire = Wire::connect(kafka.address(1)).unwrap();
+    let created = wire.call(2, &CreateAclsRequest::default().with_creations(acls)).unwrap();
+    assert!(created.results.iter().all(|result| result.error_code == 0));
 
-    let denied = json!({"error": "CLUSTER_AUTHORIZATION_FAILED"});
-    kafka.post("rules", json!({"when": {"api": "DescribeConfigs"}, "then": denied}));
-    assert_eq!(register(&url, "s", 2), Some(2));
+    let registry = Standalone::spawn(kafka.bootstrap(), &[]);
+    assert_eq!(register(&registry.url(), "s", 1), Some(1));
     registry
         .output
         .wait(0, WAIT_TIMEOUT, |line| line.contains("Allow DescribeConfigs").then_some(()))
