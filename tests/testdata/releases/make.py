@@ -5,10 +5,12 @@
     make.py 2 PROGRAM                           writes format-2.tar.gz; the program is that of commit dbc5723d
     make.py 3 PROGRAM                           writes format-3.tar.gz; the program is that of commit d7f57077
     make.py 4 PROGRAM                           writes format-4.tar.gz; the program is that of commit 4f5e2ac2
+    make.py 5 PROGRAM                           writes format-5.tar.gz; the program is that of commit b854f4f2
 
 It needs the Python package confluent-kafka. Run it once for each new format, and never again for an old one.
 """
-import glob, os, re, shutil, signal, socket, subprocess, sys, tarfile, tempfile, time
+import glob, json, os, re, shutil, signal, socket, subprocess, sys, tarfile, tempfile, time
+from urllib.request import Request, urlopen
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
@@ -94,6 +96,46 @@ def fill(client, replicas):
             end and end(30)
     consumer.close()
 
+    # Both kinds of registry write some of the folders.
+    if FORMAT > 4 and replicas > 1:
+        schemas(f"http://{client['bootstrap.servers'].split(',')[0]}/schema-registry")
+    elif FORMAT > 4:
+        standalone_schemas(client["bootstrap.servers"])
+
+
+def standalone_schemas(brokers: str) -> None:
+    """Writes the schemas through `minikafka schema-registry`."""
+    words = ["--override", f"kafkastore.bootstrap.servers={brokers}", "--override", "listeners=http://127.0.0.1:0"]
+    with subprocess.Popen([PROGRAM, "schema-registry", *words], stdout=subprocess.PIPE, text=True) as registry:
+        try:
+            schemas(next(found[1] for line in registry.stdout if (found := re.search(r"Schema Registry: (\S+)", line))))
+        finally:
+            registry.terminate()
+
+
+def schemas(url: str) -> None:
+    """Schemas of all types with the ids 1 to 7, a reference, two settings, and both kinds of deletion."""
+    def call(method, path, body=None):
+        request = Request(f"{url}/{path}", body and json.dumps(body).encode(), {"Content-Type": "application/json"}, method=method)
+        return json.load(urlopen(request, timeout=30))
+
+    reference = {"name": "note.json", "subject": "note", "version": 1}
+    for number, (subject, body) in enumerate([
+        ("order", {"schema": '"int"'}),
+        ("order", {"schema": '"long"'}),
+        ("bill", {"schemaType": "PROTOBUF", "schema": 'syntax = "proto3"; message Bill { int32 id = 1; }'}),
+        ("note", {"schemaType": "JSON", "schema": '{"type":"string"}'}),
+        ("letter", {"schemaType": "JSON", "schema": '{"$ref":"note.json"}', "references": [reference]}),
+        ("deleted", {"schema": '"float"'}),
+        ("purged", {"schema": '"double"'}),
+    ], 1):
+        assert call("POST", f"subjects/{subject}/versions", body)["id"] == number
+
+    call("PUT", "config/order", {"compatibility": "FULL"})
+    call("PUT", "mode/bill", {"mode": "READONLY"})
+    for subject in ("deleted", "purged", "purged?permanent=true"):
+        call("DELETE", f"subjects/{subject}")
+
 
 def compacted(how: str) -> None:
     """Compaction has removed the last record of the first segment of `prices`. Format 3 marks that gap in a file time, and
@@ -169,18 +211,21 @@ def lose_segment(folder: str, name: str, brokers: list[int]) -> None:
 
 
 def refetching() -> None:
-    """Broker 3 is killed with its old segments in `replaced`, and only some of the new ones. A throttle keeps it there."""
+    """Broker 3 is killed when it has fetched only some of its segments again. A throttle keeps it there."""
     lose_segment("refetching-3", "events", [3])
     node = dev("refetching-3", 3, "--override", "follower.replication.throttled.rate=1", patience=0)
     try:
-        wait_for("refetching-3/3/events-0/replaced/*.log")
-        wait_for(f"refetching-3/3/events-0/{0:020}.log", 600_000)
+        # Format 4 moves the old segments to `replaced` and fetches all again. Format 5 truncates the log at the gap.
+        if FORMAT == 4:
+            wait_for("refetching-3/3/events-0/replaced/*.log")
+        first = 0 if FORMAT == 4 else 1
+        wait_for(f"refetching-3/3/events-0/{first:020}.log", 600_000)
     finally:
         node.end("killed")
 
 
 def quarantined() -> None:
-    """No replica has b, so the followers keep their old segments after the refetch."""
+    """No replica has b, so the followers keep their old segments after the refetch. Format 5 does not refetch in this case."""
     lose_segment("quarantined-3", "holes", [1, 2, 3])
     node = dev("quarantined-3", 3)
     try:
@@ -289,8 +334,9 @@ with tempfile.TemporaryDirectory() as work:
         compacted("stopped")
         compacted("killed")
     if FORMAT == 4:
-        refetching()
         quarantined()
+    if FORMAT >= 4:
+        refetching()
         stray()
         copied()
     if program_2:

@@ -11,9 +11,11 @@ use std::time::{Duration, Instant};
 
 use client::{Client, IsolationLevel, OffsetReset, Record, Resource};
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
+use minikafka_tests::schema_registry::{Standalone, get, register};
 use minikafka_tests::setup;
 use minikafka_tests::steered::Steered;
 use minikafka_tests::wait::wait_for;
+use serde_json::json;
 use tempfile::TempDir;
 
 const METADATA: &str = "__cluster_metadata-0";
@@ -23,6 +25,8 @@ const KEEP_OFFSETS: (&str, &str) = ("offsets.retention.minutes", "2000000000");
 /// A folder of an archive, unpacked in a temporary directory.
 struct Folder {
     path: PathBuf,
+    /// Whether it has the topic `_schemas`.
+    has_schemas: bool,
     _temporary: TempDir,
 }
 
@@ -33,11 +37,11 @@ impl Folder {
         let status =
             Command::new("tar").arg("xzf").arg(archive).arg("-C").arg(temporary.path()).arg(name).status();
         assert!(status.expect("tar runs").success(), "{name}");
-        Folder { path: temporary.path().join(name), _temporary: temporary }
+        Folder { path: temporary.path().join(name), has_schemas: false, _temporary: temporary }
     }
 
     fn of_format(format: u32, name: &str) -> Folder {
-        Folder::of(&format!("releases/format-{format}"), name)
+        Folder { has_schemas: format >= 5, ..Folder::of(&format!("releases/format-{format}"), name) }
     }
 
     fn dev(&self, more: &[&str]) -> Steered {
@@ -51,7 +55,12 @@ impl Folder {
         for round in 0..2 {
             println!("{}, start {round}", self.path.display());
             let dev = self.dev(more);
-            check(&dev.wait_for_brokers(), topics, round);
+            let brokers = dev.wait_for_brokers();
+            check(&brokers, topics, round);
+            if self.has_schemas {
+                check_schemas(&format!("http://{}/schema-registry", brokers[0]), round);
+            }
+
             let output = dev.output.text(0);
             assert!(!output.contains("stray") && !output.contains("are missing"), "{output}");
             dev.stop();
@@ -62,6 +71,10 @@ impl Folder {
     fn starts(&self, topics: &[&str], round: usize) {
         let mut node = Node::at(Target::Ours, &self.path, &[KEEP_OFFSETS]).started();
         check(&[node.bootstrap()], topics, round);
+        if self.has_schemas {
+            let registry = Standalone::spawn(&node.bootstrap(), &[]);
+            check_schemas(&registry.url(), round);
+        }
         node.stop();
     }
 
@@ -144,6 +157,29 @@ async fn check_transactions(client: &Client, brokers: &[String], round: usize) -
     Ok(())
 }
 
+/// The registry serves each stored schema with its id, and has its settings. Registers one more schema.
+fn check_schemas(url: &str, round: usize) {
+    for (id, subject, version, schema) in [
+        (1, "order", 1, r#""int""#),
+        (2, "order", 2, r#""long""#),
+        (3, "bill", 1, "syntax = \"proto3\";\n\nmessage Bill {\n  int32 id = 1;\n}\n"),
+        (4, "note", 1, r#"{"type":"string"}"#),
+        (5, "letter", 1, r#"{"$ref":"note.json"}"#),
+        (6, "deleted", 1, r#""float""#),
+    ] {
+        assert_eq!(get(url, &format!("/schemas/ids/{id}"))["schema"], schema);
+        assert_eq!(get(url, &format!("/subjects/{subject}/versions/{version}?deleted=true"))["id"], id);
+    }
+
+    assert_eq!(get(url, "/subjects/note/versions/1/referencedby"), json!([5]));
+    assert_eq!(get(url, "/config/order")["compatibilityLevel"], "FULL");
+    assert_eq!(get(url, "/mode/bill")["mode"], "READONLY");
+
+    // Id 7 was deleted permanently, and must not be used again.
+    assert_eq!(register(url, "new", round), i64::try_from(8 + round).ok());
+    assert_eq!(get(url, "/subjects"), json!(["bill", "letter", "new", "note", "order"]));
+}
+
 /// At least `count` values from the start of a partition.
 async fn read(client: &Client, topic: &str, partition: i32, count: usize) -> client::Result<Vec<String>> {
     let (mut consumer, mut values, began) = (client.consumer()?, Vec::new(), Instant::now());
@@ -206,29 +242,42 @@ fn data_directories_of_format_4_can_be_opened() {
     }
 }
 
-/// Format 4 lists the gaps of compaction in a manifest.
 #[test]
-fn compacted_logs_of_format_4_can_be_opened() {
-    for name in ["compacted-3-stopped", "compacted-3-killed"] {
-        Folder::of_format(4, name).opens(&[], &["orders", "payments", "prices"]);
+fn data_directories_of_format_5_can_be_opened_with_their_schemas() {
+    all_open(5, &["orders", "payments"]);
+    for name in ["zookeeper-3-stopped", "zookeeper-3-killed"] {
+        Folder::of_format(5, name).opens(&["--zookeeper"], &["orders", "payments"]);
+    }
+}
+
+/// These formats list the gaps of compaction in a manifest.
+#[test]
+fn compacted_logs_of_format_4_or_5_can_be_opened() {
+    for format in [4, 5] {
+        for name in ["compacted-3-stopped", "compacted-3-killed"] {
+            Folder::of_format(format, name).opens(&[], &["orders", "payments", "prices"]);
+        }
     }
 }
 
 /// The follower was killed while it was fetching its log again from the leader.
 #[test]
-fn a_follower_killed_while_refetching_its_log_in_format_4_catches_up_after_an_upgrade() {
-    let folder = Folder::of_format(4, "refetching-3");
-    let [leader, follower] = [1, 3].map(|node| folder.path.join(format!("{node}/events-0")));
-    let whole = segments(&leader);
-    assert!(follower.join("replaced").exists() && segments(&follower) != whole);
+fn a_follower_killed_while_refetching_its_log_in_format_4_or_5_catches_up_after_an_upgrade() {
+    for format in [4, 5] {
+        let folder = Folder::of_format(format, "refetching-3");
+        let [leader, follower] = [1, 3].map(|node| folder.path.join(format!("{node}/events-0")));
+        let whole = segments(&leader);
+        assert_eq!(follower.join("replaced").exists(), format == 4);
+        assert!(segments(&follower) != whole);
 
-    for round in 0..2 {
-        let dev = folder.dev(&[]);
-        check(&dev.wait_for_brokers(), &["orders", "payments", "events"], round);
-        wait_for("the follower has every record", || segments(&follower) == whole);
-        dev.stop();
+        for round in 0..2 {
+            let dev = folder.dev(&[]);
+            check(&dev.wait_for_brokers(), &["orders", "payments", "events"], round);
+            wait_for("the follower has every record", || segments(&follower) == whole);
+            dev.stop();
+        }
+        assert!(!follower.join("replaced").exists());
     }
-    assert!(!follower.join("replaced").exists());
 }
 
 /// The bytes of a partition's segments, in order. A running node may remove some meanwhile.
@@ -247,24 +296,28 @@ fn quarantined_segments_of_format_4_are_not_modified() {
 }
 
 #[test]
-fn stray_logs_of_format_4_are_kept_and_restored_when_their_topic_reappears() {
-    let folder = Folder::of_format(4, "stray");
-    let before = folder.files_with("-stray/");
-    folder.starts(&["orders", "payments"], 0);
-    assert!(folder.files_with("-stray/") == before);
+fn stray_logs_of_format_4_or_5_are_kept_and_restored_when_their_topic_reappears() {
+    for format in [4, 5] {
+        let folder = Folder::of_format(format, "stray");
+        let before = folder.files_with("-stray/");
+        folder.starts(&["orders", "payments"], 0);
+        assert!(folder.files_with("-stray/") == before);
 
-    let data = folder.path.join("data");
-    fs::remove_dir_all(data.join(METADATA)).expect("the log can be removed");
-    fs::rename(folder.path.join("newer-metadata"), data.join(METADATA)).expect("the log can be moved");
-    fs::write(data.join("metadata-restored"), "2").expect("a file");
-    folder.starts(&["late"], 0);
+        let data = folder.path.join("data");
+        fs::remove_dir_all(data.join(METADATA)).expect("the log can be removed");
+        fs::rename(folder.path.join("newer-metadata"), data.join(METADATA)).expect("the log can be moved");
+        fs::write(data.join("metadata-restored"), "2").expect("a file");
+        folder.starts(&["late"], 0);
+    }
 }
 
 #[test]
-fn a_format_4_directory_copied_from_a_running_node_can_be_opened() {
-    let folder = Folder::of_format(4, "copied");
-    for round in 0..2 {
-        folder.starts(&["orders", "payments", "events"], round);
+fn a_format_4_or_5_directory_copied_from_a_running_node_can_be_opened() {
+    for format in [4, 5] {
+        let folder = Folder::of_format(format, "copied");
+        for round in 0..2 {
+            folder.starts(&["orders", "payments", "events"], round);
+        }
     }
 }
 
