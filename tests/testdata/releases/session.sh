@@ -12,6 +12,7 @@ if command -v setpriv >/dev/null; then guard=(setpriv --pdeathsig KILL --); fi
 launch() {
   local ready='Bootstrap address: '
   [ "$1" != zookeeper ] || ready='binding to port'
+  [ "$1" != schema-registry ] || ready='Server started, listening for requests'
   rm -f server.log
   "${guard[@]}" minikafka "$@" >server.log 2>&1 &
   SERVER=$!
@@ -47,7 +48,7 @@ options() { { minikafka "$@" --help 2>&1 || true; } | sed -nE 's/^ {0,6}(-[a-zA-
 
 # The names of the metrics, each with its type and with the names of its labels. Those that need /proc are left out.
 metrics() {
-  curl -fsS "$METRICS/metrics" | grep -vE 'process_(.*_memory_bytes|open_fds|threads)' |
+  curl -fsS "$METRICS/metrics" | grep -vE 'process_(.*_memory_bytes|open_fds|threads)|linux_disk' |
     sed -nE -e 's/^# TYPE ([^ ]+) /\1:/p' -e 's/="[^"]*"//g' -e 's/^([a-z].*\}) .*/\1/p'
 }
 

@@ -33,6 +33,12 @@ fn commands_behave_as_in_release_4f5e2ac2() {
     replay("4f5e2ac2");
 }
 
+#[test]
+#[ignore = "needs curl"]
+fn commands_behave_as_in_release_b854f4f2() {
+    replay("b854f4f2");
+}
+
 /// Runs commands that are not part of a recording, and returns what they print.
 fn output_of(command: &str) -> String {
     let session = Session::start(&[Step { command: command.to_owned(), ..Step::default() }]);

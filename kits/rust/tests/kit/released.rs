@@ -15,3 +15,4 @@ macro_rules! example {
 
 example!(at_d7f57077, "../../../../tests/testdata/releases/examples/d7f57077/rust");
 example!(at_4f5e2ac2, "../../../../tests/testdata/releases/examples/4f5e2ac2/rust");
+example!(at_b854f4f2, "../../../../tests/testdata/releases/examples/b854f4f2/rust");
