@@ -15,7 +15,6 @@ const EXEMPT_SCRIPTS: &[&str] = &[
     "docker/rootfs/opt/bitnami/scripts/kafka/entrypoint.sh",
     "docker/tests/compose/update_run.sh",
     "docker/tests/secrets.sh",
-    "docker/tests/zookeeper.sh",
     "crates/security/testdata/curves/",
     "crates/security/testdata/old/",
     "tests/compat/aiokafka/",

@@ -4,6 +4,7 @@ use std::fs;
 
 use super::engine::Docker;
 use super::{Extent, client};
+use crate::needs::Need;
 use crate::shell::{Failed, has};
 use crate::{notices, setup};
 
@@ -106,20 +107,22 @@ fn import(docker: &Docker<'_>, folder: &str, name: &str) -> Result<(), Failed> {
     docker.shell.run("sh", &["-c", &format!("tar -C {folder} -c . | docker import - {name}")])
 }
 
-/// Apache ZooKeeper, from Debian's package for it and the JVM of this machine.
+/// The official image of Apache ZooKeeper, or else a stand-in from Debian's package and the JVM of this machine.
 fn zookeeper(docker: &Docker<'_>) -> Result<(), Failed> {
-    if is_available(docker, ZOOKEEPER)? {
+    // Only the official image has this variable. A stand-in from an earlier run may be outdated.
+    if is_available(docker, ZOOKEEPER)?
+        && docker.read(&["image", "inspect", "-f", "{{.Config.Env}}", ZOOKEEPER])?.contains("JAVA_VERSION=")
+    {
         return Ok(());
     }
-    let container = docker.read(&["create", DEBIAN, "true"])?;
-    let files = "usr/lib/jvm usr/share/java etc/java-*";
-    let copied = docker
-        .shell
-        .run("sh", &["-c", &format!("cd / && tar -c {files} | docker cp - {container}:/")])
-        .and_then(|()| docker.run(&["cp", "docker/tests/zookeeper.sh", &format!("{container}:/")]))
-        .and_then(|()| {
-            docker.run(&["commit", "-c", "CMD [\"sh\", \"/zookeeper.sh\"]", &container, ZOOKEEPER])
-        });
-    docker.run(&["rm", &container])?;
-    copied
+
+    let shell = docker.shell;
+    setup::programs(shell, &[Need::ZooKeeper])?;
+    let context = shell.setup_dir().join("zookeeper-image").display().to_string();
+    shell.run("install", &["-D", "-t", &context, "docker/tests/zookeeper.sh"])?;
+    let pack = "cd / && tar -cf \"$0/java.tar\" usr/lib/jvm usr/share/java etc/java-*";
+    shell.run("sh", &["-c", pack, &context])?;
+
+    docker.build(&["-f", "docker/tests/zookeeper.Dockerfile", "-t", ZOOKEEPER, &context])?;
+    shell.run("rm", &["-r", &context])
 }
