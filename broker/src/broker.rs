@@ -745,6 +745,10 @@ fn start_background(
     ));
     background.spawn(log_dir_moves::run(ctx.clone(), task_receivers.moves, background.cancelled()));
 
+    if let Some(zk_metadata) = ctx.zk_metadata.clone() {
+        background.spawn(zk_metadata.await_corrections(background.cancelled()));
+    }
+
     // Replication.
     background.spawn(controller_requests::run(
         ctx.clone(),

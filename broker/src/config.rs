@@ -14,7 +14,7 @@ use coordinator::transaction::TransactionConfig;
 pub(crate) use metadata::config::BrokerConfig as BrokerSettings;
 use metadata::config::authorizer::AuthorizerSettings;
 use metadata::config::response::answer;
-use metadata::config::{Layers, NoOverrides, StaticConfig, TopicConfig};
+use metadata::config::{ConfigError, Layers, NoOverrides, StaticConfig, TopicConfig, cleanup};
 use metadata::image::{ConfigResource, MetadataImage};
 use net::client::ClientSecurity;
 use net::{MemoryBudget, Protection};
@@ -188,11 +188,26 @@ impl SettingsSource {
 
     /// The settings of a topic.
     pub(crate) fn topic(&self, image: &MetadataImage, topic: &str) -> Arc<TopicSettings> {
-        let overrides = image.configs.of(&ConfigResource::topic(topic));
-        self.with_layers(image, |layers| {
-            let settings = TopicConfig::of(&overrides, layers);
-            Arc::new(TopicSettings::new(settings, &BrokerSettings::of(layers)))
-        })
+        let own = ConfigResource::topic(topic);
+        let overrides = image.configs.of(&own);
+        let mut settings = self.with_layers(image, |layers| {
+            TopicSettings::new(TopicConfig::of(&overrides, layers), &BrokerSettings::of(layers))
+        });
+
+        let is_unknown =
+            |layer| image.gaps.configs.contains(layer) || self.validate_cleanup(image, layer).is_err();
+        let layers = [own, ConfigResource::broker(self.node_id), ConfigResource::cluster_default()];
+        Arc::make_mut(&mut settings.log).is_cleanup_suspended = layers.iter().any(is_unknown);
+        Arc::new(settings)
+    }
+
+    /// Validates the stored values of a resource that affect retention or compaction.
+    pub(crate) fn validate_cleanup(
+        &self,
+        image: &MetadataImage,
+        resource: &ConfigResource,
+    ) -> Result<(), ConfigError> {
+        cleanup::validate(resource.kind, &image.configs.of(resource), self.properties.is_zookeeper_mode())
     }
 
     /// Handles a DescribeConfigs request.
@@ -288,6 +303,7 @@ fn log_config(topic: &TopicConfig, broker: &BrokerSettings) -> LogConfig {
         retention_bytes: topic.retention_bytes,
         cleanup_delete: topic.cleanup_policy.delete,
         cleanup_compact: topic.cleanup_policy.compact,
+        is_cleanup_suspended: false,
         file_delete_delay_ms: topic.file_delete_delay_ms,
         flush_messages: topic.flush_messages,
         flush_ms: topic.flush_ms,
@@ -394,5 +410,21 @@ mod tests {
         assert!(parse(&["*"]).has(7, 1));
         let some = parse(&["0:1", "2:3"]);
         assert!(some.has(0, 1) && some.has(2, 3) && !some.has(0, 3) && !some.has(1, 1));
+    }
+
+    #[test]
+    fn invalid_retention_in_any_layer_of_a_topic_suspends_its_cleanup() {
+        let source = SettingsSource { node_id: 1, properties: Arc::default() };
+        for (resource, key, is_suspended) in [
+            (ConfigResource::topic("t"), "retention.ms", true),
+            (ConfigResource::broker(1), "log.retention.ms", true),
+            (ConfigResource::cluster_default(), "log.retention.ms", true),
+            (ConfigResource::topic("other"), "retention.ms", false),
+            (ConfigResource::broker(2), "log.retention.ms", false),
+        ] {
+            let mut image = MetadataImage::empty();
+            image.configs.resources.entry(resource).or_default().insert(key.to_owned(), "forever".to_owned());
+            assert_eq!(source.topic(&image, "t").log.is_cleanup_suspended, is_suspended);
+        }
     }
 }

@@ -496,6 +496,7 @@ impl<S: MetadataStore> Controller<S> {
                 self.check_previous_process(&request)?;
                 if matches!(request, Request::CreateTopics(_)) {
                     self.setup.rules.names_in_deletion = self.store.names_in_deletion();
+                    self.setup.rules.unreadable_topics = self.store.unreadable_topics();
                 }
                 self.decide(&Event::Request { version, request }, Some(reply))?;
             } else {

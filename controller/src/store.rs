@@ -51,7 +51,7 @@ pub enum AppendError {
     /// A record cannot be encoded at the finalized `metadata.version`.
     #[error("a record has a field that its version does not support")]
     Unrepresentable,
-    /// The ACL of a znode forbids the write.
+    /// The ACL of a znode forbids the write, or the write would replace data that cannot be read.
     #[error(
         "The metadata store does not let the controller make this change. The controller's log names the znode"
     )]
@@ -134,6 +134,11 @@ pub trait MetadataStore {
 
     /// The names of deleted topics that still have replicas. These names cannot be reused yet.
     fn names_in_deletion(&self) -> BTreeSet<String> {
+        BTreeSet::new()
+    }
+
+    /// The names of topics whose stored metadata cannot be read. A new topic with such a name would overwrite it.
+    fn unreadable_topics(&self) -> BTreeSet<String> {
         BTreeSet::new()
     }
 

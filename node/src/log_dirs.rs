@@ -188,7 +188,18 @@ pub(crate) fn verify_ids(
     if let (Some(expected), Some(read)) = (cluster_id, &properties.cluster_id)
         && expected != read
     {
-        return refuse(format!("Invalid cluster.id in: {file}. Expected {expected}, but read {read}"));
+        // Only ZooKeeper mode writes version 0.
+        let advice = if properties.version == 0 {
+            "Usually ZooKeeper has lost its data, for example because its dataDir or dataLogDir was not on a volume, or \
+             zookeeper.connect names another ensemble or chroot. Correct zookeeper.connect, or restore ZooKeeper's data. \
+             To start a new cluster without the old records instead, empty the log directories."
+        } else {
+            "The directory was formatted for another cluster. Check log.dirs and the mounted volumes. To use the \
+             directory without its old records, empty it and format it with this cluster's id."
+        };
+        return refuse(format!(
+            "Invalid cluster.id in: {file}. Expected {expected}, but read {read}. {advice}"
+        ));
     }
     if let Some(stored) = properties.node_id
         && stored != node_id

@@ -21,6 +21,7 @@ const STAT: usize = 68;
 const CREATE: i32 = 1;
 const DELETE: i32 = 2;
 const GET_DATA: i32 = 4;
+const SET_DATA: i32 = 5;
 const GET_ACL: i32 = 6;
 const SET_ACL: i32 = 7;
 const GET_CHILDREN: i32 = 8;
@@ -135,6 +136,17 @@ impl Znodes {
         put_text(&mut request, "anyone");
         request.put_i32(0);
         assert!(self.call(CREATE, &request).is_some(), "{path} has no parent");
+    }
+
+    /// Replaces the data of a znode, or creates it.
+    pub fn put(&mut self, path: &str, data: &str) {
+        let mut request = Vec::new();
+        self.put_path(&mut request, path);
+        put_text(&mut request, data);
+        request.put_i32(-1);
+        if self.call(SET_DATA, &request).is_none() {
+            self.create(path, data);
+        }
     }
 
     /// Takes all rights to a znode away, except that everybody may read it.

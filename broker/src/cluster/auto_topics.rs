@@ -119,7 +119,10 @@ impl AutoTopics {
 
     fn begin_named(self: &Arc<Self>, client: Option<(&Requester, &str)>, names: &[String]) -> Vec<Creation> {
         let settings = self.settings.load_full();
-        let valid = names.iter().filter(|name| is_valid_name(name));
+
+        // A new topic would displace the records of one that has only vanished, and overwrite its configuration.
+        let vanished = self.metadata.image().gaps.vanished_topics.clone();
+        let valid = names.iter().filter(|name| is_valid_name(name) && !vanished.contains(*name));
         self.begin(client, valid.map(|name| creatable(&settings, &self.fixed, name)))
     }
 

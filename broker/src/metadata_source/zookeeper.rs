@@ -15,6 +15,7 @@
 
 mod fencing;
 mod rules;
+mod settings;
 mod state;
 
 use std::pin::Pin;
@@ -23,7 +24,7 @@ use std::time::Duration;
 
 use metadata::image::ConfigResource;
 use metadata::local::LocalChanges;
-use metadata::zookeeper::Znode;
+use metadata::zookeeper::{Znode, damage};
 use metadata::{MetadataDelta, MetadataImage};
 use parking_lot::Mutex;
 use protocol::ErrorCode;
@@ -150,6 +151,23 @@ impl ZkMetadata {
     /// still be on its way. Returns the offset of the newest state, which is the known one if ZooKeeper times out.
     pub(crate) async fn refresh(&self, resources: impl Iterator<Item = ConfigResource>) -> i64 {
         let paths = self.shared.inner.lock().state.config_paths(resources);
+        self.reread(&paths).await;
+        self.shared.inner.lock().state.offset()
+    }
+
+    /// Polls the znodes that are missing or unreadable, so that a correction takes effect. Runs until it is cancelled.
+    pub(crate) async fn await_corrections(self, cancel: CancellationToken) {
+        let poll = async {
+            loop {
+                tokio::time::sleep(damage::REREAD_INTERVAL).await;
+                let paths = self.shared.inner.lock().state.damaged_znodes();
+                self.reread(&paths).await;
+            }
+        };
+        cancel.run_until_cancelled(poll).await;
+    }
+
+    async fn reread(&self, paths: &[String]) {
         for step in paths.chunks(REFRESH_STEP) {
             let read = async {
                 let _turn = self.shared.turn.lock().await;
@@ -159,7 +177,6 @@ impl ZkMetadata {
                 break;
             }
         }
-        self.shared.inner.lock().state.offset()
     }
 
     /// The newest metadata that this broker knows. It may not have applied it yet.

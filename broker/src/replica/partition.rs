@@ -26,7 +26,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering}
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
-use metadata::partition::PartitionRegistration;
+use metadata::partition::{NO_LEADER, PartitionRegistration};
 use net::steady_ms;
 use parking_lot::Mutex;
 use protocol::ErrorCode;
@@ -432,6 +432,23 @@ impl Partition {
             self.waiters.wake_all();
         }
         Ok(applied)
+    }
+
+    /// Ends the replica's role, and makes it accept the next registration as if it were the first.
+    pub(crate) fn forget_epochs(&self) {
+        let Ok(mut state) = self.enter() else { return };
+        self.follow(&mut state, NO_LEADER, NewEpoch::Leader);
+        (state.leader, state.leader_epoch, state.partition_epoch) = (NO_LEADER, -1, -1);
+        self.waiters.wake_all();
+    }
+
+    /// Makes the replica compare its log with the others before it leads, because the ISR cannot be trusted.
+    pub(crate) fn assume_lost_tail(&self) {
+        if let Ok(mut state) = self.enter()
+            && !state.loss.is_known()
+        {
+            state.loss = Loss::Tail;
+        }
     }
 
     /// Applies a registration that names another broker as the leader, or none.

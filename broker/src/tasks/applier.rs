@@ -45,7 +45,8 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     let turn = ctx.replicas.begin_turn();
     let image = Arc::new(delta.after().clone());
     ctx.metadata.announce(image.clone());
-    ctx.groups.metadata_coming(delta, image.clone());
+    ctx.groups.metadata_coming(image.clone());
+    report_invalid_cleanup(ctx, delta);
     let is_broker = |r: &ConfigResource| r.kind == resource_type::BROKER;
     if delta.changes.configs.iter().any(is_broker) {
         ctx.settings.store(Arc::new(ctx.settings_source.broker(&image)));
@@ -117,6 +118,20 @@ pub(crate) fn follow_settings(ctx: &Context) {
     }
 }
 
+/// Logs the stored values that suspend retention and compaction. The metadata source has logged its own gaps.
+fn report_invalid_cleanup(ctx: &Context, delta: &MetadataDelta) {
+    let image = delta.after();
+    for resource in delta.changes.configs.iter().filter(|resource| !image.gaps.configs.contains(*resource)) {
+        if let Err(error) = ctx.settings_source.validate_cleanup(image, resource) {
+            tracing::error!(
+                resource = resource.name,
+                error = error.to_string(),
+                "A stored configuration is invalid. Its logs get no retention and no compaction until it is corrected"
+            );
+        }
+    }
+}
+
 /// Automation sets keys that have no meaning here, and must not fail. But nobody should believe that they act.
 fn tell_of_idle_keys(ctx: &Context, delta: &MetadataDelta) {
     let layers = Layers::of(&ctx.config.properties);
@@ -162,7 +177,8 @@ fn coordinate<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, change
         // The partition is deleted or has another leader. After a deletion, a new topic of the same name may
         // start at epoch 0. A leader that must first recover may still begin to lead in this same epoch.
         let last_epoch = if is_elected { epoch - 1 } else { epoch };
-        coordinator.resign(index, (!change.is_deleted).then_some(last_epoch));
+        let starts_again = change.is_deleted || epoch < 0;
+        coordinator.resign(index, (!starts_again).then_some(last_epoch));
         return;
     }
     let told = Arc::downgrade(coordinator);

@@ -65,6 +65,8 @@ pub struct Rules {
     pub leaders_see_every_change: bool,
     /// The names of deleted topics that still have replicas. In KRaft mode there are none.
     pub names_in_deletion: BTreeSet<String>,
+    /// The names of topics whose znodes cannot be read. In KRaft mode there are none.
+    pub unreadable_topics: BTreeSet<String>,
     /// Whether this node's broker has a log directory on a case-insensitive file system, where the topics `a` and `A`
     /// would share their directories.
     pub folders_ignore_case: bool,
@@ -166,6 +168,7 @@ impl Default for Rules {
             fixed: Arc::default(),
             leaders_see_every_change: true,
             names_in_deletion: BTreeSet::new(),
+            unreadable_topics: BTreeSet::new(),
             folders_ignore_case: false,
             broker_epochs_are_offsets: true,
             replicas_on_absent_brokers: false,

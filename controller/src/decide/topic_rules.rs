@@ -77,12 +77,17 @@ impl<'v> Resolver<'v> {
 
 fn resolve(view: View<'_>, overrides: &dyn Overrides) -> Values {
     let value = |layers: &Layers<'_>, key| layers.topic_value(overrides, key);
+    // An invalid value must not fall back to a broker's default that loses records.
+    let may_be_unclean =
+        overrides.get(UNCLEAN_ELECTION).is_none_or(|text| text.trim().eq_ignore_ascii_case("true"));
+
     with_layers(view, |layers| Values {
         min_insync_replicas: match value(layers, MIN_INSYNC_REPLICAS) {
             Some(Value::Integer(value)) => usize::try_from(value).unwrap_or(1),
             _ => 1,
         },
-        is_unclean_allowed: matches!(value(layers, UNCLEAN_ELECTION), Some(Value::Boolean(true))),
+        is_unclean_allowed: may_be_unclean
+            && matches!(value(layers, UNCLEAN_ELECTION), Some(Value::Boolean(true))),
         is_elr_enabled: elr_enabled(view),
     })
 }

@@ -123,6 +123,11 @@ fn create_topic(view: View<'_>, entropy: &mut Entropy, topic: &CreatableTopic) -
         let message = format!("Topic '{name}' is marked for deletion.");
         return Err(ApiError::new(ErrorCode::TOPIC_ALREADY_EXISTS, message));
     }
+    if view.rules.unreadable_topics.contains(name) {
+        let message =
+            format!("Topic '{name}' already exists, but its znode /brokers/topics/{name} cannot be read.");
+        return Err(ApiError::new(ErrorCode::TOPIC_ALREADY_EXISTS, message));
+    }
     if let Some(other) = topic_names::collision(&view.image.topics, name) {
         let message = format!("Topic '{name}' collides with existing topic: {other}");
         return Err(ApiError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, message));

@@ -33,6 +33,7 @@ mod multis;
 mod reassignment_plan;
 mod restarts;
 pub(crate) mod session;
+mod unreadable;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -42,7 +43,7 @@ use metadata::image::Provenance;
 use metadata::loader::Loader;
 use metadata::zookeeper::migration::derived_topic_id;
 use metadata::zookeeper::znode::{ReassignPartitionsZnode, TopicZnode, ZnodeKind};
-use metadata::zookeeper::{Op, Tree, Znode, diff, load, op};
+use metadata::zookeeper::{Op, Tree, Znode, damage, diff, load, op};
 use net::client::ClientLimits;
 use net::steady_ms;
 use protocol::features::MetadataVersion;
@@ -59,6 +60,7 @@ use self::multis::MultiBuilder;
 use self::reassignment_plan::ReassignmentPlan;
 use self::session::Sessions;
 use self::session::watcher::{Found, NOTIFICATIONS, NotificationAges, Notifications, Target, is_overwritten};
+use self::unreadable::Unreadable;
 use super::{AppendError, CommittedBatch, MetadataStore, StoreEvent};
 use crate::entropy::Entropy;
 use crate::event::Event;
@@ -154,6 +156,7 @@ pub struct ZooKeeperStore {
     /// The last ACL znode that ZooKeeper did not let this node write, and when. A denied write ends the controller's epoch,
     /// so the request's retry must fail before it is written.
     denied: Option<(String, i64)>,
+    unreadable: Unreadable,
     events: VecDeque<StoreEvent>,
     /// Sends commands to the keeper, the task that talks to ZooKeeper. Each command comes with its controller epoch.
     commands: mpsc::UnboundedSender<(i32, Command)>,
@@ -224,6 +227,7 @@ impl ZooKeeperStore {
             to_delete: Vec::new(),
             reassignments: ReassignmentPlan::default(),
             denied: None,
+            unreadable: Unreadable::default(),
             events: VecDeque::new(),
             commands,
             keeper_events,
@@ -267,6 +271,7 @@ impl ZooKeeperStore {
                 self.outbox.clear();
                 self.pending_reads.clear();
                 self.to_delete.clear();
+                self.unreadable = Unreadable::default();
                 self.reassignments = ReassignmentPlan::default();
                 self.events.push_back(StoreEvent::Fenced);
             }
@@ -291,7 +296,7 @@ impl ZooKeeperStore {
             self.missing_id(&tree, name, multi_builder.epoch)
         });
         for (path, error) in &loaded.unreadable {
-            tracing::error!(%error, path, "Ignoring an invalid znode");
+            tree.get(path).into_iter().for_each(|znode| self.unreadable.add(path, znode, error));
         }
 
         // Give the new image the next offset, so that it counts as newer than the previous image.
@@ -412,8 +417,7 @@ impl ZooKeeperStore {
         }
 
         // Anything else is metadata. Work out the records that bring the image up to date.
-        let image = self.tip.image();
-        let difference = match (target, found) {
+        let result = match (target, found) {
             (Target::Children(folder), Found::Children(names)) => {
                 if NOTIFICATIONS.contains(&folder.as_str()) {
                     self.to_delete.extend(self.age.outdated(folder, names, steady_ms()));
@@ -422,27 +426,42 @@ impl ZooKeeperStore {
                 // Skip the topics that are being deleted. They are no longer in the image, but their znodes stay until
                 // their replicas are gone.
                 unread.retain(|name| folder != TOPICS || !self.deletions.has(name));
-                Ok(diff::children(image, folder, &unread))
+                self.observe(diff::children(self.tip.image(), folder, &unread), effects)
             }
-            (Target::Data(path), Found::Data(znode)) => {
-                if let Some(multi_builder) = &mut self.multi_builder {
-                    multi_builder.note(path, znode.as_ref());
-                }
-                diff::data(image, path, znode.as_ref(), &mut |_| self.entropy.id())
-            }
+            (Target::Data(path), Found::Data(znode)) => self.compare_data(path, znode.as_ref(), effects),
             _ => return,
         };
 
-        match difference {
+        match (result, found.data()) {
+            (Ok(()), _) => self.unreadable.remove(target.path()),
+            (Err(error), Some(znode)) => self.unreadable.add(target.path(), znode, &error),
+            (Err(error), None) => {
+                tracing::error!(error, target = target.path(), "Ignoring a change in ZooKeeper")
+            }
+        }
+    }
+
+    /// Compares the data of a znode with the image. If it cannot be read, the image gets its substitute.
+    fn compare_data(
+        &mut self,
+        path: &str,
+        znode: Option<&Znode>,
+        effects: &mut ReadEffects,
+    ) -> Result<(), String> {
+        if let Some(multi_builder) = &mut self.multi_builder {
+            multi_builder.note(path, znode);
+        }
+
+        match diff::data(self.tip.image(), path, znode, &mut |_| self.entropy.id()) {
             Ok(difference) => {
-                effects.observed.extend(self.observe(difference.records));
-                effects
-                    .ids
-                    .extend(found.data().and_then(|znode| id_op(self.tip.image(), target.path(), znode)));
-                effects.read.extend(difference.read.into_iter().map(Target::Data));
+                self.observe(difference, effects)?;
+                effects.ids.extend(znode.and_then(|znode| id_op(self.tip.image(), path, znode)));
+                Ok(())
             }
             Err(error) => {
-                tracing::error!(%error, target = target.path(), "Ignoring an invalid change in ZooKeeper")
+                let records = znode.map(|znode| damage::substitute(self.tip.image(), path, znode));
+                self.observe(records.unwrap_or_default().into(), effects)?;
+                Err(error.to_string())
             }
         }
     }
@@ -465,12 +484,14 @@ impl ZooKeeperStore {
     }
 
     /// Handles the records for a change that a tool or a broker made in ZooKeeper. Applies them to the store's latest
-    /// image, and returns them as a batch. If any record conflicts with the image, the whole change is ignored, and
-    /// this returns `None`.
-    fn observe(&mut self, records: Vec<Record>) -> Option<CommittedBatch> {
-        let epoch = self.multi_builder.as_ref()?.epoch;
+    /// image, and adds them to `effects` as a batch. If any record conflicts with the image, the whole change is
+    /// rejected.
+    fn observe(&mut self, difference: diff::Difference, effects: &mut ReadEffects) -> Result<(), String> {
+        let diff::Difference { records, read } = difference;
+        effects.read.extend(read.into_iter().map(Target::Data));
+        let Some(MultiBuilder { epoch, .. }) = self.multi_builder else { return Ok(()) };
         if records.is_empty() {
-            return None;
+            return Ok(());
         }
 
         let before = self.tip.clone();
@@ -478,15 +499,17 @@ impl ZooKeeperStore {
         let timestamp_ms = steady_ms();
         for (offset, record) in (base_offset..).zip(&records) {
             if let Err(error) = self.tip.replay(offset, epoch, timestamp_ms, record) {
-                tracing::error!(%error, "Ignoring a change that conflicts with other znodes");
                 self.tip = before;
-                return None;
+                return Err(format!("it conflicts with other znodes: {error}"));
             }
         }
 
-        self.tip.publish();
+        for delta in self.tip.publish() {
+            delta.changes.topics_deleted.keys().for_each(|id| self.deletions.note_vanished(*id));
+        }
         let last_offset = self.tip.image().next_offset() - 1;
-        Some(CommittedBatch { base_offset, last_offset, epoch, timestamp_ms, records })
+        effects.observed.push(CommittedBatch { base_offset, last_offset, epoch, timestamp_ms, records });
+        Ok(())
     }
 
     /// Tells the loop up to which offset the records are committed. That is the first offset of the oldest write that
@@ -579,6 +602,9 @@ impl MetadataStore for ZooKeeperStore {
         {
             return Err(AppendError::Denied);
         }
+        if multis.iter().flatten().any(|op| self.unreadable.has_acls_at(op.path())) {
+            return Err(AppendError::Denied);
+        }
 
         // Nothing can fail from here on.
         self.tip = tip;
@@ -629,6 +655,7 @@ impl MetadataStore for ZooKeeperStore {
             self.on_idle();
             tokio::select! {
                 Some(name) = self.replicas_gone.recv() => self.finish_deletions(name),
+                targets = self.unreadable.due() => self.read(targets),
                 Some(report) = self.reports.recv() => return StoreEvent::Asked(report),
                 event = self.keeper_events.recv() => match event {
                     Some(event) => self.handle_event(event),
@@ -642,6 +669,10 @@ impl MetadataStore for ZooKeeperStore {
 
     fn names_in_deletion(&self) -> BTreeSet<String> {
         self.deletions.names()
+    }
+
+    fn unreadable_topics(&self) -> BTreeSet<String> {
+        self.unreadable.topics()
     }
 
     fn end_offset(&self) -> Option<i64> {

@@ -137,7 +137,7 @@ impl ZkBroker {
     /// this node must find the same id.
     ///
     /// # Errors
-    /// An ACL forbids it.
+    /// An ACL forbids it, or the znode cannot be read.
     pub async fn cluster_id(&self, proposal: &str) -> Result<String, Unusable> {
         let first = &ClusterIdZnode(proposal.to_owned()).encode();
         let data = self.retry_unless_rejected(|client| async move {
@@ -149,7 +149,13 @@ impl ZkBroker {
         });
 
         let (data, _) = data.await?;
-        let id = ClusterIdZnode::decode(&data).map_or_else(|_| proposal.to_owned(), |ClusterIdZnode(id)| id);
+        let ClusterIdZnode(id) = ClusterIdZnode::decode(&data).map_err(|error| Unusable::Rejected {
+            connect: self.shared.sessions.ensemble.connect.clone(),
+            reason: format!(
+                "the znode /cluster/id cannot be read ({error}). Set it to {{\"version\":\"1\",\"id\":\"ID\"}}, with \
+                 the cluster.id from a broker's meta.properties"
+            ),
+        })?;
         Ok(self.shared.sessions.belong_to(id).to_owned())
     }
 

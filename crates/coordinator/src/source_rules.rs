@@ -1,8 +1,6 @@
 //! What the coordinators may conclude from a metadata image. That depends on whether the metadata comes from
 //! the KRaft log or from a controller in ZooKeeper mode.
 
-use std::sync::Arc;
-
 use storage::TopicPartition;
 
 use crate::runtime::Reply;
@@ -15,9 +13,6 @@ pub trait SourceRules: Send + Sync + 'static {
     /// How to interpret a topic that is missing from an image.
     fn absence(&self) -> Absence;
 
-    /// Returns which of these missing topics have really been deleted.
-    fn deleted(&self, names: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>>;
-
     /// Asks the metadata source whether these replicas are still in the ISR. A follower calls this once its
     /// own metadata has listed them in the ISR for several heartbeats.
     fn confirms_isr(&self, partition: &TopicPartition, replicas: Vec<i32>) -> Reply<bool>;
@@ -28,7 +23,7 @@ pub trait SourceRules: Send + Sync + 'static {
 pub enum Absence {
     /// The topic does not exist.
     Deleted,
-    /// The topic may exist. Only [`SourceRules::deleted`] can tell.
+    /// The topic may exist, unless the controller has announced its deletion to this broker.
     Unconfirmed,
 }
 
@@ -44,10 +39,6 @@ impl SourceRules for LogRules {
 
     fn absence(&self) -> Absence {
         Absence::Deleted
-    }
-
-    fn deleted(&self, names: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>> {
-        Reply::ready(names)
     }
 
     fn confirms_isr(&self, _: &TopicPartition, _: Vec<i32>) -> Reply<bool> {

@@ -17,10 +17,11 @@
 //!
 //! Invariants: every value in a `StaticConfig` has the type of its key and has passed the key's check.
 //! Another release may have stored a dynamic value that is invalid here. Such a value counts as not
-//! set, and is never an error.
+//! set, and is never an error. If it is about retention or compaction, it suspends them (`cleanup`).
 
 pub mod alter;
 pub mod authorizer;
+pub mod cleanup;
 pub mod connections;
 mod def;
 pub mod describe;

@@ -89,6 +89,7 @@ impl MetadataDelta {
         changes.brokers = changed_keys(&before.cluster.brokers, &after.cluster.brokers);
         changes.controllers = changed_keys(&before.cluster.controllers, &after.cluster.controllers);
         changes.configs = changed_keys(&before.configs.resources, &after.configs.resources);
+        changes.configs.extend(before.gaps.configs.clone().symmetric_difference(after.gaps.configs.clone()));
         for topic in before.topics.iter() {
             if after.topics.by_id(topic.id).is_none() {
                 changes.topics_deleted.insert(topic.id, DeletedTopic(Arc::clone(topic)));
@@ -143,6 +144,33 @@ impl MetadataDelta {
     /// metadata: a replica stays until it is told to go, even if the metadata has no place for it any more.
     pub fn set_local_changes(&mut self, told: LocalChanges) {
         self.told = Some(Arc::new(told));
+    }
+
+    /// Records whether the configuration of a resource is known ([`crate::image::Gaps::configs`]).
+    pub fn set_config_known(&mut self, resource: &ConfigResource, is_known: bool) {
+        let unknown = &mut self.after.gaps.configs;
+        let has_changed = if is_known {
+            unknown.remove(resource).is_some()
+        } else {
+            unknown.insert(resource.clone()).is_none()
+        };
+        if has_changed {
+            self.changes.configs.insert(resource.clone());
+        }
+    }
+
+    /// Records why a topic has left the image ([`crate::image::Gaps::vanished_topics`]).
+    pub fn set_vanished(&mut self, topic: &str, has_vanished: bool) {
+        if has_vanished {
+            self.after.gaps.vanished_topics.insert(topic.to_owned());
+        } else {
+            self.after.gaps.vanished_topics.remove(topic);
+        }
+
+        // The topic's configuration has left the image too, but the logs of a vanished topic stay.
+        if self.after.topics.by_name(topic).is_none() {
+            self.set_config_known(&ConfigResource::topic(topic), !has_vanished);
+        }
     }
 
     /// Sets the offset, the epoch and the time of the last record in the delta.

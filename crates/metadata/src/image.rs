@@ -7,6 +7,7 @@ mod cluster;
 mod configs;
 mod counts;
 mod features;
+mod gaps;
 mod partitions;
 mod security;
 mod topics;
@@ -17,6 +18,7 @@ pub use cluster::{BrokerRegistration, ClusterImage, Endpoint, FeatureRange};
 pub use configs::{ConfigResource, ConfigsImage, resource_type};
 pub use counts::{BrokerCounts, PartitionCounts};
 pub use features::FeaturesImage;
+pub use gaps::Gaps;
 use imbl::OrdMap;
 pub use partitions::{Partitions, PartitionsIter};
 use protocol::records::{AccessControlEntryRecord, DelegationTokenRecord, UserScramCredentialRecord};
@@ -63,6 +65,8 @@ pub struct MetadataImage {
     pub scram: OrdMap<(i8, String), Arc<UserScramCredentialRecord>>,
     /// Delegation tokens by token id.
     pub tokens: OrdMap<String, Arc<DelegationTokenRecord>>,
+    /// What is missing or unreadable.
+    pub gaps: Gaps,
 }
 
 impl MetadataImage {
@@ -79,6 +83,7 @@ impl MetadataImage {
             acls: OrdMap::new(),
             scram: OrdMap::new(),
             tokens: OrdMap::new(),
+            gaps: Gaps::default(),
         }
     }
 

@@ -24,6 +24,7 @@
 //! znode's version is the partition epoch.
 
 pub mod control_requests;
+pub mod damage;
 pub mod diff;
 pub mod load;
 pub mod migration;

@@ -30,6 +30,8 @@ pub struct LogConfig {
     pub cleanup_delete: bool,
     /// `cleanup.policy` contains `compact`.
     pub cleanup_compact: bool,
+    /// The topic's configuration is not known for certain, so neither retention nor compaction may delete records.
+    pub is_cleanup_suspended: bool,
     /// `file.delete.delay.ms`: the caller removes [`crate::log::DoomedFiles`] after this time.
     pub file_delete_delay_ms: i64,
     /// `flush.messages`: the caller flushes the log when it has this many unflushed records.
@@ -63,6 +65,7 @@ impl Default for LogConfig {
             retention_bytes: -1,
             cleanup_delete: true,
             cleanup_compact: false,
+            is_cleanup_suspended: false,
             file_delete_delay_ms: 60_000,
             flush_messages: i64::MAX,
             flush_ms: i64::MAX,

@@ -129,10 +129,10 @@ mod tests {
         assert_eq!(open(&both).unwrap().broker_id(), Some(1001));
         let refused = |cluster_id, broker_id| claim(&both, cluster_id, broker_id).err().unwrap().to_string();
         let file = a.join("meta.properties").display().to_string();
-        assert_eq!(
-            refused("other", 1001),
-            format!("Invalid cluster.id in: {file}. Expected other, but read cluster")
+        let why = format!(
+            "Invalid cluster.id in: {file}. Expected other, but read cluster. Usually ZooKeeper has lost"
         );
+        assert!(refused("other", 1001).starts_with(&why));
         let why = format!("Stored node id 1001 doesn't match previous node id 1 in {file}.");
         assert!(refused("cluster", 1).starts_with(&why));
         assert!(!b.join("meta.properties").exists(), "nothing was written");

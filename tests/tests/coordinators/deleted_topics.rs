@@ -45,7 +45,7 @@ fn delete(cluster: &Cluster, topic: &str) {
     until("a deletion", || is_done(cluster.wire(1).delete_topic(topic).ok()?).then_some(()));
 }
 
-fn offsets_are_removed_if_their_topic_was_deleted_while_the_coordinator_was_down(mode: Mode) {
+fn coordinator_that_missed_a_deletion_removes_only_offsets_with_a_topic_id(mode: Mode) {
     let mut cluster = Cluster::start(Target::from_env(), &[Role::Combined, Role::Broker], mode, &[]);
     cluster.create_assigned(1, OFFSETS, &[&[2]]);
     let mut wire = coordinator(&cluster.node(2).bootstrap());
@@ -64,15 +64,17 @@ fn offsets_are_removed_if_their_topic_was_deleted_while_the_coordinator_was_down
     }
     cluster.start_all();
     let mut wire = coordinator(&cluster.node(2).bootstrap());
-    // In ZooKeeper mode the records have no topic id, so they count for the new topics.
-    let left: &[&str] = if cluster.has_zookeeper() { &["again", "stays", "timed"] } else { &["stays"] };
-    assert!(topics(&mut wire).iter().filter(|topic| *topic != "gone").eq(left));
-    until("the absent topic has no offsets", || (topics(&mut wire) == left).then_some(()));
+    // In ZooKeeper mode the records have no topic id, and a missing znode does not prove a deletion.
+    let left: &[&str] =
+        if cluster.has_zookeeper() { &["again", "gone", "stays", "timed"] } else { &["stays"] };
+    assert_eq!(topics(&mut wire), left);
 
     // A running coordinator sees the deletion in both modes.
     delete(&cluster, "timed");
     commit(&mut wire, "again");
-    let is_settled = |wire: &mut Wire| (topics(wire) == ["again", "stays"]).then_some(());
+    let left: &[&str] =
+        if cluster.has_zookeeper() { &["again", "gone", "stays"] } else { &["again", "stays"] };
+    let is_settled = |wire: &mut Wire| (topics(wire) == left).then_some(());
     until("the deleted topic has no offsets", || is_settled(&mut wire));
     cluster.node_mut(2).restart();
     let mut wire = coordinator(&cluster.node(2).bootstrap());
@@ -90,6 +92,6 @@ fn offset_commit_records_use_the_same_schema_version_as_apache_kafka(mode: Mode)
 }
 
 in_both_modes!(
-    offsets_are_removed_if_their_topic_was_deleted_while_the_coordinator_was_down,
+    coordinator_that_missed_a_deletion_removes_only_offsets_with_a_topic_id,
     offset_commit_records_use_the_same_schema_version_as_apache_kafka,
 );

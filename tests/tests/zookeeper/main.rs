@@ -2,6 +2,7 @@
 
 mod by_hand;
 mod changes;
+mod damage;
 mod image;
 mod kafka_migration;
 mod live_migration;

@@ -4,8 +4,7 @@
 use std::sync::Arc;
 
 use coordinator::Reply;
-use metadata::zookeeper::znode::{PartitionStateZnode, TopicZnode};
-use protocol::internal_topics::offsets::OFFSETS_TOPIC;
+use metadata::zookeeper::znode::PartitionStateZnode;
 use storage::TopicPartition;
 
 use super::{ZnodeReader, Znodes};
@@ -29,21 +28,6 @@ impl SourceRules for ZnodeRules {
 
     fn absence(&self) -> Absence {
         Absence::Unconfirmed
-    }
-
-    fn deleted(&self, names: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>> {
-        // The deletion marker is removed after the topic's znode, so it must be read first.
-        let paths =
-            names.iter().flat_map(|name| [format!("/admin/delete_topics/{name}"), TopicZnode::path(name)]);
-        self.read(paths.chain([TopicZnode::path(OFFSETS_TOPIC)])).map(|mut znodes| {
-            // Without the offsets topic, ZooKeeper has lost its data. That does not mean that topics were deleted.
-            if znodes.pop().is_none_or(|(_, offsets_topic)| offsets_topic.is_none()) {
-                return Vec::new();
-            }
-            let found = names.into_iter().zip(znodes.as_chunks().0);
-            let deleted = found.filter(|(_, [(_, order), (_, topic)])| order.is_some() || topic.is_none());
-            deleted.map(|(name, _)| name).collect()
-        })
     }
 
     fn confirms_isr(&self, partition: &TopicPartition, replicas: Vec<i32>) -> Reply<bool> {

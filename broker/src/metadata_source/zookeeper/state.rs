@@ -6,16 +6,16 @@
 //!
 //! Invariants: the first delta has the brokers that the controller knows, and all configurations. Offsets count the deltas from 0.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use metadata::MetadataDelta;
 use metadata::image::{ConfigResource, MetadataImage, resource_type};
 use metadata::local::{DroppedReplica, LocalChanges, LocalPartition};
 use metadata::partition::{LeaderRecoveryState, NO_LEADER, PartitionRegistration};
+use metadata::zookeeper::Znode;
 use metadata::zookeeper::control_requests::{FULL, decode};
-use metadata::zookeeper::znode::{ConfigEntity, ConfigZnode};
-use metadata::zookeeper::{Znode, diff};
+use metadata::zookeeper::znode::ConfigEntity;
 use protocol::messages::{
     LeaderAndIsrPartitionError, LeaderAndIsrRequest, LeaderAndIsrResponse, LeaderAndIsrTopicError,
     StopReplicaPartitionError, StopReplicaRequest, StopReplicaResponse, UpdateMetadataRequest,
@@ -27,6 +27,7 @@ use uuid::Uuid;
 
 use super::Znodes;
 use super::fencing::{LogState, Stamp, ZkRole, check_name, check_role, check_stop};
+use super::settings::SettingZnodes;
 
 /// The state of a replica's log, by topic id.
 pub(super) type Logs<'a> = &'a dyn Fn(Uuid, &TopicPartition) -> LogState;
@@ -41,6 +42,7 @@ pub(super) struct ZkState {
     roles: HashMap<TopicPartition, LocalPartition>,
     /// The configurations of topics that the image does not have yet, by their paths.
     configs: HashMap<String, Option<Znode>>,
+    settings: SettingZnodes,
     /// The zxid of the last write to this broker's own configuration.
     own_config_zxid: Option<i64>,
     has_observed: bool,
@@ -57,6 +59,7 @@ impl ZkState {
             controller_epoch: 0,
             roles: HashMap::new(),
             configs: HashMap::new(),
+            settings: SettingZnodes::default(),
             own_config_zxid: None,
             has_observed: false,
             has_heard: false,
@@ -93,13 +96,18 @@ impl ZkState {
         self.has_observed = true;
         let mut delta = MetadataDelta::new(self.image.clone());
         for (path, znode) in znodes {
-            take_config(&mut delta, path, znode.as_ref());
+            self.settings.apply(&mut delta, path, znode.as_ref());
             if let Some(kept) = self.configs.get_mut(path) {
                 kept.clone_from(znode);
             }
         }
         self.mark_own_config_if_written(znodes, &mut delta);
         self.publish(delta, LocalChanges::default())
+    }
+
+    /// The paths of the znodes that wait for a correction.
+    pub(super) fn damaged_znodes(&self) -> Vec<String> {
+        self.settings.damaged().cloned().collect()
     }
 
     /// Any write to this broker's configuration reloads its keystores. So the delta has it, even if no value has changed.
@@ -140,7 +148,9 @@ impl ZkState {
 
     pub(super) fn update_metadata(&mut self, request: &UpdateMetadataRequest) -> Option<MetadataDelta> {
         self.has_heard = true;
-        let delta = self.replay(&decode::update_metadata(&self.image, self.me, request));
+        let mut delta = self.replay(&decode::update_metadata(&self.image, self.me, request));
+        note_vanished_topics(&mut delta, request);
+
         let changed = delta.local_changes(self.me);
         let mut local = self.within_epochs(changed.leads.into_iter().chain(changed.follows));
         if request.request_type == FULL {
@@ -178,8 +188,20 @@ impl ZkState {
             return;
         };
         let now = image.topics.by_id(dropped.topic_id).and_then(|topic| topic.partition(dropped.partition));
-        if now.is_none_or(|now| now.leader_epoch > known.leader_epoch) {
-            self.stop(replica, local);
+        match now {
+            None => self.reset(replica, local),
+            Some(now) if now.leader_epoch > known.leader_epoch => self.stop(replica, local),
+            Some(_) => {}
+        }
+    }
+
+    /// Leaves the replica without a role and without epochs, as after a restart. If the znodes of its topic are corrected or
+    /// written back, they can have the same epochs as before, or lower ones.
+    fn reset(&mut self, replica: TopicPartition, local: &mut LocalChanges) {
+        if let Some(mut role) = self.roles.get(&replica).cloned() {
+            let state = Arc::make_mut(&mut role.state);
+            (state.leader, state.leader_epoch, state.partition_epoch) = (NO_LEADER, -1, -1);
+            self.give(replica, role, local);
         }
     }
 
@@ -191,19 +213,16 @@ impl ZkState {
         }
     }
 
-    /// Forgets the stopped replicas of deleted topics whose names have new topics in this request. A topic znode that was
-    /// deleted and written back has its old id, but its epochs start again.
+    /// Forgets the stopped replicas of deleted topics whose names have new topics in this request.
     fn forget_predecessors(&mut self, request: &LeaderAndIsrRequest) {
         let topics: HashMap<&str, _> =
             request.topic_states.iter().map(|topic| (&*topic.topic_name, topic)).collect();
         self.roles.retain(|_, role| {
             role.state.leader != NO_LEADER
                 || self.image.topics.by_id(role.topic_id).is_some()
-                || topics.get(&*role.topic).is_none_or(|topic| {
-                    let starts_again =
-                        topic.partition_states.iter().all(|state| state.is_new && state.partition_epoch == 0);
-                    topic.topic_id.is_nil() || (topic.topic_id == role.topic_id && !starts_again)
-                })
+                || topics
+                    .get(&*role.topic)
+                    .is_none_or(|topic| topic.topic_id.is_nil() || topic.topic_id == role.topic_id)
         });
     }
 
@@ -241,21 +260,22 @@ impl ZkState {
             }
             response.topics.push(LeaderAndIsrTopicError { topic_id, partition_errors });
         }
-        let delta = self.replay(&self.configs_of_new(request));
+
+        // The logs of topics that clients do not see yet are created with their configurations.
+        let mut delta = self.replay(&[]);
+        for topic in &request.topic_states {
+            if self.image.topics.by_id(topic.topic_id).is_none() && check_name(&topic.topic_name, 0).is_ok() {
+                self.apply_kept_config(&mut delta, &topic.topic_name);
+            }
+        }
         (self.publish(delta, local), response)
     }
 
-    /// The configurations of topics that clients do not see yet. Their logs are created with them.
-    fn configs_of_new(&self, request: &LeaderAndIsrRequest) -> Vec<Record> {
-        let new =
-            request.topic_states.iter().filter(|topic| self.image.topics.by_id(topic.topic_id).is_none());
-        let records = new.filter_map(|topic| {
-            let znode = self.configs.get(&config_path(&topic.topic_name)?)?.as_ref()?;
-            // If it is not valid, the next UpdateMetadata says so in the log.
-            let config = ConfigZnode::decode(&znode.data).ok()?;
-            Some(diff::config(&self.image, &ConfigResource::topic(topic.topic_name.as_str()), &config))
-        });
-        records.flatten().collect()
+    /// Applies the configuration of a new topic, which was read before the request ([`ZkState::keep_configs`]).
+    fn apply_kept_config(&mut self, delta: &mut MetadataDelta, topic: &str) {
+        let Some(path) = config_path(topic) else { return };
+        let znode = self.configs.get(&path).and_then(Option::as_ref);
+        self.settings.apply_config(delta, &ConfigResource::topic(topic), &path, znode);
     }
 
     /// Stops replicas here, or deletes them. The response has the errors of those that stay.
@@ -332,18 +352,15 @@ impl ZkState {
     }
 
     /// The delta that results from applying the records to the current image.
-    fn replay(&self, records: &[Record]) -> MetadataDelta {
+    fn replay(&mut self, records: &[Record]) -> MetadataDelta {
         let mut delta = MetadataDelta::new(self.image.clone());
         let mut records = records.iter();
         while let Err(error) = delta.replay_all(&mut records) {
             tracing::error!("ignoring a metadata change: {error}");
         }
         let created = delta.changes.topics_created.iter().filter_map(|id| delta.after().topics.by_id(*id));
-        let paths: Vec<String> = created.filter_map(|topic| config_path(&topic.name)).collect();
-        for path in paths {
-            if let Some(Some(znode)) = self.configs.get(&path) {
-                take_config(&mut delta, &path, Some(znode));
-            }
+        for name in Vec::from_iter(created.map(|topic| topic.name.clone())) {
+            self.apply_kept_config(&mut delta, &name);
         }
         delta
     }
@@ -372,18 +389,25 @@ fn config_path(topic: &str) -> Option<String> {
     ConfigEntity::Resource(ConfigResource::topic(topic)).path()
 }
 
-/// Replays what the new state of a znode means. The configuration of an unknown topic means nothing.
-fn take_config(delta: &mut MetadataDelta, path: &str, znode: Option<&Znode>) {
-    let taken = diff::data(delta.after(), path, znode, &mut |_| Uuid::nil())
-        .map_err(|error| error.to_string())
-        .and_then(|new| delta.replay_all(&new.records).map_err(|error| error.to_string()));
-    if let Err(error) = taken {
-        tracing::error!(path, "ignoring a configuration in ZooKeeper: {error}");
+/// Distinguishes the topics that `request` deletes from those that it only leaves out, or lists with another id.
+fn note_vanished_topics(delta: &mut MetadataDelta, request: &UpdateMetadataRequest) {
+    let deleted = request.topic_states.iter().filter(|topic| decode::is_deletion(topic));
+    let deleted: BTreeSet<&str> = deleted.map(|topic| topic.topic_name.as_str()).collect();
+    deleted.iter().for_each(|name| delta.set_vanished(name, false));
+
+    let gone = Vec::from_iter(delta.changes.topics_deleted.values().map(|topic| topic.0.name.to_string()));
+    for name in gone.iter().filter(|name| !deleted.contains(name.as_str())) {
+        tracing::warn!(
+            "Topic {name} has vanished from the metadata, but this broker was not told to delete it. Its records and \
+             committed offsets are kept. If the topic should exist, check the znode /brokers/topics/{name}"
+        );
+        delta.set_vanished(name, true);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use metadata::zookeeper::znode::ConfigZnode;
     use protocol::messages::{
         LeaderAndIsrPartitionState, LeaderAndIsrTopicState, StopReplicaPartitionState, StopReplicaTopicState,
         UpdateMetadataBroker, UpdateMetadataPartitionState, UpdateMetadataTopicState,

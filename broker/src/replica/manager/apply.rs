@@ -6,7 +6,7 @@ use metadata::delta::MetadataDelta;
 use metadata::directory;
 use metadata::image::resource_type;
 use metadata::local::LocalPartition;
-use metadata::partition::PartitionRegistration;
+use metadata::partition::{NO_LEADER, PartitionRegistration};
 use metadata::zookeeper::migration::is_derived_topic_id;
 use storage::dirs::write_partition_metadata;
 use storage::{TopicPartition, is_shortage};
@@ -108,8 +108,11 @@ impl ReplicaManager {
         mine: &LocalPartition,
         settings: &mut SettingsOfTopics,
     ) -> Result<Option<LeadershipChange>, ReplicaError> {
+        // In ZooKeeper mode, a replica stays without a leader epoch while its topic is missing from the metadata.
+        let is_missing = mine.state.leader_epoch < 0 && mine.state.leader == NO_LEADER;
         let partition = match self.hosted(mine) {
             Some(partition) => partition,
+            None if is_missing => return Ok(None),
             None => self.host(self.new_replica(mine, settings.of(&mine.topic))?),
         };
         self.report_dir(mine, &partition);
@@ -125,9 +128,16 @@ impl ReplicaManager {
             return Ok(Some(LeadershipChange { partition, leads: false, is_deleted: false }));
         }
 
+        if is_missing {
+            partition.forget_epochs();
+            self.follow(&partition, Applied::Resigned, &mine.state);
+            return Ok(Some(LeadershipChange { partition, leads: false, is_deleted: false }));
+        }
+
         // If the metadata was restored from a backup and is older than the log, ask the controller to raise
         // the leader epoch. The replica neither leads nor follows until that has happened.
         if let Some(epoch) = self.awaited_epoch(&partition, &mine.state) {
+            partition.assume_lost_tail();
             self.report_epoch(partition, epoch);
             return Ok(None);
         }

@@ -30,7 +30,9 @@ impl SettingsOfTopics {
         }
 
         let compute = || self.source.topic(&self.image, topic);
-        let has_overrides = !self.image.configs.of(&ConfigResource::topic(topic)).is_empty();
+        let resource = ConfigResource::topic(topic);
+        let has_overrides =
+            !self.image.configs.of(&resource).is_empty() || self.image.gaps.configs.contains(&resource);
         let settings =
             if has_overrides { compute() } else { self.defaults.get_or_insert_with(compute).clone() };
         self.last = Some((topic.to_owned(), settings.clone()));

@@ -20,6 +20,8 @@ use uuid::Uuid;
 #[derive(Clone, Debug)]
 pub(crate) struct Deletions {
     topics: Arc<Mutex<BTreeMap<String, Deletion>>>,
+    /// The topics whose znodes somebody else has removed or replaced. That is no deletion.
+    vanished: Arc<Mutex<BTreeSet<Uuid>>>,
     /// Receives the name of each topic whose replicas are all gone.
     done: mpsc::UnboundedSender<String>,
 }
@@ -38,7 +40,7 @@ impl Deletions {
     /// Starts without deletions. The receiver gets the names of topics whose znodes can be deleted.
     pub(crate) fn new() -> (Self, mpsc::UnboundedReceiver<String>) {
         let (done, finished) = mpsc::unbounded_channel();
-        (Self { topics: Arc::default(), done }, finished)
+        (Self { topics: Arc::default(), vanished: Arc::default(), done }, finished)
     }
 
     /// Starts tracking the deletion of a topic whose deletion marker is being written.
@@ -50,6 +52,17 @@ impl Deletions {
         let waits_for = begun.flat_map(|partition| partition.replicas.iter().copied()).collect();
         let deletion = Deletion { topic: Arc::clone(topic), waits_for, is_durable: false };
         self.topics.lock().insert(topic.name.to_string(), deletion);
+        self.vanished.lock().remove(&topic.id);
+    }
+
+    /// Records that a topic leaves the image although it was not deleted.
+    pub(crate) fn note_vanished(&self, topic_id: Uuid) {
+        self.vanished.lock().insert(topic_id);
+    }
+
+    /// Whether a topic has left the image although it was not deleted.
+    pub(crate) fn has_vanished(&self, topic_id: Uuid) -> bool {
+        self.vanished.lock().contains(&topic_id)
     }
 
     /// Records that the topic's deletion marker is durable. From now on, brokers are told to delete their replicas.
@@ -118,6 +131,7 @@ impl Deletions {
     /// Forgets all deletions when this node steps down.
     pub(crate) fn clear(&self) {
         self.topics.lock().clear();
+        self.vanished.lock().clear();
     }
 }
 

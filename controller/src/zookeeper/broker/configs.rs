@@ -78,7 +78,7 @@ impl Settings {
                 let unread = notifications.unread(target.path(), &names);
                 for path in diff::children(&MetadataImage::empty(), target.path(), &unread).read {
                     let notification = reader.read(&Target::Data(path.clone())).await?;
-                    changed.extend(named(&path, notification.data()));
+                    changed.extend(named(&path, notification.data())?);
                 }
             }
 
@@ -108,14 +108,14 @@ impl Settings {
     }
 }
 
-/// The znodes that a notification names.
-fn named(path: &str, notification: Option<&Znode>) -> Vec<String> {
+/// The znodes that a notification names. After an error, the broker reads all znodes again.
+fn named(path: &str, notification: Option<&Znode>) -> Result<Vec<String>, Error> {
     let named = diff::data(&MetadataImage::empty(), path, notification, &mut |_| uuid::Uuid::nil());
     match named {
-        Ok(difference) => difference.read,
+        Ok(difference) => Ok(difference.read),
         Err(error) => {
-            tracing::error!(%error, path, "A notification is not valid, and is ignored");
-            Vec::new()
+            tracing::error!(%error, path, "A notification is not valid, so any configuration may have changed");
+            Err(Error::BadArguments("a notification is not valid"))
         }
     }
 }

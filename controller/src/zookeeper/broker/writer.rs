@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 use metadata::image::{ConfigResource, QuotaEntity};
 use metadata::zookeeper::znode::{ConfigEntity, ControllerZnode, ZnodeKind};
-use metadata::zookeeper::{Op, Znode, diff, ops};
+use metadata::zookeeper::{Op, Znode, damage, diff, ops};
 use metadata::{MetadataDelta, MetadataImage};
 use protocol::records::Record;
 use uuid::Uuid;
@@ -28,6 +28,8 @@ use crate::decide::quota_entity;
 use crate::event::Request;
 use crate::store::zookeeper::LEVEL;
 use crate::store::zookeeper::session::writer::{WriteError, write_unless_changed};
+
+const CONFLICT: &str = "the change conflicts with the current metadata";
 
 /// The znodes that a request may change.
 pub(crate) fn paths(request: &Request) -> Vec<String> {
@@ -73,11 +75,23 @@ pub(super) async fn change<T>(
     image.features.finalized_metadata_version = Some(LEVEL);
     let mut delta = MetadataDelta::new(image);
     for (path, znode) in &read {
-        let found = diff::data(delta.after(), path, znode.as_ref(), &mut |_| Uuid::nil());
-        let taken = found.map(|found| delta.replay_all(&found.records));
-        if !matches!(taken, Ok(Ok(()))) {
-            tracing::error!(path, "A configuration in ZooKeeper is not valid, and is replaced");
-        }
+        let records = match (diff::data(delta.after(), path, znode.as_ref(), &mut |_| Uuid::nil()), znode) {
+            (Ok(found), _) => found.records,
+            // Losing a credential or a quota deletes nothing, so setting it again may repair the znode.
+            (Err(_), Some(znode))
+                if matches!(ZnodeKind::of(path), ZnodeKind::Config(ConfigEntity::Client(_))) =>
+            {
+                damage::substitute(delta.after(), path, znode)
+            }
+            // The keys that the change does not name would fall back to their defaults, such as the retention.
+            (Err(error), _) => {
+                tracing::error!(
+                    "Refusing to overwrite the znode {path}, which must be corrected first: {error}"
+                );
+                return Err(Error::BadArguments("the stored configuration cannot be read").into());
+            }
+        };
+        delta.replay_all(&records).map_err(|_| Error::BadArguments(CONFLICT))?;
     }
 
     let image = delta.after().clone();
@@ -89,7 +103,7 @@ pub(super) async fn change<T>(
     let mut delta = MetadataDelta::new(image);
     if let Err(error) = delta.replay_all(&records) {
         tracing::error!(%error, "A change by the controller conflicts with the current metadata");
-        return Err(Error::BadArguments("the change conflicts with the current metadata").into());
+        return Err(Error::BadArguments(CONFLICT).into());
     }
 
     // Make every operation conditional on the version that was read.

@@ -15,7 +15,7 @@ use std::time::Duration;
 use metadata::directory::LOST;
 use metadata::image::TopicImage;
 use metadata::zookeeper::control_requests::plan::{
-    ControlRequest, Sender, delete_replicas, everything, plan,
+    ControlRequest, Sender, delete_replicas, everything, plan, plan_as_full_update,
 };
 use metadata::{MetadataDelta, MetadataImage};
 use planted::Bug;
@@ -131,7 +131,16 @@ impl ControlQueue {
     /// Queues the requests for a delta. The broker must already have acknowledged all requests for the previous delta.
     pub(crate) fn begin(&mut self, delta: &MetadataDelta) {
         self.image = delta.after().clone();
-        let requests = plan(delta, self.route.sender(), self.route.broker, &self.deletions.all());
+
+        let gone = delta.changes.topics_deleted.values().map(|topic| Arc::clone(&topic.0));
+        let (vanished, deleted): (Vec<_>, Vec<_>) =
+            gone.partition(|topic| self.deletions.has_vanished(topic.id));
+        let requests = if vanished.is_empty() {
+            plan(delta, self.route.sender(), self.route.broker, &self.deletions.all())
+        } else {
+            plan_as_full_update(delta, self.route.sender(), self.route.broker, &deleted)
+        };
+
         self.requests = requests.into_iter().map(Arc::new).collect();
         self.deletes = Deletes::Later;
     }

@@ -7,7 +7,6 @@ use metadata::config::{StaticConfig, Value};
 use metadata::delta::MetadataDelta;
 use metadata::image::{ConfigResource, MetadataImage, resource_type};
 use parking_lot::RwLock;
-use tokio::sync::mpsc;
 
 use crate::dev::DevClock;
 use crate::dev::connections::Connections;
@@ -25,9 +24,6 @@ pub(crate) struct ClusterView {
     pub(super) topics: Arc<dyn TopicLookup>,
     pub(super) rules: Arc<dyn SourceRules>,
     pub(super) known: RwLock<KnownTopics>,
-    /// Sends topic names to the task that asks the metadata source whether those topics were deleted. It is
-    /// used for topics that have committed offsets but are missing from the metadata.
-    pub(super) missing: OnceLock<mpsc::UnboundedSender<Vec<Arc<str>>>>,
     /// The clock that the control API can advance. Set only under `minikafka dev`.
     pub(super) dev_clock: OnceLock<Arc<dyn DevClock>>,
     /// The open client connections. Tracked only if `dev_clock` is set.
@@ -58,7 +54,6 @@ impl ClusterView {
         Self {
             known: RwLock::new(KnownTopics::new(rules.absence())),
             rules,
-            missing: OnceLock::new(),
             dev_clock: OnceLock::new(),
             connections: Arc::default(),
             observer: OnceLock::new(),

@@ -12,10 +12,8 @@
 //! commit with a retention time writes two records: one with the id, then the one that Apache Kafka would write.
 //! Compaction keeps only the second. ZooKeeper mode uses the format of Apache Kafka 3.9, which has no topic id.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
-use metadata::delta::MetadataDelta;
 use metadata::image::MetadataImage;
 use metadata::zookeeper::migration::is_derived_topic_id;
 use uuid::Uuid;
@@ -29,8 +27,6 @@ pub(super) struct KnownTopics {
     /// `None` before the first metadata.
     image: Option<Arc<MetadataImage>>,
     absence: Absence,
-    /// Topics that are missing from the image, and whose deletion the metadata source has confirmed.
-    deleted: HashSet<Arc<str>>,
 }
 
 /// The status of a topic name.
@@ -38,14 +34,15 @@ pub(super) struct KnownTopics {
 pub(super) enum TopicStatus {
     /// The topic exists, and has this id.
     Exists(Uuid),
-    /// The topic exists, but ZooKeeper had no id for it, so its id was derived from its name. Offsets that
-    /// were stored with a different id are still valid.
+    /// The topic exists, but its id may have changed without a deletion: it was derived from the name, or the topic's
+    /// znode was replaced. Offsets that were stored with a different id are still valid.
     Reidentified(Uuid),
     /// No topic has the name.
     Deleted,
-    /// The topic is missing from the metadata. Only the metadata source can tell whether it exists.
+    /// The topic is missing from metadata that may be incomplete. If an offset has a topic id, this broker has known the
+    /// topic, and has been told of its deletion.
     Missing,
-    /// There is no metadata yet.
+    /// There is no metadata yet, or the topic has vanished from it without a deletion.
     Unknown,
 }
 
@@ -65,37 +62,25 @@ impl TopicStatus {
 
 impl KnownTopics {
     pub(super) fn new(absence: Absence) -> Self {
-        Self { image: None, absence, deleted: HashSet::new() }
+        Self { image: None, absence }
     }
 
     /// Switches to the next metadata image.
-    pub(super) fn follow(&mut self, delta: &MetadataDelta, image: Arc<MetadataImage>) {
-        for topic in delta.changes.topics_created.iter().filter_map(|id| delta.after().topics.by_id(*id)) {
-            self.deleted.remove(topic.name.as_str());
-        }
+    pub(super) fn follow(&mut self, image: Arc<MetadataImage>) {
         self.image = Some(image);
-    }
-
-    /// Records that the metadata source has confirmed a topic's deletion. Returns whether that was not known
-    /// before.
-    pub(super) fn confirm_deleted(&mut self, name: &Arc<str>) -> bool {
-        self.id_of(name).is_none() && self.deleted.insert(name.clone())
     }
 
     /// The status of the topic with this name.
     pub(super) fn status(&self, name: &str) -> TopicStatus {
-        match self.id_of(name) {
-            Some(id) if is_derived_topic_id(name, id) => TopicStatus::Reidentified(id),
+        let Some(image) = &self.image else { return TopicStatus::Unknown };
+
+        let has_vanished = image.gaps.vanished_topics.contains(name);
+        match image.topics.by_name(name).map(|topic| topic.id) {
+            Some(id) if has_vanished || is_derived_topic_id(name, id) => TopicStatus::Reidentified(id),
             Some(id) => TopicStatus::Exists(id),
-            None if self.image.is_none() => TopicStatus::Unknown,
-            None if self.absence == Absence::Unconfirmed && !self.deleted.contains(name) => {
-                TopicStatus::Missing
-            }
+            None if has_vanished => TopicStatus::Unknown,
+            None if self.absence == Absence::Unconfirmed => TopicStatus::Missing,
             None => TopicStatus::Deleted,
         }
-    }
-
-    fn id_of(&self, name: &str) -> Option<Uuid> {
-        Some(self.image.as_ref()?.topics.by_name(name)?.id)
     }
 }

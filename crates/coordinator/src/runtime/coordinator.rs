@@ -404,7 +404,7 @@ impl<S: Shard> Coordinator<S> {
         self.drop_topics(DeletedTopics { names, ids });
     }
 
-    /// Like [`Coordinator::topics_deleted`], for deletions that do not come from a metadata delta.
+    /// Passes deleted topics to every shard.
     pub(crate) fn drop_topics(&self, topics: DeletedTopics) {
         let topics = Arc::new(topics);
         for cell in self.known_partitions().into_iter().filter_map(|partition| self.cell(partition)) {

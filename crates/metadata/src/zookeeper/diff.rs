@@ -50,6 +50,10 @@ pub fn data(
 ) -> Result<Difference, ZnodeError> {
     let data = znode.map(|znode| znode.data.as_ref()).unwrap_or_default();
     let records = match ZnodeKind::of(path) {
+        // Kafka may create these without data, but never empties them.
+        ZnodeKind::Acls(_) | ZnodeKind::ProducerIdBlock if znode.is_some_and(was_emptied) => {
+            return Err(ZnodeError::new("data", "the znode is empty"));
+        }
         ZnodeKind::Broker(id) => {
             let old = image.cluster.broker(id);
             // Another process has this id now. Its partitions must lose the old one before it counts.
@@ -70,12 +74,11 @@ pub fn data(
             topics::partition_state(image, &topic, partition, znode)?
         }
         ZnodeKind::Config(ConfigEntity::Resource(resource)) => {
-            let new = ConfigZnode::decode(data)?;
             let is_topic = resource.kind == resource_type::TOPIC;
             if is_topic && image.topics.by_name(&resource.name).is_none() {
                 return Ok(Difference::default());
             }
-            config(image, &resource, &new)
+            config(image, &resource, &resource_config(&resource, znode)?)
         }
         ZnodeKind::Config(ConfigEntity::Client(entity)) => {
             client_config::diff(image, &entity, &ConfigZnode::decode(data)?)
@@ -142,6 +145,20 @@ pub fn children(image: &MetadataImage, folder: &str, names: &[&str]) -> Differen
     difference
 }
 
+fn was_emptied(znode: &Znode) -> bool {
+    znode.data.is_empty() && znode.version > 0
+}
+
+/// Reads the configuration of a topic or broker. A missing znode has no keys.
+pub fn resource_config(resource: &ConfigResource, znode: Option<&Znode>) -> Result<ConfigZnode, ZnodeError> {
+    let is_unused =
+        |znode: &Znode| resource.kind != resource_type::TOPIC && znode.data.is_empty() && !was_emptied(znode);
+    match znode {
+        Some(znode) if !is_unused(znode) => ConfigZnode::decode_complete(&znode.data),
+        _ => Ok(ConfigZnode::default()),
+    }
+}
+
 fn unregister(broker: &BrokerRegistration) -> Record {
     UnregisterBrokerRecord { broker_id: broker.id, broker_epoch: broker.epoch }.into()
 }
@@ -195,7 +212,7 @@ pub fn config(image: &MetadataImage, resource: &ConfigResource, new: &ConfigZnod
     gone.chain(set.map(|(key, value)| record(key, Some(value)))).collect()
 }
 
-fn acls(image: &MetadataImage, pattern: &ResourcePattern, new: &AclsZnode) -> Vec<Record> {
+pub(super) fn acls(image: &MetadataImage, pattern: &ResourcePattern, new: &AclsZnode) -> Vec<Record> {
     let new: Vec<_> = new.0.iter().map(|entry| entry.to_record(pattern)).collect();
     let old = image.acls.values().filter(|acl| ResourcePattern::of(acl) == *pattern);
     let gone = old.filter(|old| !new.iter().any(|new| new.id == old.id));
@@ -205,7 +222,11 @@ fn acls(image: &MetadataImage, pattern: &ResourcePattern, new: &AclsZnode) -> Ve
     records
 }
 
-fn token(image: &MetadataImage, token_id: String, znode: Option<&Znode>) -> Result<Vec<Record>, ZnodeError> {
+pub(super) fn token(
+    image: &MetadataImage,
+    token_id: String,
+    znode: Option<&Znode>,
+) -> Result<Vec<Record>, ZnodeError> {
     let old = image.tokens.get(&token_id);
     let Some(znode) = znode else {
         let removed = old.map(|_| RemoveDelegationTokenRecord { token_id }.into());

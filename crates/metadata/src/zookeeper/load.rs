@@ -1,22 +1,20 @@
 //! Builds an image from all znodes, for a new controller or a migration.
 
-use protocol::records::{PartitionRecord, Record};
 use uuid::Uuid;
 
-use super::diff;
-use super::tree::{Tree, Znode};
+use super::tree::Tree;
 use super::znode::{ConfigEntity, ZnodeError, ZnodeKind};
+use super::{damage, diff};
 use crate::delta::MetadataDelta;
 use crate::image::MetadataImage;
-use crate::partition::NO_LEADER;
 
 /// The result of [`load`].
 #[derive(Clone, Debug)]
 pub struct Loaded {
     /// The metadata. Its provenance is empty.
     pub image: MetadataImage,
-    /// The paths of znodes that cannot be read, and what is wrong with them. The image is without them, and a partition
-    /// with such a state is offline.
+    /// The paths of znodes that cannot be read, and what is wrong with them. The image has their substitutes
+    /// ([`damage`]).
     pub unreadable: Vec<(String, ZnodeError)>,
 }
 
@@ -38,7 +36,7 @@ pub fn load(tree: &Tree, new_topic_id: &mut dyn FnMut(&str) -> Uuid) -> Loaded {
             Ok(difference) => difference.records,
             Err(error) => {
                 unreadable.push((path.to_owned(), error));
-                Vec::from_iter(offline_partition(delta.after(), path, znode))
+                damage::substitute(known, path, znode)
             }
         };
         if let Err(error) = delta.replay_all(&records) {
@@ -46,15 +44,4 @@ pub fn load(tree: &Tree, new_topic_id: &mut dyn FnMut(&str) -> Uuid) -> Loaded {
         }
     }
     Loaded { image: delta.after().clone(), unreadable }
-}
-
-/// If `path` is the state of a partition, a record that leaves it without a leader and without candidates. Otherwise the
-/// partition would count as new, and any of its replicas could be elected.
-fn offline_partition(image: &MetadataImage, path: &str, znode: &Znode) -> Option<Record> {
-    let ZnodeKind::PartitionState(topic, partition) = ZnodeKind::of(path) else { return None };
-    let topic = image.topics.by_name(&topic)?;
-    let assigned = topic.partition(partition)?.to_record(topic.id, partition, 0);
-
-    let (isr, partition_epoch) = (Vec::new(), znode.version);
-    Some(PartitionRecord { isr, leader: NO_LEADER, leader_epoch: 0, partition_epoch, ..assigned }.into())
 }

@@ -73,7 +73,7 @@ pub fn to_kraft(tree: &Tree) -> Result<Migrated, Vec<(String, ZnodeError)>> {
         return Err(loaded.unreadable);
     }
     let (deleted, encrypted) = (to_be_deleted(tree, &loaded.image), encrypted(&loaded.image));
-    let Converted { records: configs, retired, adapted } = configs::convert(&loaded.image);
+    let Converted { records: configs, retired, adapted } = configs::convert(&loaded.image, tree);
     let mut records = vec![level(METADATA_VERSION, LEVEL.0)];
     records.extend(loaded.image.features.levels.keys().map(|name| level(name, 0)));
     let brokers = loaded.image.cluster.brokers.values();
@@ -179,6 +179,7 @@ mod tests {
         put("/brokers/topics/t/partitions/0/state", state.encode(), 9);
         put("/config/brokers/1", config("listener.name.a.ssl.key.password", "salt:x,encryptedPassword:y"), 0);
         put("/config/topics/gone", config("retention.ms", "1"), 0);
+        put("/config/topics/old", ConfigZnode::default().encode(), 0);
         put("/config/topics/t", config("retention.ms", "2"), 0);
         tree
     }
@@ -244,7 +245,7 @@ mod tests {
             let config = migrated.image.configs.of(&resource);
             config.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>()
         };
-        assert_eq!(config(ConfigResource::topic("t")), ["segment.bytes=1048576"]);
+        assert_eq!(config(ConfigResource::topic("t")), ["retention.ms=-1", "segment.bytes=1048576"]);
         assert_eq!(config(ConfigResource::topic("old")), ["segment.bytes=1048577"]);
         assert_eq!(
             config(ConfigResource::cluster_default()),
@@ -276,5 +277,18 @@ mod tests {
         let mut tree = tree();
         tree.put("/brokers/topics/bad", Znode { data: Bytes::from_static(b"{"), ..Znode::default() });
         assert_eq!(to_kraft(&tree).unwrap_err()[0].0, "/brokers/topics/bad");
+    }
+
+    #[test]
+    fn topic_with_a_missing_or_invalid_retention_keeps_all_records() {
+        let mut tree = tree();
+        let invalid = ConfigZnode(vec![("retention.ms".to_owned(), "forever".to_owned())]);
+        tree.put("/config/topics/t", Znode { data: invalid.encode(), ..Znode::default() });
+        tree.put("/brokers/topics/bare", Znode { data: topic(None, 1), ..Znode::default() });
+
+        let Migrated { image, adapted, .. } = to_kraft(&tree).unwrap();
+        assert_eq!(image.configs.value(&ConfigResource::topic("t"), "retention.ms"), Some("-1"));
+        assert_eq!(image.configs.value(&ConfigResource::topic("bare"), "cleanup.policy"), Some(""));
+        assert_eq!(adapted.len(), 2);
     }
 }

@@ -125,7 +125,7 @@ impl Log {
     /// Returns `None` if `cleanup.policy` does not contain `compact`. Also returns `None` while the log has lost
     /// records, because compaction would hide that loss.
     pub fn cleanable(&mut self, now_ms: i64) -> Result<Option<Cleanable>, StorageError> {
-        if !self.config.cleanup_compact || self.lacks_records {
+        if !self.config.cleanup_compact || self.config.is_cleanup_suspended || self.lacks_records {
             return Ok(None);
         }
 

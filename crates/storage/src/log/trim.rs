@@ -189,7 +189,7 @@ impl Log {
     pub fn apply_retention(&mut self, now_ms: i64) -> Result<DoomedFiles, StorageError> {
         let mut doomed = DoomedFiles::default();
 
-        if self.config.cleanup_delete {
+        if self.config.cleanup_delete && !self.config.is_cleanup_suspended {
             // Time-based retention. A negative limit disables it.
             let limit = self.config.retention_ms;
             if limit >= 0 {

@@ -6,7 +6,6 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use metadata::delta::MetadataDelta;
 use metadata::image::MetadataImage;
 use parking_lot::Mutex;
 use protocol::compress::Codec;
@@ -210,8 +209,7 @@ fn deleted() -> DeletedTopics {
 
 /// The coordinator gets metadata without topics.
 fn delete_all_topics(coordinator: &Arc<GroupCoordinator>) {
-    let delta = MetadataDelta::new(MetadataImage::empty());
-    coordinator.metadata_coming(&delta, Arc::default());
+    coordinator.metadata_coming(Arc::default());
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,15 +1,10 @@
-//! Keeps the coordinator's view of the topics up to date ([`topic_identity`](super::super::topic_identity)),
-//! and asks the metadata source whether missing topics were deleted.
+//! Keeps the coordinator's view of the topics up to date ([`topic_identity`](super::super::topic_identity)).
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use metadata::config::StaticConfig;
 use metadata::delta::MetadataDelta;
 use metadata::image::MetadataImage;
-use tokio::sync::mpsc;
-
-use crate::runtime::DeletedTopics;
-use crate::source_rules::SourceRules;
 
 use super::super::cluster_view::within_limits;
 use super::GroupCoordinator;
@@ -35,42 +30,12 @@ impl GroupCoordinator {
     /// Tells the coordinator about new metadata before the broker applies it. The call must return before the
     /// new metadata causes a shard to be loaded, because a loaded shard checks its offsets against these
     /// topics.
-    pub fn metadata_coming(self: &Arc<Self>, delta: &MetadataDelta, image: Arc<MetadataImage>) {
-        let cluster = &self.shared.cluster;
-        cluster.known.write().follow(delta, image);
-
-        // On the first call, start the task that asks the metadata source whether missing topics were
-        // deleted.
-        cluster.missing.get_or_init(|| {
-            let (sender, names) = mpsc::unbounded_channel();
-            tokio::spawn(look_for_missing(Arc::downgrade(self), cluster.rules.clone(), names));
-            sender
-        });
+    pub fn metadata_coming(&self, image: Arc<MetadataImage>) {
+        self.shared.cluster.known.write().follow(image);
     }
 
     /// Reports a metadata change that is already visible to the API handlers.
     pub fn metadata_changed(&self, delta: &MetadataDelta) {
         self.shared.cluster.note(delta);
-    }
-}
-
-/// Receives the names of topics that have offsets but are missing from the metadata, and asks the metadata
-/// source whether they were deleted. The offsets of those that were deleted are then dropped.
-async fn look_for_missing(
-    groups: Weak<GroupCoordinator>,
-    rules: Arc<dyn SourceRules>,
-    mut missing: mpsc::UnboundedReceiver<Vec<Arc<str>>>,
-) {
-    while let Some(names) = missing.recv().await {
-        let deleted = rules.deleted(names).await;
-        let Some(groups) = groups.upgrade() else { return };
-
-        let mut has_new_deletions = false;
-        for name in &deleted {
-            has_new_deletions |= groups.shared.cluster.known.write().confirm_deleted(name);
-        }
-        if has_new_deletions {
-            groups.drop_topics(DeletedTopics { names: deleted, ids: Vec::new() });
-        }
     }
 }

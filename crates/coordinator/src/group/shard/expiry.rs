@@ -135,7 +135,6 @@ impl Shard {
         // Find the offsets that belong to deleted topics. Also collect the topics for which the metadata does
         // not show yet whether their offsets are valid.
         let mut stale = BTreeSet::new();
-        let mut missing = BTreeSet::new();
         let mut undecided = BTreeSet::new();
         for topic in &*topics_to_check {
             let status = known.status(topic);
@@ -146,11 +145,8 @@ impl Shard {
                     if std::mem::replace(&mut offset.topic_id, id).is_nil() && stores_ids {
                         self.without_id.entry(group.clone()).or_default().push((topic.clone(), partition));
                     }
-                } else if offset.topic_id.is_nil() {
+                } else {
                     undecided.insert(topic.clone());
-                    if status == TopicStatus::Missing {
-                        missing.insert(topic.clone());
-                    }
                 }
             });
         }
@@ -168,12 +164,6 @@ impl Shard {
             all_stale
         });
         drop(known);
-
-        // Ask the metadata source whether the missing topics were really deleted.
-        if let Some(lookups) = self.cluster.missing.get().filter(|_| !missing.is_empty()) {
-            // Sending fails only while the broker is shutting down, so the error can be ignored.
-            let _ = lookups.send(missing.into_iter().collect());
-        }
 
         self.tombstone(&Vec::from_iter(stale), cx)?;
         self.topics_to_check = Some(undecided);

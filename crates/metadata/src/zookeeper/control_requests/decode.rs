@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use protocol::messages::{
     LeaderAndIsrPartitionState, UpdateMetadataBroker, UpdateMetadataPartitionState, UpdateMetadataRequest,
+    UpdateMetadataTopicState,
 };
 use protocol::records::{
     BrokerEndpoint, PartitionRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
@@ -24,14 +25,14 @@ pub fn update_metadata(image: &MetadataImage, broker: i32, request: &UpdateMetad
     let mut records = brokers(image, broker, request);
     let is_live = |id: i32| request.live_brokers.iter().any(|broker| broker.id == id);
     if request.request_type == FULL {
-        // The broker has not heard of their deletion. Perhaps it could not be reached, and the controller died meanwhile.
+        // The broker may have missed their deletion, or their znodes may be missing or unreadable.
         let named: BTreeSet<&str> =
             request.topic_states.iter().map(|topic| topic.topic_name.as_str()).collect();
         let gone = image.topics.iter().filter(|topic| !named.contains(topic.name.as_str()));
         records.extend(gone.map(|topic| remove(topic.id)));
     }
     for topic in &request.topic_states {
-        if topic.partition_states.iter().any(|state| state.leader == DELETED) {
+        if is_deletion(topic) {
             // A new topic of the same name may be known already.
             let known = image.topics.by_name(&topic.topic_name);
             let known = known.filter(|known| topic.topic_id.is_nil() || topic.topic_id == known.id);
@@ -47,6 +48,11 @@ pub fn update_metadata(image: &MetadataImage, broker: i32, request: &UpdateMetad
         records.extend(states);
     }
     records
+}
+
+/// Whether the controller announces that this topic is deleted.
+pub fn is_deletion(topic: &UpdateMetadataTopicState) -> bool {
+    topic.partition_states.iter().any(|state| state.leader == DELETED)
 }
 
 /// The whole list of live brokers replaces the old one. Of `me`, the epoch is known too: the request is for it.

@@ -68,6 +68,22 @@ pub fn plan(
     requests
 }
 
+/// Like [`plan`], for a delta in which topics have vanished without being deleted. A broker drops the committed offsets of a
+/// topic that is announced as deleted, so it gets the whole image instead, which announces only the topics in `deleted`.
+pub fn plan_as_full_update(
+    delta: &MetadataDelta,
+    sender: Sender<'_>,
+    broker: i32,
+    deleted: &[Arc<TopicImage>],
+) -> Vec<ControlRequest> {
+    let Some(receiver) = delta.after().cluster.broker(broker) else { return Vec::new() };
+    let build = Build { sender, receiver, before: delta.before(), after: delta.after() };
+
+    let mut requests = build.everything(deleted);
+    requests.extend(build.stop_replica(delta).map(ControlRequest::StopReplica));
+    requests
+}
+
 /// The requests that tell `broker` of the whole image. A new controller sends them to every broker.
 pub fn everything(image: &MetadataImage, sender: Sender<'_>, broker: i32) -> Vec<ControlRequest> {
     let receiver = image.cluster.broker(broker);
@@ -225,7 +241,10 @@ impl<'a> Build<'a> {
         let mut topic_states = Vec::new();
         for (topic, partitions) in topics {
             let mine = partitions.iter().filter(|(id, partition)| {
-                partition.replicas.contains(&self.receiver.id) && is_sent(topic, (*id, partition))
+                // A partition whose state cannot be read has no leader epoch, and so no roles.
+                partition.leader_epoch >= 0
+                    && partition.replicas.contains(&self.receiver.id)
+                    && is_sent(topic, (*id, partition))
             });
             let states: Vec<_> = mine
                 .map(|(id, partition)| {

@@ -82,7 +82,8 @@ pub(super) fn partition_state(
 ) -> Result<Vec<Record>, ZnodeError> {
     let known = image.topics.by_name(topic).and_then(|topic| Some((topic.id, topic.partition(partition)?)));
     let (Some(znode), Some((topic_id, old))) = (znode, known) else { return Ok(Vec::new()) };
-    if old.partition_epoch == znode.version {
+    // The substitute for an unreadable state has its version, but no leader epoch.
+    if old.partition_epoch == znode.version && old.leader_epoch != NOT_BEGUN {
         return Ok(Vec::new());
     }
     let state = PartitionStateZnode::decode(&znode.data)?;

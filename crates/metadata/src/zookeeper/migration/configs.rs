@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use protocol::records::ConfigRecord;
 
 use crate::config::{
-    Check, ConfigDef, Layers, StaticConfig, parse, topic_key, zookeeper_keys, zookeeper_topic_keys,
+    Check, ConfigDef, Layers, StaticConfig, cleanup, parse, topic_key, zookeeper_keys, zookeeper_topic_keys,
 };
 use crate::image::{ConfigResource, MetadataImage, resource_type};
+use crate::zookeeper::Tree;
 
 /// The changes, and what to tell of them. See [`super::Migrated`].
 #[derive(Default)]
@@ -20,7 +21,7 @@ pub(super) struct Converted {
     pub(super) adapted: Vec<String>,
 }
 
-pub(super) fn convert(image: &MetadataImage) -> Converted {
+pub(super) fn convert(image: &MetadataImage, tree: &Tree) -> Converted {
     let (mut converted, kraft) = (Converted::default(), StaticConfig::default());
     for (resource, keys) in &image.configs.resources {
         let is_topic = resource.kind == resource_type::TOPIC;
@@ -42,6 +43,17 @@ pub(super) fn convert(image: &MetadataImage) -> Converted {
             }
         }
     }
+
+    // The brokers have kept all records of a topic without a configuration znode. The defaults could now delete them.
+    for topic in image.topics.iter().map(|topic| topic.name.as_str()) {
+        let path = format!("/config/topics/{topic}");
+        if tree.get(&path).is_none() && tree.get(&format!("/admin/delete_topics/{topic}")).is_none() {
+            converted.set(&ConfigResource::topic(topic), "cleanup.policy", Some(String::new()));
+            converted.adapted.push(format!(
+                "cleanup.policy of topic {topic} is set to \"\", which keeps all records, because {path} is missing."
+            ));
+        }
+    }
     converted
 }
 
@@ -56,7 +68,8 @@ fn successors(is_topic: bool, retired: &str) -> impl Iterator<Item = &'static st
 }
 
 impl Converted {
-    /// Raises a number to the least that is allowed, which is closer to the wish than the default. Leaves out other invalid values.
+    /// Raises a number to the least that is allowed, which is closer to the wish than the default. Leaves out other invalid values,
+    /// unless their default could delete records.
     fn adapt(&mut self, resource: &ConfigResource, key: &ConfigDef, name: &str, value: &str) {
         let Err(error) = parse(key, value) else { return };
         let owner = match (resource.kind, resource.name.as_str()) {
@@ -64,13 +77,17 @@ impl Converted {
             (_, "") => "all brokers".to_owned(),
             (_, id) => format!("broker {id}"),
         };
-        let (new, fate) = match (key.check, value.trim().parse::<i64>()) {
-            (Check::AtLeast(least), Ok(old)) if old < least => (
-                Some(least.to_string()),
-                format!("raised from {old} to {least}, the minimum that KRaft mode allows"),
-            ),
-            _ => (None, format!("dropped, because KRaft mode does not allow it: {error}")),
-        };
+        let (new, fate) =
+            match (cleanup::value_that_keeps_records(name), key.check, value.trim().parse::<i64>()) {
+                (Some(safe), ..) => {
+                    (Some(safe.to_owned()), format!("set to {safe:?}, which keeps all records: {error}"))
+                }
+                (None, Check::AtLeast(least), Ok(old)) if old < least => (
+                    Some(least.to_string()),
+                    format!("raised from {old} to {least}, the minimum that KRaft mode allows"),
+                ),
+                _ => (None, format!("dropped, because KRaft mode does not allow it: {error}")),
+            };
         self.set(resource, name, new);
         self.adapted.push(format!("{name} of {owner} is {fate}."));
     }

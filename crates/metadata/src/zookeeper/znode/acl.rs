@@ -4,6 +4,8 @@
 //! The numbers of types, operations and permissions are those of `AccessControlEntryRecord`.
 
 use bytes::Bytes;
+use protocol::Principal;
+use protocol::acl::{Operation, Permission, WILDCARD};
 use protocol::records::AccessControlEntryRecord;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -148,8 +150,11 @@ fn name(table: &[(i8, &str)], code: i8) -> String {
     table.iter().find(|(known, _)| *known == code).map_or("Unknown", |(_, name)| name).to_owned()
 }
 
+/// Like Kafka, this also accepts a name in upper case.
 fn code(table: &[(i8, &str)], name: &str) -> Result<i8, ZnodeError> {
-    let known = table.iter().find(|(_, known)| *known == name);
+    let is_upper_case = !name.contains(char::is_lowercase);
+    let known =
+        table.iter().find(|(_, known)| *known == name || (is_upper_case && known.eq_ignore_ascii_case(name)));
     known.map(|(code, _)| *code).ok_or_else(|| ZnodeError::new(KIND, format!("unknown value {name:?}")))
 }
 
@@ -170,16 +175,56 @@ impl AclsZnode {
         if data.is_empty() {
             return Ok(Self::default());
         }
+        Acl::list(data)?.iter().map(Acl::entry).collect::<Result<_, _>>().map(Self)
+    }
+
+    /// The ACLs that stand for a damaged znode. An unreadable entry allows nothing, and denies all that it could mean.
+    pub fn strictest_reading(data: &[u8]) -> Self {
+        const EVERYBODY: &str = "User:*";
+        let deny = |principal: &str| AclEntry {
+            principal: principal.to_owned(),
+            permission_type: Permission::Deny.code(),
+            host: WILDCARD.to_owned(),
+            operation: Operation::All.code(),
+        };
+
+        let mut entries = Vec::new();
+        for acl in Acl::list(data).unwrap_or_default() {
+            match acl.entry() {
+                Ok(entry) => entries.push(entry),
+                Err(_) if acl.permission_type.eq_ignore_ascii_case("Allow") => {}
+                Err(_) if Principal::parse(&acl.principal).is_some() => entries.push(deny(&acl.principal)),
+                Err(_) => entries.push(deny(EVERYBODY)),
+            }
+        }
+
+        // Without any ACL, `allow.everyone.if.no.acl.found` would open the resource.
+        if entries.is_empty() {
+            entries.push(deny(EVERYBODY));
+        }
+        Self(entries)
+    }
+}
+
+impl Acl {
+    fn list(data: &[u8]) -> Result<Vec<Self>, ZnodeError> {
         let json: Acls = from_json(KIND, data)?;
         if json.version != 1 {
             return Err(ZnodeError::new(KIND, format!("unknown version {}", json.version)));
         }
-        let entry = |acl: Acl| {
-            let permission_type = code(&PERMISSIONS, &acl.permission_type)?;
-            let operation = code(&OPERATIONS, &acl.operation)?;
-            Ok(AclEntry { principal: acl.principal, permission_type, host: acl.host, operation })
-        };
-        json.acls.into_iter().map(entry).collect::<Result<_, _>>().map(Self)
+        Ok(json.acls)
+    }
+
+    fn entry(&self) -> Result<AclEntry, ZnodeError> {
+        if Principal::parse(&self.principal).is_none() {
+            return Err(ZnodeError::new(KIND, format!("the principal {:?} has no type", self.principal)));
+        }
+        Ok(AclEntry {
+            principal: self.principal.clone(),
+            permission_type: code(&PERMISSIONS, &self.permission_type)?,
+            host: self.host.clone(),
+            operation: code(&OPERATIONS, &self.operation)?,
+        })
     }
 }
 

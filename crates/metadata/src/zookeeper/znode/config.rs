@@ -96,6 +96,22 @@ impl ConfigZnode {
         }
         from_json("configuration", data).map(|json: Config| Self(json.config.0))
     }
+
+    /// Like [`Self::decode`], but requires the `config` object, which Kafka writes even if it has no keys.
+    pub fn decode_complete(data: &[u8]) -> Result<Self, ZnodeError> {
+        #[derive(Deserialize)]
+        struct Complete {
+            config: Ordered<String, String>,
+        }
+        from_json("configuration", data).map(|json: Complete| Self(json.config.0))
+    }
+
+    /// The keys of a damaged znode whose values are strings. There are none unless the data is JSON.
+    pub fn readable_part(data: &[u8]) -> Self {
+        let json: serde_json::Value = serde_json::from_slice(data).unwrap_or_default();
+        let values = json["config"].as_object().into_iter().flatten();
+        Self(values.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect())
+    }
 }
 
 /// The data of a notification: the path of the changed entity below `/config/`.

@@ -14,8 +14,7 @@ use crate::runtime::marker::TransactionMarker;
 use crate::runtime::{Reply, TransactionWriter};
 use crate::source_rules::{Absence, LogRules, SourceRules};
 
-/// The rules of ZooKeeper mode: images may lack topics, and offset records have no topic id. The tests
-/// confirm deletions themselves.
+/// The rules of ZooKeeper mode: images may lack topics, and offset records have no topic id.
 struct ZooKeeperRules;
 
 impl SourceRules for ZooKeeperRules {
@@ -25,10 +24,6 @@ impl SourceRules for ZooKeeperRules {
 
     fn absence(&self) -> Absence {
         Absence::Unconfirmed
-    }
-
-    fn deleted(&self, _: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>> {
-        unreachable!("a shard does not wait")
     }
 
     fn confirms_isr(&self, _: &TopicPartition, _: Vec<i32>) -> Reply<bool> {
@@ -92,7 +87,7 @@ impl Broker {
 
     fn follow(&mut self, delta: &MetadataDelta) {
         let image = Arc::new(delta.after().clone());
-        self.world.shard.cluster.known.write().follow(delta, image.clone());
+        self.world.shard.cluster.known.write().follow(image.clone());
         self.topics.image.store(image);
     }
 
@@ -217,19 +212,29 @@ fn new_coordinator_detects_a_recreated_topic_by_the_stored_topic_id() {
 }
 
 #[test]
-fn zookeeper_mode_keeps_offsets_of_a_missing_topic_until_its_deletion_is_confirmed() {
+fn new_coordinator_keeps_the_offsets_of_a_missing_topic_in_zookeeper_mode() {
     let [mut kraft, mut zookeeper] = both_modes();
     kraft.delete("t");
     kraft.load();
     assert_eq!(kraft.stored(), [-1, 6]);
-    let (sender, mut asked) = tokio::sync::mpsc::unbounded_channel();
-    zookeeper.world.shard.cluster.missing.set(sender).unwrap();
+
     zookeeper.delete("t");
     zookeeper.load();
-    assert_eq!((zookeeper.shown(), asked.try_recv()), ([5, 6], Ok(vec!["t".into()])));
-    assert!(zookeeper.world.shard.cluster.known.write().confirm_deleted(&"t".into()));
-    zookeeper.report_deletions().unwrap();
-    assert_eq!(zookeeper.stored(), [-1, 6]);
+    assert_eq!((zookeeper.shown(), zookeeper.stored()), ([5, 6], [5, 6]));
+}
+
+#[test]
+fn offsets_of_a_vanished_topic_are_kept_even_if_it_returns_with_another_id() {
+    let mut broker = Broker::new(true, 0).with_offsets();
+    broker.delete("t");
+    let mut vanished = MetadataDelta::new((*broker.topics.metadata()).clone());
+    vanished.set_vanished("t", true);
+    broker.follow(&vanished);
+    broker.report_deletions().unwrap();
+
+    broker.create("t");
+    broker.report_deletions().unwrap();
+    assert_eq!((broker.shown(), broker.stored()), ([5, 6], [5, 6]));
 }
 
 #[test]

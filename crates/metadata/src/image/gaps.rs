@@ -1,0 +1,15 @@
+//! What a broker in ZooKeeper mode knows that it does not know. In KRaft mode, an image has no gaps.
+
+use imbl::OrdSet;
+
+use super::ConfigResource;
+
+/// Metadata that is missing or unreadable. No records and no committed offsets may be deleted because of it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Gaps {
+    /// The topics and brokers whose configuration is not known. The image may have old values for them, or none.
+    pub configs: OrdSet<ConfigResource>,
+    /// The topics that have disappeared or changed their id, although the controller has announced no deletion. A name
+    /// stays here until a topic with that name is deleted.
+    pub vanished_topics: OrdSet<String>,
+}

@@ -1,0 +1,167 @@
+//! What takes the place of a znode that cannot be read, until an operator corrects it.
+//!
+//! Invariant: a substitute deletes nothing, and grants no access that the znode may have been meant to deny. It exists only
+//! in memory, and the controller and the brokers read the znode again every [`REREAD_INTERVAL`].
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use protocol::records::{PartitionRecord, ProducerIdsRecord, Record};
+
+use super::tree::Znode;
+use super::znode::{AclsZnode, ConfigEntity, ConfigZnode, ZnodeKind};
+use super::{client_config, diff};
+use crate::image::{ConfigResource, MetadataImage};
+use crate::partition::NO_LEADER;
+
+/// An operator who corrects a znode by hand creates no change notification, so unreadable znodes are polled.
+pub const REREAD_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The records to replay for a znode that [`diff::data`] has rejected.
+pub fn substitute(image: &MetadataImage, path: &str, znode: &Znode) -> Vec<Record> {
+    match ZnodeKind::of(path) {
+        ZnodeKind::PartitionState(topic, partition) => {
+            Vec::from_iter(offline_partition(image, &topic, partition, znode.version))
+        }
+        ZnodeKind::Config(ConfigEntity::Resource(resource)) => config(image, &resource, &znode.data),
+        ZnodeKind::Config(ConfigEntity::Client(entity)) => {
+            client_config::diff(image, &entity, &ConfigZnode::readable_part(&znode.data))
+        }
+        ZnodeKind::Acls(pattern) => diff::acls(image, &pattern, &AclsZnode::strictest_reading(&znode.data)),
+        ZnodeKind::DelegationToken(id) => diff::token(image, id, None).unwrap_or_default(),
+        ZnodeKind::ProducerIdBlock if image.next_producer_id == i64::MAX => Vec::new(),
+        // No block fits after this id. Starting at 0 would reuse ids, and their records would be dropped as duplicates.
+        ZnodeKind::ProducerIdBlock => {
+            vec![ProducerIdsRecord { broker_id: -1, broker_epoch: -1, next_producer_id: i64::MAX }.into()]
+        }
+        // These stay as the image has them, or absent.
+        ZnodeKind::Topic(_) | ZnodeKind::Broker(_) | ZnodeKind::Feature => Vec::new(),
+        // These are not part of the image.
+        ZnodeKind::Controller
+        | ZnodeKind::ControllerEpoch
+        | ZnodeKind::ClusterId
+        | ZnodeKind::ConfigChange
+        | ZnodeKind::DeleteTopic(_)
+        | ZnodeKind::ReassignPartitions
+        | ZnodeKind::PreferredElection
+        | ZnodeKind::IsrChange
+        | ZnodeKind::LogDirEvent
+        | ZnodeKind::AclChange
+        | ZnodeKind::DelegationTokenChange
+        | ZnodeKind::Other => Vec::new(),
+    }
+}
+
+/// Keeps the known values of a topic or broker, and adds those that can be read from `data`. Unclean elections are
+/// disabled unless one of these values enables them.
+pub fn config(image: &MetadataImage, resource: &ConfigResource, data: &[u8]) -> Vec<Record> {
+    let mut values = BTreeMap::from([("unclean.leader.election.enable".to_owned(), "false".to_owned())]);
+    values.extend(image.configs.of(resource));
+    values.extend(ConfigZnode::readable_part(data).0);
+    diff::config(image, resource, &ConfigZnode(values.into_iter().collect()))
+}
+
+/// Leaves a partition without a leader and without candidates. Otherwise it would count as new, and any of its replicas
+/// could be elected. The leader epoch is below every real one, so the brokers accept the corrected state.
+fn offline_partition(
+    image: &MetadataImage,
+    topic: &str,
+    partition: i32,
+    partition_epoch: i32,
+) -> Option<Record> {
+    let topic = image.topics.by_name(topic)?;
+    let outdated = topic.partition(partition).filter(|known| known.partition_epoch != partition_epoch)?;
+    let assigned = outdated.to_record(topic.id, partition, 0);
+    Some(
+        PartitionRecord { isr: Vec::new(), leader: NO_LEADER, leader_epoch: -1, partition_epoch, ..assigned }
+            .into(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::MetadataDelta;
+
+    /// Reads the versions of a znode in order. The last one must be unreadable.
+    fn after(path: &str, versions: &[&str]) -> MetadataImage {
+        let mut delta = MetadataDelta::new(MetadataImage::empty());
+        for (version, data) in (1..).zip(versions) {
+            let znode = Znode { data: data.as_bytes().to_vec().into(), version, ..Znode::default() };
+            let read = diff::data(delta.after(), path, Some(&znode), &mut |_| Uuid::nil());
+            assert_eq!(read.is_err(), version as usize == versions.len(), "{data}");
+
+            let records = read.map_or_else(|_| substitute(delta.after(), path, &znode), |read| read.records);
+            delta.replay_all(&records).unwrap();
+        }
+        delta.after().clone()
+    }
+
+    /// The principals that are allowed something (`+`), and those that are denied everything (`-`).
+    fn acls_after(data: &str) -> Vec<String> {
+        let image = after("/kafka-acl/Topic/t", &[data]);
+        let mut acls =
+            Vec::from_iter(image.acls.values().map(|acl| match (acl.permission_type, acl.operation) {
+                (2, 2) => format!("-{}", acl.principal),
+                _ => format!("+{}", acl.principal),
+            }));
+        acls.sort();
+        acls
+    }
+
+    #[test]
+    fn unreadable_acl_list_denies_everybody() {
+        for data in
+            ["", r#"{"version":1,"acls":["#, r#"{"version":1,"acls":7}"#, r#"{"version":2,"acls":[]}"#]
+        {
+            assert_eq!(acls_after(data), ["-User:*"], "{data}");
+        }
+    }
+
+    #[test]
+    fn unreadable_acl_entry_allows_nothing_and_denies_all_that_it_could_mean() {
+        let entry = |principal, permission, operation| {
+            format!(
+                r#"{{"principal":"{principal}","permissionType":"{permission}","operation":"{operation}","host":"*"}}"#
+            )
+        };
+        let beside_ann = |other: String| {
+            acls_after(&format!(r#"{{"version":1,"acls":[{},{other}]}}"#, entry("User:ann", "ALLOW", "READ")))
+        };
+
+        assert_eq!(beside_ann(entry("User:bob", "Allow", "Reed")), ["+User:ann"]);
+        assert_eq!(beside_ann(entry("User:bob", "Denny", "Read")), ["+User:ann", "-User:bob"]);
+        assert_eq!(beside_ann(entry("bob", "Deny", "Read")), ["+User:ann", "-User:*"]);
+    }
+
+    #[test]
+    fn credential_works_only_while_it_can_be_read() {
+        let credential = r#""SCRAM-SHA-256":"salt=YQ==,stored_key=YQ==,server_key=YQ==,iterations=4096""#;
+        let correct = format!(r#"{{"version":1,"config":{{{credential}}}}}"#);
+        let unquoted = format!(r#"{{"version":1,"config":{{{credential},"producer_byte_rate":5}}}}"#);
+
+        assert_eq!(after("/config/users/ann", &[&correct, &unquoted]).scram.len(), 1);
+        assert_eq!(after("/config/users/ann", &[&correct, &correct[1..]]).scram.len(), 0);
+    }
+
+    #[test]
+    fn unreadable_config_keeps_its_known_values_and_disables_unclean_elections() {
+        for data in ["", "{", "[]", r#"{"version":1}"#, r#"{"version":1,"config":{"log.retention.ms":5}}"#] {
+            let image = after("/config/brokers/1", &[r#"{"config":{"log.retention.ms":"-1"}}"#, data]);
+            let value = |key| image.configs.value(&ConfigResource::broker(1), key);
+            assert_eq!(
+                ["log.retention.ms", "unclean.leader.election.enable"].map(value),
+                ["-1", "false"].map(Some)
+            );
+        }
+    }
+
+    #[test]
+    fn unreadable_producer_id_block_leaves_no_ids_to_allocate() {
+        for data in ["", "{"] {
+            assert_eq!(after("/latest_producer_id_block", &[data]).next_producer_id, i64::MAX);
+        }
+    }
+}
