@@ -2,7 +2,8 @@
 //!
 //! The metadata may have been wrong, for example after a startup without the metadata log. So if the
 //! partition is assigned to this broker again with the same topic id, its stray folder becomes the replica's
-//! log again. That does not happen if the replica has a newer log with records.
+//! log again. That does not happen if the replica has a newer log with records, or if the partition has gone on
+//! without this broker.
 
 use std::collections::HashSet;
 use std::fs;
@@ -72,11 +73,9 @@ impl ReplicaManager {
         current: Option<FoundLog>,
     ) -> Result<Option<FoundLog>, ReplicaError> {
         let has_records = current.as_ref().is_some_and(|current| current.log.log_end_offset() > 0);
-        let chosen = if has_records { None } else { self.choose_stray(mine, settings) };
+        let chosen = if has_records { None } else { self.choose_stray(mine) };
         let Some(stray) = chosen else {
-            if settings.log.cleanup_compact {
-                self.disown_strays(mine);
-            }
+            self.disown_strays(mine);
             return Ok(current);
         };
 
@@ -92,7 +91,7 @@ impl ReplicaManager {
         self.restore_stray(&stray, mine, settings).map(Some)
     }
 
-    /// Makes the stray folders of a compacted partition impossible to restore, by removing their topic ids. The
+    /// Makes the stray folders of a partition impossible to restore, by removing their topic ids. The
     /// replica is about to use another log, so the strays will miss later tombstones. Restoring a stray would
     /// then bring deleted keys back.
     fn disown_strays(&self, mine: &LocalPartition) {
@@ -105,7 +104,7 @@ impl ReplicaManager {
         }
     }
 
-    fn choose_stray(&self, mine: &LocalPartition, settings: &TopicSettings) -> Option<Stray> {
+    fn choose_stray(&self, mine: &LocalPartition) -> Option<Stray> {
         let mut strays = self.strays.lock().of(mine);
         strays.retain(|stray| !self.dirs[stray.log_dir].is_offline() && stray.path.exists());
         if strays.len() > 1 {
@@ -118,16 +117,14 @@ impl ReplicaManager {
         }
         let stray = strays.pop()?;
 
-        // If other brokers have led the partition since this log became a stray, restore it only if it can
-        // catch up as an ordinary follower. A compacted log cannot. The leader keeps tombstones and transaction
-        // markers only until the assigned replicas have them, so it may have removed some that the stray has
-        // never seen.
+        // If other brokers have led the partition since this log became a stray, copy theirs instead. A leader keeps
+        // tombstones and transaction markers only until the assigned replicas have them, so it may have removed some that the
+        // stray has never seen. Today's `cleanup.policy` does not tell whether it has.
         let state = &mine.state;
         let others_lead = !state.isr.is_empty() && !state.isr.contains(&self.node_id);
         let has_continued =
             state.adding_replicas.contains(&self.node_id) || (others_lead && !self.is_metadata_restored);
-        let can_catch_up = !settings.log.cleanup_compact && stray.latest_epoch <= Some(state.leader_epoch);
-        (!has_continued || can_catch_up).then_some(stray)
+        (!has_continued).then_some(stray)
     }
 
     fn restore_stray(

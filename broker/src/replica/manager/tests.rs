@@ -196,23 +196,13 @@ fn restored_stray_log_keeps_its_log_start_offset() {
 
 /// The stray log is outdated because another broker has led the partition since.
 #[test]
-fn outdated_stray_log_of_a_compacted_topic_is_never_restored() {
+fn outdated_stray_log_is_never_restored() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, inlets) = with_a_stray(root.path());
     let [created, Record::Partition(alone)] = topic(1, 0) else { unreachable!() };
     let directories = vec![id_of_dir(0), id_of_dir(9)];
     let led_by_2 = PartitionRecord { replicas: vec![1, 2], isr: vec![2], leader: 2, directories, ..alone };
-    let compacted = protocol::records::ConfigRecord {
-        resource_type: metadata::image::resource_type::TOPIC,
-        resource_name: "t1".into(),
-        name: "cleanup.policy".into(),
-        value: Some("compact".into()),
-    };
-    apply(
-        &replicas,
-        &mut MetadataImage::empty(),
-        &[created, Record::Config(compacted), Record::Partition(led_by_2)],
-    );
+    apply(&replicas, &mut MetadataImage::empty(), &[created, Record::Partition(led_by_2)]);
     assert_eq!(offsets_of_the_replica(&replicas), 0..0);
     drop((replicas, inlets));
 
