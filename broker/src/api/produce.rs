@@ -352,6 +352,7 @@ impl Appending<'_> {
 
         let reserve = ctx.replicas.reserve_of(partition);
         if reserve.blocks(&partition.name.topic) && state.is_leader() {
+            ctx.replicas.step_aside(partition, &mut state);
             return result.refuse_for_space(ctx.config.node_id);
         }
         if let Err(error) = writable(partition, &state, self.acks) {

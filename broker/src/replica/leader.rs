@@ -16,6 +16,10 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 /// The offset of a follower that has not sent a fetch yet.
 const UNKNOWN_OFFSET: i64 = -1;
+/// How long a follower that is short of space may lag. That is enough to fetch a transaction marker, which it still appends.
+const LAG_WITHOUT_SPACE_MS: i64 = 1_000;
+/// The time between two requests to hand the leadership over.
+const HANDOVER_RETRY_MS: i64 = 1_000;
 
 /// The leader's view of a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +36,7 @@ pub(crate) struct Follower {
     fetched_at_ms: i64,
     /// The broker epoch from its registration. -1 if it is unknown.
     pub(crate) broker_epoch: i64,
+    is_short_of_space: bool,
 }
 
 impl Follower {
@@ -43,11 +48,15 @@ impl Follower {
             leader_end_at_fetch: UNKNOWN_OFFSET,
             fetched_at_ms: 0,
             broker_epoch: -1,
+            is_short_of_space: false,
         }
     }
 
     /// Whether the follower lags by at most `lag_max_ms` (`replica.lag.time.max.ms`).
     fn is_caught_up(&self, leader_end: i64, now_ms: i64, lag_max_ms: i64) -> bool {
+        // A follower that takes no records will not catch up, so writes would only wait until they time out.
+        let lag_max_ms =
+            if self.is_short_of_space { lag_max_ms.min(LAG_WITHOUT_SPACE_MS) } else { lag_max_ms };
         self.log_end_offset == leader_end || now_ms - self.last_caught_up_ms <= lag_max_ms
     }
 }
@@ -63,6 +72,8 @@ pub(crate) struct FollowerFetch {
     pub(crate) log_start_offset: i64,
     /// The broker epoch from its registration. -1 if the request does not have it.
     pub(crate) broker_epoch: i64,
+    /// Whether it takes no records, because its log directory has reached its [reserve](super::reserve).
+    pub(crate) is_short_of_space: bool,
 }
 
 /// The leader's state for one partition during one leader epoch.
@@ -77,6 +88,8 @@ pub(crate) struct Leadership {
     /// The caught-up followers whose fetch sessions skip this partition because it is idle. Their fetches are
     /// not recorded here, so each entry also holds the time of the latest fetch in the follower's session.
     idle: Vec<(i32, Arc<AtomicI64>)>,
+    /// The earliest time for the next request to hand the leadership over.
+    next_handover_ms: i64,
 }
 
 impl Leadership {
@@ -85,7 +98,14 @@ impl Leadership {
     pub(crate) fn new(me: i32, epoch_start_offset: i64, replicas: &[i32], isr: &[i32], now_ms: i64) -> Self {
         let others = replicas.iter().filter(|id| **id != me);
         let followers = others.map(|id| (*id, Follower::new(isr.contains(id), now_ms))).collect();
-        Self { epoch_start_offset, me, followers, pending_isr: None, idle: Vec::new() }
+        Self {
+            epoch_start_offset,
+            me,
+            followers,
+            pending_isr: None,
+            idle: Vec::new(),
+            next_handover_ms: now_ms,
+        }
     }
 
     /// Applies a new partition epoch within the same leader epoch, which may add or remove replicas.
@@ -125,6 +145,7 @@ impl Leadership {
             leader_end_at_fetch: leader_end,
             fetched_at_ms: now_ms,
             broker_epoch: fetch.broker_epoch,
+            is_short_of_space: fetch.is_short_of_space,
         };
         true
     }
@@ -225,8 +246,10 @@ impl Leadership {
         // The follower must also have reached the leader's log start offset. Its records below that offset
         // cannot be compared with the leader's, and may never have been committed.
         let has_log_start = follower.log_start_offset >= committed.start;
-        let is_in_sync =
-            (has_committed_records && has_log_start) || planted::is(planted::Bug::EarlyIsrExpansion);
+        // A follower without room for the uncommitted records would have to leave again at once.
+        let is_stuck = follower.is_short_of_space && follower.log_end_offset < follower.leader_end_at_fetch;
+        let is_in_sync = (has_committed_records && has_log_start && !is_stuck)
+            || planted::is(planted::Bug::EarlyIsrExpansion);
         if isr.contains(&id) || !is_in_sync || !may_join(id, follower.broker_epoch) {
             return None;
         }
@@ -253,6 +276,28 @@ impl Leadership {
         }
 
         self.propose(remaining)
+    }
+
+    /// For a leader that is short of space, the followers that it should offer the leadership to now. Returns `None` unless
+    /// they can take writes without it.
+    pub(crate) fn successors(
+        &mut self,
+        isr: &[i32],
+        leader_end: i64,
+        min_isr: usize,
+        now_ms: i64,
+    ) -> Option<Vec<i32>> {
+        // A successor has every record, so the handover truncates nothing that was acknowledged with `acks=1`.
+        let can_take_over = |id: &i32| {
+            self.followers.get(id).is_some_and(|f| !f.is_short_of_space && f.log_end_offset == leader_end)
+        };
+        let successors: Vec<i32> = isr.iter().copied().filter(can_take_over).collect();
+        if successors.len() < min_isr || now_ms < self.next_handover_ms {
+            return None;
+        }
+
+        self.next_handover_ms = now_ms + HANDOVER_RETRY_MS;
+        Some(successors)
     }
 
     /// Selects the preferred read replica for a consumer in `rack` that wants to read `offset` (KIP-392).
@@ -317,7 +362,7 @@ mod tests {
     const LATER: i64 = NOW + LAG + 1000;
 
     fn fetch(id: i32, offset: i64) -> FollowerFetch {
-        FollowerFetch { id, offset, log_start_offset: 0, broker_epoch: 7 }
+        FollowerFetch { id, offset, log_start_offset: 0, broker_epoch: 7, is_short_of_space: false }
     }
 
     fn leadership() -> Leadership {
@@ -486,5 +531,41 @@ mod tests {
 
         l.fetched(FollowerFetch { broker_epoch: 8, ..fetch(2, 20) }, 20, NOW);
         assert_eq!(l.broker_epoch(2), 8);
+    }
+
+    fn fetch_without_space(id: i32, offset: i64) -> FollowerFetch {
+        FollowerFetch { is_short_of_space: true, ..fetch(id, offset) }
+    }
+
+    #[test]
+    fn follower_without_space_is_in_sync_only_while_it_has_every_record() {
+        let mut l = leadership();
+        l.fetched(fetch_without_space(2, 20), 20, NOW);
+        assert_eq!(l.shrink(&[1, 2], 20, LATER, LAG), None);
+
+        l.fetched(fetch_without_space(2, 20), 21, NOW);
+        assert_eq!(l.shrink(&[1, 2], 21, NOW + 1000, LAG), None);
+        assert_eq!(l.shrink(&[1, 2], 21, NOW + 1001, LAG), Some(vec![1]));
+        l.clear_pending_isr();
+        assert_eq!(high_watermark(&l, &[1], 21, NOW + 1001), 21);
+        assert_eq!(l.expand(&[1], 2, &(0..20), |_, _| true), None);
+
+        l.fetched(fetch(2, 20), 21, LATER);
+        assert_eq!(l.expand(&[1], 2, &(0..20), |_, _| true), Some(vec![1, 2]));
+    }
+
+    #[test]
+    fn leadership_is_offered_only_if_enough_followers_have_space_and_every_record() {
+        let mut l = leadership();
+        l.fetched(fetch(2, 20), 20, NOW);
+        for unfit in [fetch(3, 19), fetch_without_space(3, 20)] {
+            l.fetched(unfit, 20, NOW);
+            assert_eq!(l.successors(&[1, 2, 3], 20, 2, NOW), None);
+        }
+
+        l.fetched(fetch(3, 20), 20, NOW);
+        assert_eq!(l.successors(&[1, 2], 20, 2, NOW), None);
+        let offers = [0, 999, 1000].map(|later| l.successors(&[1, 2, 3], 20, 2, NOW + later));
+        assert_eq!(offers, [Some(vec![2, 3]), None, Some(vec![2, 3])]);
     }
 }

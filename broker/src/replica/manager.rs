@@ -59,7 +59,7 @@ use crate::metrics::Traffic;
 pub(crate) use crate::replica::dir_state::DirState;
 use crate::replica::dir_state::NameClash;
 use crate::replica::followed_leader::FollowOrder;
-use crate::replica::partition::{FoundLog, NodeShared, Partition, ReplicaSet};
+use crate::replica::partition::{FoundLog, NodeShared, Partition, PartitionState, ReplicaSet};
 use crate::replica::reserve::Reserve;
 use crate::replica::stall_detector::StallDetector;
 
@@ -213,6 +213,14 @@ impl ReplicaManager {
     /// The reserved space of the replica's log directory.
     pub(crate) fn reserve_of(&self, partition: &Partition) -> &Reserve {
         &self.dirs[partition.log_dir()].reserve
+    }
+
+    /// Called when a leader has refused a write for lack of space. Hands the partition over if its followers can carry on.
+    #[cold]
+    pub(crate) fn step_aside(&self, partition: &Arc<Partition>, state: &mut PartitionState) {
+        if let Some(proposal) = partition.handover(state) {
+            self.propose_isr(proposal);
+        }
     }
 
     /// Shows whether the log directories respond.

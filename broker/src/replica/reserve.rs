@@ -3,6 +3,9 @@
 //! A background task measures the free space ([`crate::tasks::free_space`]). Between measurements, each
 //! append subtracts its size from the last measured value. This needs no system call, and it stops a fast
 //! producer from filling the reserved space before the next measurement.
+//!
+//! A replica that is short of space steps aside when a write reaches it. The leader decides that ([`super::leader`]): it removes
+//! such a follower from the ISR, and hands its own leadership over if enough followers have room.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -10,6 +13,10 @@ use storage::dirs::VolumeSpace;
 
 use crate::config::ReservedSpace;
 use crate::metadata_cache::is_internal;
+
+/// The `partition_max_bytes` of a follower that is short of space. The leader recognizes it by this value, and still sends it
+/// one batch, which may be a transaction marker.
+pub(crate) const FETCH_BYTES_WITHOUT_SPACE: i32 = 1;
 
 /// Tracks the free space of one log directory against `log.dir.reserved.space`.
 pub(crate) struct Reserve {

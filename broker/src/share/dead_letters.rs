@@ -194,6 +194,9 @@ impl DeadLetterQueues {
     async fn append(&self, queue: &str, index: i32, mut batch: BytesMut) -> Result<(), ErrorCode> {
         let partition = self.replicas.by_name(queue, index)?;
         if self.replicas.reserve_of(&partition).blocks(queue) {
+            if let Some(mut state) = partition.try_enter() {
+                self.replicas.step_aside(&partition, &mut state);
+            }
             return Err(ErrorCode::KAFKA_STORAGE_ERROR);
         }
 

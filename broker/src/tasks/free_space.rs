@@ -2,6 +2,8 @@
 //!
 //! Each directory has its own task, so a hung disk delays no other.
 
+use std::fs;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +16,8 @@ use crate::replica::manager::ReplicaManager;
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The same while it changes. Appends do not count what others write to the volume.
 const BUSY_INTERVAL: Duration = Duration::from_millis(100);
+/// The most stray folders that a log line names.
+const NAMED_STRAYS_MAX: usize = 10;
 
 /// Runs until it is cancelled or the directory fails. Without a reserve, it ends at once.
 pub(crate) async fn run(replicas: Arc<ReplicaManager>, log_dir: usize, cancel: CancellationToken) {
@@ -23,32 +27,52 @@ pub(crate) async fn run(replicas: Arc<ReplicaManager>, log_dir: usize, cancel: C
 async fn watch(replicas: Arc<ReplicaManager>, log_dir: usize) {
     let dir = &replicas.dirs()[log_dir];
     let mut last_space = None;
-    let mut was_reached = false;
+    // While the reserve is reached, the stray folders that the log has named.
+    let mut reported: Option<Vec<String>> = None;
     while dir.reserve.is_enabled() && !dir.is_offline() {
         let shared = replicas.clone();
         let measured = blocking(move || shared.dirs()[log_dir].update_reserve()).await;
 
-        if let Some(space) = measured {
-            let reserved = dir.reserve.bytes(space);
-            let is_reached = space.usable <= reserved;
-            if is_reached && !was_reached {
+        if let Some(space) = measured.filter(|space| space.usable <= dir.reserve.bytes(*space)) {
+            // Folders become strays after the first measurement, so look again each time.
+            let path = dir.dir.path().to_owned();
+            let strays = blocking(move || stray_folders(&path)).await;
+            if reported.as_ref() != Some(&strays) {
                 tracing::error!(
-                    "Log directory {} has {} bytes free, and log.dir.reserved.space reserves {reserved}. Its topics take no \
-                     records until space is freed: delete records or topics, lower the retention, or enlarge the volume",
+                    "Log directory {} has {} bytes free, and log.dir.reserved.space reserves {}. Its replicas take no \
+                     records until space is freed: delete records or topics, lower the retention, or enlarge the volume{}",
                     dir.absolute_path(),
-                    space.usable
-                );
-            } else if was_reached && !is_reached {
-                tracing::info!(
-                    "Log directory {} has free space again, and takes records",
-                    dir.absolute_path()
+                    space.usable,
+                    dir.reserve.bytes(space),
+                    advice_about(&strays)
                 );
             }
-            was_reached = is_reached;
+            reported = Some(strays);
+        } else if measured.is_some() && reported.take().is_some() {
+            tracing::info!("Log directory {} has free space again, and takes records", dir.absolute_path());
         }
 
-        let is_idle = was_reached || measured == last_space;
+        let is_idle = reported.is_some() || measured == last_space;
         last_space = measured;
         tokio::time::sleep(if is_idle { IDLE_INTERVAL } else { BUSY_INTERVAL }).await;
     }
+}
+
+/// The names of the stray folders in a log directory, sorted. This blocks.
+fn stray_folders(log_dir: &Path) -> Vec<String> {
+    let entries = fs::read_dir(log_dir).into_iter().flatten().flatten();
+    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    let mut strays: Vec<String> = names.filter(|name| name.ends_with("-stray")).collect();
+    strays.sort();
+    strays
+}
+
+fn advice_about(strays: &[String]) -> String {
+    if strays.is_empty() {
+        return String::new();
+    }
+
+    let (named, others) = strays.split_at(strays.len().min(NAMED_STRAYS_MAX));
+    let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+    format!(". Stray folders hold space until you delete them: {named:?}{others}")
 }

@@ -132,10 +132,7 @@ fn handle_result(proposal: &IsrProposal, result: &PartitionResponse) -> bool {
         }
         // The change was committed. The metadata with the new leader will arrive soon.
         ErrorCode::NEW_LEADER_ELECTED => {
-            tracing::info!(
-                "{}: the new ISR completed a reassignment, and another broker now leads",
-                partition.name
-            );
+            tracing::info!("{}: the controller has elected another leader", partition.name);
             true
         }
         // The partition has changed since the proposal. The metadata with

@@ -7,8 +7,12 @@
 //!
 //! Each restore also has its own range of producer ids ([`metadata::restore`]). A report advances the next producer id
 //! to that range, even if the reported partition does not exist. Repeating a report has no effect.
+//!
+//! A leader that is short of disk space uses [`HANDOVER_PARTITION_EPOCH`] to ask for an ordinary election within the ISR.
 
-use metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
+use metadata::partition::{
+    HANDOVER_PARTITION_EPOCH, LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration,
+};
 use metadata::restore::Restore;
 use metadata::snapshot::partition_record_version;
 use protocol::ErrorCode;
@@ -19,7 +23,7 @@ use protocol::records::{ProducerIdsRecord, Record};
 
 use super::View;
 use super::partition_change::PartitionChange;
-use super::topic_rules::{Resolver, TopicRules};
+use super::topic_rules::{Election, Resolver, TopicRules};
 use crate::event::Decision;
 
 pub(super) fn alter(view: View<'_>, version: i16, request: &AlterPartitionRequest) -> Decision {
@@ -95,6 +99,14 @@ fn alter_one(
     }
 
     let isr = proposed_isr(version, request);
+    if request.partition_epoch == HANDOVER_PARTITION_EPOCH {
+        if (broker, request.leader_epoch) != (partition.leader, partition.leader_epoch) {
+            return Err(ErrorCode::FENCED_LEADER_EPOCH);
+        }
+        records.push(hand_over(view, rules, id, partition, &isr).ok_or(ErrorCode::INELIGIBLE_REPLICA)?);
+        return Err(ErrorCode::NEW_LEADER_ELECTED);
+    }
+
     if !view.rules.leaders_see_every_change && is_repeated(broker, partition, request, &isr) {
         return Ok(state_of(partition));
     }
@@ -120,6 +132,22 @@ fn alter_one(
         records.push(record);
     }
     Ok(state_of(&after))
+}
+
+/// Elects the first of `successors`, in assignment order, that can be elected cleanly. The ISR stays as it is.
+fn hand_over(
+    view: View<'_>,
+    rules: &TopicRules<'_>,
+    id: i32,
+    partition: &PartitionRegistration,
+    successors: &[BrokerState],
+) -> Option<Record> {
+    let is_offered = |replica: &&i32| successors.iter().any(|state| state.broker_id.0 == **replica);
+    partition.replicas.iter().filter(is_offered).find_map(|successor| {
+        let mut change = PartitionChange::new(view, rules, id, partition);
+        change.election = Election::Chosen(*successor);
+        change.build()
+    })
 }
 
 /// Returns the partition's new state after `broker` has reported a leader epoch that is higher than the one in the

@@ -14,6 +14,9 @@ use crate::directory;
 pub const NO_LEADER: i32 = -1;
 /// The leader in a change record that changes neither the leader nor the leader epoch.
 pub const NO_LEADER_CHANGE: i32 = -2;
+/// The partition epoch of an AlterPartition request with which a leader offers its leadership to the replicas in the request's
+/// ISR. Apache Kafka rejects it as outdated, and changes nothing.
+pub const HANDOVER_PARTITION_EPOCH: i32 = -2;
 /// The recovery state in a change record that does not change it.
 const NO_RECOVERY_CHANGE: i8 = -1;
 

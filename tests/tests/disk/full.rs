@@ -108,6 +108,32 @@ fn a_leader_low_on_disk_space_rejects_only_produce_until_space_is_freed(mode: Mo
     assert_eq!(cluster.produce("t", 0, "resumed"), 1 + accepted as i64);
 }
 
+/// Broker 2 leads one partition and follows another. Neither may wait for `replica.lag.time.max.ms`.
+fn a_broker_low_on_disk_space_steps_aside_until_it_has_room(mode: Mode) {
+    let settings = [("log.dir.reserved.space", "4194304"), ("replica.lag.time.max.ms", "3600000")];
+    let (cluster, _disk) = with_a_small_disk(mode, &settings);
+    cluster.create_assigned(1, "t", &[&[2, 1], &[1, 2]]);
+    let write = |value| [0, 1].map(|partition| cluster.produce("t", partition, value));
+    assert_eq!(write("first"), [0, 0]);
+
+    let stray = cluster.node(2).data().join("old-0.1234-stray");
+    fs::create_dir(&stray).unwrap();
+    fs::write(stray.join("ballast"), vec![1; 5 << 20]).unwrap();
+    wait_for("the log names the stray folder", || {
+        cluster.node(2).output().text(0).contains("old-0.1234-stray")
+    });
+    assert_eq!(write("second"), [1, 1]);
+    for partition in [0, 1] {
+        cluster.wait_partition(1, "t", partition, |view| view.isr == [1]);
+    }
+
+    fs::remove_dir_all(stray).unwrap();
+    for partition in [0, 1] {
+        cluster.wait_partition(1, "t", partition, |view| view.isr.len() == 2);
+        assert!(cluster.wait_identical(&[1, 2], "t", partition).ends_with(b"second\0"));
+    }
+}
+
 fn a_follower_low_on_disk_space_pauses_replication_but_still_deletes_records(mode: Mode) {
     let (cluster, _disk) = with_a_reserve(mode);
     cluster.create_assigned(1, "t", &[&[1, 2]]);
@@ -148,6 +174,8 @@ in_both_modes!(
     a_leader_low_on_disk_space_rejects_only_produce_until_space_is_freed,
     #[ignore = "needs root"]
     a_follower_low_on_disk_space_pauses_replication_but_still_deletes_records,
+    #[ignore = "needs root"]
+    a_broker_low_on_disk_space_steps_aside_until_it_has_room,
     #[ignore = "needs root"]
     a_corrupt_batch_is_repaired_on_a_disk_too_small_for_two_copies_of_the_log,
 );

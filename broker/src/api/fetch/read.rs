@@ -13,6 +13,7 @@ use crate::metrics::Flow;
 use crate::replica::leader::FollowerFetch;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{Offsets, Partition, PartitionState, ReadBound, Reader, Role};
+use crate::replica::reserve::FETCH_BYTES_WITHOUT_SPACE;
 use crate::wire::PartitionKey;
 
 /// The limits of a whole request.
@@ -363,6 +364,7 @@ fn note_follower(
         offset: request.fetch_offset,
         log_start_offset: request.log_start_offset,
         broker_epoch: follower.broker_epoch,
+        is_short_of_space: request.max_bytes == FETCH_BYTES_WITHOUT_SPACE,
     };
     if let Some(proposal) = partition.follower_fetched(state, fetch)? {
         ctx.replicas.propose_isr(proposal);

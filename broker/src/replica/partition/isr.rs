@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use metadata::partition::HANDOVER_PARTITION_EPOCH;
 use net::steady_ms;
 use protocol::ErrorCode;
 
@@ -38,7 +39,7 @@ pub(crate) struct CommittedIsr {
 
 impl Partition {
     /// Records a follower's fetch, which may advance the high watermark. Returns a proposal if the follower
-    /// can join the ISR.
+    /// can join the ISR, or must leave it for lack of space.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER if this replica does not lead, the follower is not assigned, or its broker
@@ -50,7 +51,7 @@ impl Partition {
     ) -> Result<Option<IsrProposal>, ErrorCode> {
         let log_start = state.log.log_start_offset();
         let leader_end = state.log.log_end_offset();
-        let PartitionState { role, isr, .. } = state;
+        let PartitionState { role, isr, settings, .. } = state;
         let leadership = match role {
             Role::Leader(leadership) => leadership,
             // Nothing is committed during a recovery.
@@ -72,7 +73,11 @@ impl Partition {
         // Propose the ISR expansion before advancing the high watermark, so that the high watermark already
         // waits for the new member.
         let may_join = |id, epoch| self.may_join_isr(id, epoch);
-        let proposed = leadership.expand(isr, fetch.id, &(log_start..self.high_watermark()), may_join);
+        let proposed = if fetch.is_short_of_space && isr.contains(&fetch.id) {
+            leadership.shrink(isr, leader_end, now_ms, settings.replica_lag_max_ms)
+        } else {
+            leadership.expand(isr, fetch.id, &(log_start..self.high_watermark()), may_join)
+        };
         if self.advance_high_watermark(state) {
             self.waiters.readable(i64::MAX);
         }
@@ -90,6 +95,20 @@ impl Partition {
         let Role::Leader(leadership) = &mut state.role else { return None };
         let isr = leadership.shrink(&state.isr, leader_end, steady_ms(), lag_max_ms)?;
         Some(self.proposal(state, isr))
+    }
+
+    /// For a leader that is short of space, the request to elect a follower instead. `None` if it should keep leading for now.
+    pub(crate) fn handover(self: &Arc<Self>, state: &mut PartitionState) -> Option<IsrProposal> {
+        // Producers that still wait for a commit would get an error, and send their records twice.
+        let (leader_end, min_isr) = (state.log.log_end_offset(), state.min_isr());
+        if self.high_watermark() < leader_end {
+            return None;
+        }
+
+        let Role::Leader(leadership) = &mut state.role else { return None };
+        let successors = leadership.successors(&state.isr, leader_end, min_isr, steady_ms())?;
+        tracing::info!("{}: offering the leadership to {successors:?}, which have free space", self.name);
+        Some(IsrProposal { partition_epoch: HANDOVER_PARTITION_EPOCH, ..self.proposal(state, successors) })
     }
 
     fn proposal(self: &Arc<Self>, state: &PartitionState, isr: Vec<i32>) -> IsrProposal {

@@ -12,6 +12,7 @@ use uuid::Uuid;
 use super::Key;
 use crate::config::BrokerSettings;
 use crate::replica::partition::PartitionState;
+use crate::replica::reserve::FETCH_BYTES_WITHOUT_SPACE;
 
 /// The position of a follower in one partition, for a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +67,7 @@ impl FetchSettings {
             max_wait_ms: settings.replica_fetch_wait_max_ms,
             min_bytes: settings.replica_fetch_min_bytes,
             max_bytes: settings.replica_fetch_response_max_bytes,
-            partition_max_bytes: settings.replica_fetch_max_bytes,
+            partition_max_bytes: settings.replica_fetch_max_bytes.max(FETCH_BYTES_WITHOUT_SPACE + 1),
         }
     }
 }
@@ -146,7 +147,7 @@ impl FollowerSession {
                 .with_last_fetched_epoch(position.last_epoch)
                 .with_log_start_offset(position.log_start)
                 .with_partition_max_bytes(if position.is_short_of_space {
-                    1
+                    FETCH_BYTES_WITHOUT_SPACE
                 } else {
                     terms.partition_max_bytes
                 });

@@ -69,7 +69,8 @@ impl Round {
         }
     }
 
-    /// The brokers must refuse records, stay up, and still accept offset commits.
+    /// The brokers must refuse records, stay up, and still accept offset commits. While only one of them is short of
+    /// space, the others must go on taking writes.
     fn fall_below_reserve(&mut self, plan: &FullDisks) {
         self.run.stage.cluster.create_assigned(1, PROBE, &[&[1], &[2], &[3]]);
         plan.brokers.iter().for_each(|id| self.wait_for_probe(*id, ErrorCode::NONE));
@@ -83,6 +84,9 @@ impl Round {
                 "no offset commit below the reserve",
                 |event| matches!(event, Event::Committed { began, .. } if *began > since),
             );
+            if group == &plan.brokers[..1] {
+                self.wait_for_new_records();
+            }
         }
     }
 

@@ -38,7 +38,6 @@ type Brokers = BTreeMap<i32, Vec<i32>>;
 
 #[derive(Serialize, Deserialize)]
 struct Json {
-    #[serde(default)]
     partitions: Brokers,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     topic_id: Option<String>,
