@@ -256,8 +256,8 @@ mod tests {
                 "plugin=x"
             ]
         );
-        let [left_out, raised, of_brokers] = &migrated.adapted[..] else { panic!("{:?}", migrated.adapted) };
-        assert!(left_out.starts_with("retention.ms of topic t is dropped"), "{left_out}");
+        let [replaced, raised, of_brokers] = &migrated.adapted[..] else { panic!("{:?}", migrated.adapted) };
+        assert!(replaced.starts_with(r#"retention.ms of topic t is set to "-1""#), "{replaced}");
         assert!(raised.starts_with("segment.bytes of topic t is raised from 10000 to 1048576"), "{raised}");
         assert!(of_brokers.starts_with("log.segment.bytes of all brokers is raised"), "{of_brokers}");
     }
