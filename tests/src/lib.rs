@@ -16,9 +16,11 @@
 //! | `node`, `cluster`, `steered`, `zookeeper` | the servers under test |
 //! | `clients`, `kafka_tools`, `wire`, `znodes` | clients of other projects, Kafka's tools, and raw clients |
 //! | `faults`, `chaos`, `failover`, `exactly_once` | disk faults, and scenarios that kill processes under load |
+//! | `age` | waves of short-lived clients, under which a broker must not grow |
 //! | `verify` | checks what clients saw, and what a node still has |
 //! | `compare` | compares responses and the output of tools with Apache Kafka's |
 
+pub mod age;
 pub mod browser;
 pub mod certificates;
 pub mod chaos;

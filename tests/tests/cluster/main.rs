@@ -1,6 +1,7 @@
 //! Several nodes: the quorum, replication, fail-over and reassignment.
 
 mod acknowledged;
+mod age;
 mod beside_apache;
 mod chaos;
 mod failover;
