@@ -154,9 +154,11 @@ pub fn table() -> Vec<Cell> {
         (Kind::Fetch, default, 1, 1, 1),
         (Kind::Fetch, default, 100, 1000, 1),
         (Kind::Fetch, largest, 1, 1, 1),
-        // The first of these has a single leader. In the other, every node leads partitions.
+        // The first of these has a single leader. In the others, every node leads partitions.
         (Kind::Replicated, default, 1, 1, 5),
         (Kind::Replicated, default, 3, 100, 5),
+        // Many large requests at once need the most memory.
+        (Kind::Replicated, largest, 60, 60, 1),
     ];
     let cell = |(kind, shape, connections, partitions, in_flight)| Cell {
         kind,

@@ -1,10 +1,11 @@
-//! Measures every figure of `docs/performance.md`, and replaces the tables on that page.
+//! Measures every figure of `docs/performance.md`, and replaces the tables on that page and some rows of the README.
 //!
 //! Each run is a child process with an ordinary command line of this program, so it can also be repeated by hand.
 
 mod tables;
 
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
@@ -13,7 +14,7 @@ use std::{fs, io};
 use minikafka_tests::setup;
 use serde_json::Value;
 
-use self::tables::{TABLES, Table};
+use self::tables::{Figure, HEADLINES, TABLES, Table};
 use crate::compare::sheet::shown;
 use crate::results::Results;
 use crate::server::Side;
@@ -38,8 +39,12 @@ pub fn run(results: &Results, only: &[String], is_trial: bool) -> io::Result<()>
     for table in TABLES.iter().filter(|t| only.is_empty() || only.iter().any(|part| t.heading.contains(part)))
     {
         let rows = measure(table, &results.stem().join(table.heading), is_trial);
+        let published = rows.and_then(|rows| {
+            update(table.heading, &markdown(table, &rows)?)?;
+            update_readme(table, &rows, is_trial)
+        });
         // One failure should not waste the rest of a long run.
-        if let Err(e) = rows.and_then(|rows| update(table.heading, &markdown(table, &rows)?)) {
+        if let Err(e) = published {
             failures.push(format!("{:?} was not updated: {e}", table.heading));
         }
     }
@@ -77,20 +82,39 @@ fn measure(table: &Table, dir: &Path, is_trial: bool) -> io::Result<Vec<Value>> 
 fn markdown(table: &Table, rows: &[Value]) -> io::Result<String> {
     let names: Vec<_> = table.sides.iter().map(|side| name(*side)).collect();
     let mut text = format!("| | {} |\n|---|{}\n", names.join(" | "), "--:|".repeat(names.len()));
-    for (label, cell, column) in table.rows {
-        let _ = write!(text, "| {label} |");
-        for side in table.sides.iter().map(Side::to_string) {
-            let is_cell = |name: &str| name.trim_end_matches("-free") == *cell;
-            let value = rows
-                .iter()
-                .filter(|row| row["side"] == side && row["cell"].as_str().is_some_and(is_cell))
-                .find_map(|row| row["values"][column].as_f64())
-                .ok_or_else(|| io::Error::other(format!("{side} has no {column:?} for {cell}")))?;
-            let _ = write!(text, " {} |", shown(Some(&Ok(value))));
-        }
-        text.push('\n');
+    for figure in table.rows {
+        text.push_str(&markdown_row(figure, table.sides, rows)?);
     }
     Ok(text)
+}
+
+fn markdown_row((label, cell, column): &Figure, sides: &[Side], rows: &[Value]) -> io::Result<String> {
+    let mut text = format!("| {label} |");
+    for side in sides.iter().map(Side::to_string) {
+        let is_cell = |name: &str| name.trim_end_matches("-free") == *cell;
+        let value = rows
+            .iter()
+            .filter(|row| row["side"] == side && row["cell"].as_str().is_some_and(is_cell))
+            .find_map(|row| row["values"][column].as_f64())
+            .ok_or_else(|| io::Error::other(format!("{side} has no {column:?} for {cell}")))?;
+        let _ = write!(text, " {} |", shown(Some(&Ok(value))));
+    }
+    Ok(text + "\n")
+}
+
+/// Writes the headline figures that this table has measured.
+fn update_readme(table: &Table, rows: &[Value], is_trial: bool) -> io::Result<()> {
+    let path = setup::root().join("README.md");
+    let mut page = fs::read_to_string(&path)?;
+
+    for figure @ (label, cell, column) in HEADLINES {
+        if table.rows.iter().any(|row| (row.1, row.2) == (cell, column)) {
+            let row = markdown_row(figure, &[Side::Ours, Side::Kafka], rows)?;
+            page = set_row(&page, "Performance", label, &row)
+                .ok_or_else(|| io::Error::other("README.md has no table under \"Performance\""))?;
+        }
+    }
+    if is_trial { Ok(()) } else { fs::write(&path, page) }
 }
 
 fn name(side: Side) -> String {
@@ -104,11 +128,26 @@ fn name(side: Side) -> String {
 
 /// Replaces the first table in the section with this heading.
 fn replace_table(page: &str, heading: &str, table: &str) -> Option<String> {
+    let old = find_table(page, heading)?;
+    Some([&page[..old.start], table, &page[old.end..]].concat())
+}
+
+/// Replaces the row with this label in the first table of a section, or appends it.
+fn set_row(page: &str, heading: &str, label: &str, row: &str) -> Option<String> {
+    let mut lines: Vec<&str> = page[find_table(page, heading)?].split_inclusive('\n').collect();
+    match lines.iter().position(|line| line.starts_with(&format!("| {label} |"))) {
+        Some(at) => lines[at] = row,
+        None => lines.push(row),
+    }
+    replace_table(page, heading, &lines.concat())
+}
+
+fn find_table(page: &str, heading: &str) -> Option<Range<usize>> {
     let section = page.find(&format!("# {heading}\n"))?;
     let start = section + page[section..].split("\n#").next()?.find("\n|")? + 1;
     let old = page[start..].split_inclusive('\n').take_while(|line| line.starts_with('|'));
     let end = start + old.map(str::len).sum::<usize>();
-    Some([&page[..start], table, &page[end..]].concat())
+    Some(start..end)
 }
 
 #[cfg(test)]
@@ -120,6 +159,13 @@ mod tests {
         let page = "# A\n\n## B\n\n| 1 |\n| 2 |\n\ntext\n\n## C\n\n| 3 |\n";
         assert_eq!(replace_table(page, "A", "| 4 |\n"), None);
         assert_eq!(replace_table(page, "B", "| 4 |\n"), Some(page.replace("1 |\n| 2", "4")));
+    }
+
+    #[test]
+    fn headline_replaces_the_row_with_its_label_or_is_appended() {
+        let page = "# A\n\n| a | 1 |\n| b | 2 |\n\ntext\n";
+        assert_eq!(set_row(page, "A", "a", "| a | 3 |\n"), Some(page.replace('1', "3")));
+        assert_eq!(set_row(page, "A", "c", "| c | 3 |\n"), Some(page.replace("2 |", "2 |\n| c | 3 |")));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The tables of `docs/performance.md`, with the commands that measure them.
+//! The tables of `docs/performance.md`, with the commands that measure them, and the figures that the README repeats.
 
 use crate::compare::sheet::{CONSUMED, FAILOVER, LATENCY, OTHERS, PRODUCED, SERVER_TIME};
 use crate::server::Side::{self, Floor, Kafka, Ours, Rdkafka};
@@ -8,11 +8,27 @@ pub(super) struct Table {
     /// The arguments of each run of the benchmark.
     pub(super) runs: &'static [&'static str],
     pub(super) sides: &'static [Side],
-    /// The label of each row, and the cell and the column of the results that it shows.
-    pub(super) rows: &'static [(&'static str, &'static str, &'static str)],
+    pub(super) rows: &'static [Figure],
 }
 
+/// The label of a row, and the cell and the column of the results that it shows.
+pub(super) type Figure = (&'static str, &'static str, &'static str);
+
 const ONE_PARTITION: &str = "1 replica, 1 partition";
+
+const PEAK_MEMORY: Figure = (
+    "Peak resident set of three brokers together, replicating 1 MiB batches (Kafka: 1 GiB heap each), MiB",
+    "replicated-1MiB-60c-60p-1k",
+    "peak MiB",
+);
+
+/// The README's rows about startup and memory. Each is updated together with the table that has the same cell and column.
+pub(super) const HEADLINES: &[Figure] = &[
+    ("Process start to first acknowledged record, ms", "startup", "record ms"),
+    ("Idle memory (heap and stacks), MiB", "idle-0p-1c", "anon MiB"),
+    ("Idle resident set, including mapped code, MiB", "idle-0p-1c", "RSS MiB"),
+    PEAK_MEMORY,
+];
 
 pub(super) const TABLES: &[Table] = &[
     Table {
@@ -20,6 +36,8 @@ pub(super) const TABLES: &[Table] = &[
         runs: &[
             "startup restart --vs kafka --rounds 3 --restart-gb 2",
             "idle --only idle-0p --only idle-1000p --vs kafka --rounds 1",
+            // A peak covers the life of a process, so this workload runs alone, and both sides get the same load.
+            "replicated --only 1MiB-60c --vs kafka --rounds 1 --seconds 60 --jvm-warm 0 --no-syscalls",
         ],
         sides: &[Ours, Kafka],
         rows: &[
@@ -28,6 +46,7 @@ pub(super) const TABLES: &[Table] = &[
             ("Idle memory with 1,000 partitions, MiB", "idle-1000p-1c", "anon MiB"),
             ("Idle memory with 1,000 connections, MiB", "idle-0p-1000c", "anon MiB"),
             ("Idle resident set, including mapped code, MiB", "idle-0p-1c", "RSS MiB"),
+            PEAK_MEMORY,
             ("Idle CPU use with 1,000 partitions, %", "idle-1000p-1c", "cpu %"),
             ("Clean restart with 1,000 partitions and 2 GB, ms", "restart-clean", "served ms"),
             ("The same restart after `kill -9`, ms", "restart-unclean", "served ms"),
