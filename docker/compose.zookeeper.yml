@@ -4,9 +4,32 @@
 # Linux gives the ports from 32768 on to outgoing connections. If 39092 is in use, set another one: BROKER_3_PORT=31092.
 x-zookeeper: &zookeeper
   image: zookeeper:3.9
+  # Earlier versions of this file left the transaction log in /datalog. This script copies it once, and does not let a server
+  # start with outdated metadata if that log is gone. The services list /datalog so that every version of Compose hands it
+  # over to the new container. A new cluster needs neither that volume, nor `entrypoint` and `command`.
+  entrypoint:
+    - sh
+    - -ec
+    - |
+      if [ ! -e /data/log-is-here ]; then
+        if [ -d /datalog/version-2 ]; then
+          cp -a /datalog/version-2 /data
+          sync -f /data
+        elif [ -d /data/version-2 ]; then
+          echo 'The transaction log is missing. To recover it, see "Upgrading the ZooKeeper example" in docs/containers.md.' >&2
+          exit 1
+        fi
+        touch /data/log-is-here
+        sync /data
+      fi
+      exec /docker-entrypoint.sh "$$@"
+    - entrypoint
+  command: [zkServer.sh, start-foreground]
 
 x-servers: &servers
   ZOO_SERVERS: server.1=zoo-1:2888:3888;2181 server.2=zoo-2:2888:3888;2181 server.3=zoo-3:2888:3888;2181
+  # The default, /datalog, is an anonymous volume, which a container does not get back after `docker compose down`.
+  ZOO_DATA_LOG_DIR: /data
 
 x-node: &node
   image: minikafka
@@ -28,15 +51,15 @@ services:
   zoo-1:
     <<: *zookeeper
     environment: {<<: *servers, ZOO_MY_ID: 1}
-    volumes: ["zoo-1:/data"]
+    volumes: ["zoo-1:/data", /datalog]
   zoo-2:
     <<: *zookeeper
     environment: {<<: *servers, ZOO_MY_ID: 2}
-    volumes: ["zoo-2:/data"]
+    volumes: ["zoo-2:/data", /datalog]
   zoo-3:
     <<: *zookeeper
     environment: {<<: *servers, ZOO_MY_ID: 3}
-    volumes: ["zoo-3:/data"]
+    volumes: ["zoo-3:/data", /datalog]
   broker-1:
     <<: *node
     ports: ["127.0.0.1:19092:19092"]
