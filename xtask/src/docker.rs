@@ -11,6 +11,7 @@ mod engine;
 mod image;
 mod modules;
 mod outage;
+mod persistence;
 mod tags;
 
 use std::time::Instant;
@@ -38,6 +39,13 @@ pub(crate) fn run(shell: &Shell, extent: Extent) -> Result<(), Failed> {
         (_, Extent::Quick) => shell.build_node("release")?,
     };
     test(&docker, &program, extent)
+}
+
+/// Tests only that the shipped compose files keep their data.
+pub(crate) fn test_persistence(shell: &Shell) -> Result<(), Failed> {
+    let docker = prepare(shell)?;
+    image::build(&docker, &shell.node_under_test("release")?, Extent::Full)?;
+    persistence::test(&docker, Extent::Full)
 }
 
 /// The quick test. If this machine cannot run it, returns the reason.
@@ -75,6 +83,7 @@ fn test(docker: &Docker<'_>, program: &str, extent: Extent) -> Result<(), Failed
         containers::test_bare(docker)?;
     }
     compose::test(docker, extent)?;
+    persistence::test(docker, extent)?;
     if extent == Extent::Full {
         outage::test(docker)?;
         tags::test(docker)?;

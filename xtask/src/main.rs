@@ -43,6 +43,7 @@ cargo xtask notices                   regenerate the license notices after a cha
 cargo xtask kits test|verify|measure [KIT...]
                                       test the kits; install their packages into new projects; time 200 tests
 cargo xtask docker-test [--quick]     build the container image and test it, with compose files and test libraries
+cargo xtask docker-test --persistence only test that the compose files keep their data
 cargo xtask docker-test --arm64       compile its program for arm64, and run it in an emulator
 cargo xtask kubernetes-test [NAME...] test the Helm chart on a one-node Kubernetes (needs root and micromamba)
 cargo xtask kubernetes-test --lint    only lint and render the chart, as `test` does
@@ -89,6 +90,7 @@ fn main() -> ExitCode {
         ["kits", task, names @ ..] => kits::command(&shell, task, names),
         ["docker-test"] => docker::run(&shell, docker::Extent::Full),
         ["docker-test", "--quick"] => docker::run(&shell, docker::Extent::Quick),
+        ["docker-test", "--persistence"] => docker::test_persistence(&shell),
         ["docker-test", "--arm64"] => docker::arm64::test(&shell),
         ["kubernetes-test", "--lint"] => {
             kubernetes::lint(&shell).and_then(|skipped| skipped.map(Failed).map_or(Ok(()), Err))

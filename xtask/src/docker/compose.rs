@@ -129,9 +129,14 @@ fn test_file(docker: &Docker<'_>, file: &File) -> Result<(), Failed> {
         client.read(docker, &brokers, "greetings")?;
     }
     let written = written.unwrap_or_default();
-    wait("healthy containers", HEALTH, || states(docker).is_ok_and(|states| states.lines().all(is_good)))?;
+    wait_until_healthy(docker)?;
     eprintln!("{}: containers after {created:.1?}, the first record after {written:.1?}", file.path);
     Ok(())
+}
+
+/// Waits until every container is healthy, or has ended with success.
+pub(super) fn wait_until_healthy(docker: &Docker<'_>) -> Result<(), Failed> {
+    wait("healthy containers", HEALTH, || states(docker).is_ok_and(|states| states.lines().all(is_good)))
 }
 
 /// One line for each container, such as `minikafka-test_kafka_1 Up 3 seconds (healthy)`.

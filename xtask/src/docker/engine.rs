@@ -73,11 +73,11 @@ impl<'a> Docker<'a> {
         self.shell.run_with(&[("SECRETS", &self.secrets()), ("BROKER_3_PORT", "31092")], all[0], &all[1..])
     }
 
-    /// The container of a service that docker compose has started.
+    /// The container of a service that docker compose has started, even if it has ended.
     pub(super) fn container_of(&self, service: &str) -> Result<String, Failed> {
         let project = format!("label=com.docker.compose.project={PROJECT}");
         let service = format!("label=com.docker.compose.service={service}");
-        self.read(&["ps", "-q", "--filter", &project, "--filter", &service])
+        self.read(&["ps", "-aq", "--filter", &project, "--filter", &service])
     }
 }
 
