@@ -107,6 +107,7 @@ CMD ["zkServer.sh", "start-foreground"]
 FROM shared AS schema-registry
 USER appuser
 WORKDIR /home/appuser
+VOLUME /etc/schema-registry/secrets
 EXPOSE 8081
 CMD ["minikafka", "schema-registry"]
 

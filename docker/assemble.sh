@@ -35,7 +35,7 @@ ln -s bash "$root/bin/sh"
 # The paths of the images that people know.
 mkdir -p "$root/etc/kafka/docker" "$root/etc/kafka/secrets" "$root/opt/kafka/config" "$root/opt/bitnami/kafka" \
   "$root/opt/bitnami/scripts/kafka" "$root/var/lib/kafka/data" "$root/var/lib/zookeeper" "$root/bitnami/kafka" "$root/kafka" \
-  "$root/mnt/shared/config"
+  "$root/mnt/shared/config" "$root/etc/schema-registry/secrets"
 # A new volume gets the owner of the folder that it covers. People mount volumes at these places too.
 mkdir -p "$root/tmp/kraft-combined-logs" "$root/tmp/kafka-logs" "$root/opt/kafka/logs" "$root/kafka/data" \
   "$root/bitnami/kafka/data" "$root/var/lib/zookeeper/data" "$root/var/lib/zookeeper/log"
@@ -103,7 +103,7 @@ END
 
 # Modules edit the scripts as the user of the image, and people run it as any user of group 0.
 chmod 1777 "$root/tmp"
-for folder in etc/kafka etc/confluent opt bitnami kafka home/appuser var/lib var/log usr/logs mnt/shared \
+for folder in etc/kafka etc/confluent etc/schema-registry opt bitnami kafka home/appuser var/lib var/log usr/logs mnt/shared \
   tmp/kraft-combined-logs tmp/kafka-logs; do
   chown -hR 1000:0 "$root/$folder"
   chmod -R g=u "$root/$folder"
