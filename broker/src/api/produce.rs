@@ -355,6 +355,11 @@ impl Appending<'_> {
             ctx.replicas.step_aside(partition, &mut state);
             return result.refuse_for_space(ctx.config.node_id);
         }
+        if self.acks == -1
+            && let Some(follower) = state.needed_follower_without_space()
+        {
+            return result.refuse_for_space(follower);
+        }
         if let Err(error) = writable(partition, &state, self.acks) {
             result.error = error;
             return;

@@ -16,10 +16,20 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 /// The offset of a follower that has not sent a fetch yet.
 const UNKNOWN_OFFSET: i64 = -1;
-/// How long a follower that is short of space may lag. That is enough to fetch a transaction marker, which it still appends.
+/// How long a follower in the state [`Space::Lacking`] may lag. That is enough to fetch a transaction marker, which it still appends.
 const LAG_WITHOUT_SPACE_MS: i64 = 1_000;
 /// The time between two requests to hand the leadership over.
 const HANDOVER_RETRY_MS: i64 = 1_000;
+
+/// Whether a follower takes records, or its log directory has reached its [reserve](super::reserve).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Space {
+    Enough,
+    /// It takes no records, and the others can take them without it. It stays out of the ISR.
+    LackingAndSpare,
+    /// It takes no records, and too few others do. It stays in the ISR while it has every record, for reads and markers.
+    Lacking,
+}
 
 /// The leader's view of a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +46,7 @@ pub(crate) struct Follower {
     fetched_at_ms: i64,
     /// The broker epoch from its registration. -1 if it is unknown.
     pub(crate) broker_epoch: i64,
-    is_short_of_space: bool,
+    space: Space,
 }
 
 impl Follower {
@@ -48,15 +58,18 @@ impl Follower {
             leader_end_at_fetch: UNKNOWN_OFFSET,
             fetched_at_ms: 0,
             broker_epoch: -1,
-            is_short_of_space: false,
+            space: Space::Enough,
         }
     }
 
     /// Whether the follower lags by at most `lag_max_ms` (`replica.lag.time.max.ms`).
     fn is_caught_up(&self, leader_end: i64, now_ms: i64, lag_max_ms: i64) -> bool {
         // A follower that takes no records will not catch up, so writes would only wait until they time out.
-        let lag_max_ms =
-            if self.is_short_of_space { lag_max_ms.min(LAG_WITHOUT_SPACE_MS) } else { lag_max_ms };
+        let lag_max_ms = match self.space {
+            Space::Enough => lag_max_ms,
+            Space::Lacking => lag_max_ms.min(LAG_WITHOUT_SPACE_MS),
+            Space::LackingAndSpare => return false,
+        };
         self.log_end_offset == leader_end || now_ms - self.last_caught_up_ms <= lag_max_ms
     }
 }
@@ -72,8 +85,7 @@ pub(crate) struct FollowerFetch {
     pub(crate) log_start_offset: i64,
     /// The broker epoch from its registration. -1 if the request does not have it.
     pub(crate) broker_epoch: i64,
-    /// Whether it takes no records, because its log directory has reached its [reserve](super::reserve).
-    pub(crate) is_short_of_space: bool,
+    pub(crate) space: Space,
 }
 
 /// The leader's state for one partition during one leader epoch.
@@ -145,7 +157,7 @@ impl Leadership {
             leader_end_at_fetch: leader_end,
             fetched_at_ms: now_ms,
             broker_epoch: fetch.broker_epoch,
-            is_short_of_space: fetch.is_short_of_space,
+            space: fetch.space,
         };
         true
     }
@@ -154,10 +166,11 @@ impl Leadership {
     /// Every later fetch in that session confirms that the follower's log still has the offsets in `log`.
     ///
     /// Returns false if the follower's last recorded fetch reported different offsets. That can happen because
-    /// fetches are not recorded while the log directory is stalled.
+    /// fetches are not recorded while the log directory is stalled. A follower without space is never idle either,
+    /// because each of its fetches decides anew whether the ISR needs it.
     pub(crate) fn set_idle(&mut self, id: i32, log: Range<i64>, last_fetch_ms: &Arc<AtomicI64>) -> bool {
         let Some(follower) = self.followers.get(&id) else { return false };
-        if (follower.log_start_offset..follower.log_end_offset) != log {
+        if (follower.log_start_offset..follower.log_end_offset) != log || follower.space != Space::Enough {
             return false;
         }
 
@@ -247,7 +260,11 @@ impl Leadership {
         // cannot be compared with the leader's, and may never have been committed.
         let has_log_start = follower.log_start_offset >= committed.start;
         // A follower without room for the uncommitted records would have to leave again at once.
-        let is_stuck = follower.is_short_of_space && follower.log_end_offset < follower.leader_end_at_fetch;
+        let is_stuck = match follower.space {
+            Space::Enough => false,
+            Space::Lacking => follower.log_end_offset < follower.leader_end_at_fetch,
+            Space::LackingAndSpare => true,
+        };
         let is_in_sync = (has_committed_records && has_log_start && !is_stuck)
             || planted::is(planted::Bug::EarlyIsrExpansion);
         if isr.contains(&id) || !is_in_sync || !may_join(id, follower.broker_epoch) {
@@ -278,6 +295,14 @@ impl Leadership {
         self.propose(remaining)
     }
 
+    /// The followers in the ISR that take records.
+    pub(crate) fn followers_with_space(&self, isr: &[i32]) -> impl Iterator<Item = i32> {
+        self.followers
+            .iter()
+            .filter(|(id, f)| f.space == Space::Enough && isr.contains(id))
+            .map(|(id, _)| *id)
+    }
+
     /// For a leader that is short of space, the followers that it should offer the leadership to now. Returns `None` unless
     /// they can take writes without it.
     pub(crate) fn successors(
@@ -289,7 +314,7 @@ impl Leadership {
     ) -> Option<Vec<i32>> {
         // A successor has every record, so the handover truncates nothing that was acknowledged with `acks=1`.
         let can_take_over = |id: &i32| {
-            self.followers.get(id).is_some_and(|f| !f.is_short_of_space && f.log_end_offset == leader_end)
+            self.followers.get(id).is_some_and(|f| f.space == Space::Enough && f.log_end_offset == leader_end)
         };
         let successors: Vec<i32> = isr.iter().copied().filter(can_take_over).collect();
         if successors.len() < min_isr || now_ms < self.next_handover_ms {
@@ -362,7 +387,7 @@ mod tests {
     const LATER: i64 = NOW + LAG + 1000;
 
     fn fetch(id: i32, offset: i64) -> FollowerFetch {
-        FollowerFetch { id, offset, log_start_offset: 0, broker_epoch: 7, is_short_of_space: false }
+        FollowerFetch { id, offset, log_start_offset: 0, broker_epoch: 7, space: Space::Enough }
     }
 
     fn leadership() -> Leadership {
@@ -534,11 +559,11 @@ mod tests {
     }
 
     fn fetch_without_space(id: i32, offset: i64) -> FollowerFetch {
-        FollowerFetch { is_short_of_space: true, ..fetch(id, offset) }
+        FollowerFetch { space: Space::Lacking, ..fetch(id, offset) }
     }
 
     #[test]
-    fn follower_without_space_is_in_sync_only_while_it_has_every_record() {
+    fn needed_follower_without_space_is_in_sync_only_while_it_has_every_record() {
         let mut l = leadership();
         l.fetched(fetch_without_space(2, 20), 20, NOW);
         assert_eq!(l.shrink(&[1, 2], 20, LATER, LAG), None);
@@ -567,5 +592,16 @@ mod tests {
         assert_eq!(l.successors(&[1, 2], 20, 2, NOW), None);
         let offers = [0, 999, 1000].map(|later| l.successors(&[1, 2, 3], 20, 2, NOW + later));
         assert_eq!(offers, [Some(vec![2, 3]), None, Some(vec![2, 3])]);
+    }
+
+    #[test]
+    fn spare_follower_without_space_stays_out_of_the_isr_even_if_it_has_every_record() {
+        let mut l = leadership();
+        l.fetched(FollowerFetch { space: Space::LackingAndSpare, ..fetch(2, 20) }, 20, NOW);
+        assert_eq!(l.shrink(&[1, 2], 20, NOW, LAG), Some(vec![1]));
+
+        l.clear_pending_isr();
+        assert_eq!(l.expand(&[1], 2, &(0..20), |_, _| true), None);
+        assert_eq!(high_watermark(&l, &[1], 21, NOW), 21);
     }
 }

@@ -4,8 +4,8 @@
 //! append subtracts its size from the last measured value. This needs no system call, and it stops a fast
 //! producer from filling the reserved space before the next measurement.
 //!
-//! A replica that is short of space steps aside when a write reaches it. The leader decides that ([`super::leader`]): it removes
-//! such a follower from the ISR, and hands its own leadership over if enough followers have room.
+//! A replica that is short of space steps aside if enough others have room. The leader decides that ([`super::leader`]): it
+//! removes such a follower from the ISR, and hands its own leadership over when it has to refuse a write.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -15,8 +15,10 @@ use crate::config::ReservedSpace;
 use crate::metadata_cache::is_internal;
 
 /// The `partition_max_bytes` of a follower that is short of space. The leader recognizes it by this value, and still sends it
-/// one batch, which may be a transaction marker.
+/// one batch if that may be a transaction marker.
 pub(crate) const FETCH_BYTES_WITHOUT_SPACE: i32 = 1;
+/// The size of a batch with a transaction marker.
+pub(crate) const MARKER_BYTES: usize = 78;
 
 /// Tracks the free space of one log directory against `log.dir.reserved.space`.
 pub(crate) struct Reserve {

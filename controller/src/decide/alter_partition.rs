@@ -134,7 +134,8 @@ fn alter_one(
     Ok(state_of(&after))
 }
 
-/// Elects the first of `successors`, in assignment order, that can be elected cleanly. The ISR stays as it is.
+/// Elects the first of `successors`, in assignment order, that can be elected cleanly. The old leader leaves the ISR, so that
+/// a preferred election cannot bring it back without the records that it has no room for.
 fn hand_over(
     view: View<'_>,
     rules: &TopicRules<'_>,
@@ -142,11 +143,16 @@ fn hand_over(
     partition: &PartitionRegistration,
     successors: &[BrokerState],
 ) -> Option<Record> {
-    let is_offered = |replica: &&i32| successors.iter().any(|state| state.broker_id.0 == **replica);
+    let is_offered = |replica: &&i32| {
+        partition.isr.contains(replica) && successors.iter().any(|state| state.broker_id.0 == **replica)
+    };
     partition.replicas.iter().filter(is_offered).find_map(|successor| {
         let mut change = PartitionChange::new(view, rules, id, partition);
         change.election = Election::Chosen(*successor);
-        change.build()
+        change.isr.retain(|member| *member != partition.leader);
+        change
+            .build()
+            .filter(|record| matches!(record, Record::PartitionChange(change) if change.leader == *successor))
     })
 }
 

@@ -122,6 +122,7 @@ fn a_broker_low_on_disk_space_steps_aside_until_it_has_room(mode: Mode) {
     wait_for("the log names the stray folder", || {
         cluster.node(2).output().text(0).contains("old-0.1234-stray")
     });
+    cluster.wait_partition(1, "t", 1, |view| view.isr == [1]);
     assert_eq!(write("second"), [1, 1]);
     for partition in [0, 1] {
         cluster.wait_partition(1, "t", partition, |view| view.isr == [1]);
@@ -211,6 +212,24 @@ fn compaction_frees_space_even_if_most_of_the_reserved_disk_space_is_used() {
 
     tool(&cluster, "kafka-configs --alter --topic t --add-config cleanup.policy=compact");
     wait_for("the compaction", || cluster.log_bytes(2, "t", 0).len() < 10 * RECORD_BYTES);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_write_is_refused_before_it_is_appended_if_a_needed_follower_has_no_room() {
+    let (cluster, _disk) = with_a_reserve(Mode::KRAFT);
+    tool(&cluster, "kafka-topics --create --topic t --replica-assignment 1:2 --config min.insync.replicas=2");
+    cluster.create_assigned(1, "spare", &[&[1, 2]]);
+    ["t", "spare"].iter().for_each(|topic| _ = cluster.produce(topic, 0, "first"));
+
+    fs::write(cluster.node(2).data().join("ballast"), vec![1; 5 << 20]).unwrap();
+    cluster.wait_partition(1, "spare", 0, |view| view.isr == [1]);
+    assert_eq!(
+        cluster.wire(1).produce("t", 0, batch(&["refused"])).unwrap().0,
+        ErrorCode::KAFKA_STORAGE_ERROR
+    );
+    assert!(cluster.log_bytes(1, "t", 0).ends_with(b"first\0"));
+    assert_eq!(cluster.partition(1, "t", 0).unwrap().isr.len(), 2);
 }
 
 #[test]

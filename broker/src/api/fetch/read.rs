@@ -10,10 +10,10 @@ use storage::{ColdPart, LogSlice, StorageError};
 use crate::context::Context;
 use crate::fetch_session::PartitionRequest;
 use crate::metrics::Flow;
-use crate::replica::leader::FollowerFetch;
+use crate::replica::leader::{FollowerFetch, Space};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{Offsets, Partition, PartitionState, ReadBound, Reader, Role};
-use crate::replica::reserve::FETCH_BYTES_WITHOUT_SPACE;
+use crate::replica::reserve::{FETCH_BYTES_WITHOUT_SPACE, MARKER_BYTES};
 use crate::wire::PartitionKey;
 
 /// The limits of a whole request.
@@ -323,11 +323,15 @@ fn read_one(
         result.aborted = Some(aborted.map_err(|e| ctx.replicas.read_failed(partition, &e))?);
     }
 
-    // A throttled follower outside the ISR gets no records while the rate is exceeded.
+    // A throttled follower outside the ISR gets no records while the rate is exceeded. A follower that is short of
+    // space gets only transaction markers.
     if let Some(follower) = limits.follower {
         result.is_throttled =
             state.settings.leader_throttled.has(partition.name.partition, ctx.config.node_id);
-        if result.is_throttled && !state.isr.contains(&follower.id) && is_over_the_rate(ctx) {
+        let would_discard = request.max_bytes == FETCH_BYTES_WITHOUT_SPACE && slice.len > MARKER_BYTES;
+        if would_discard
+            || (result.is_throttled && !state.isr.contains(&follower.id) && is_over_the_rate(ctx))
+        {
             return Ok(result);
         }
     }
@@ -359,12 +363,19 @@ fn note_follower(
     request: &PartitionRequest,
     follower: FollowerId,
 ) -> Result<(), ErrorCode> {
+    let space = match request.max_bytes {
+        FETCH_BYTES_WITHOUT_SPACE => {
+            state.lack_of_space(follower.id, !ctx.replicas.reserve_of(partition).is_reached())
+        }
+        _ => Space::Enough,
+    };
+
     let fetch = FollowerFetch {
         id: follower.id,
         offset: request.fetch_offset,
         log_start_offset: request.log_start_offset,
         broker_epoch: follower.broker_epoch,
-        is_short_of_space: request.max_bytes == FETCH_BYTES_WITHOUT_SPACE,
+        space,
     };
     if let Some(proposal) = partition.follower_fetched(state, fetch)? {
         ctx.replicas.propose_isr(proposal);

@@ -10,7 +10,7 @@ use net::steady_ms;
 use protocol::ErrorCode;
 
 use super::{Partition, PartitionState, Role};
-use crate::replica::leader::FollowerFetch;
+use crate::replica::leader::{FollowerFetch, Space};
 
 /// An ISR change to send to the controller.
 pub(crate) struct IsrProposal {
@@ -35,6 +35,29 @@ impl IsrProposal {
 pub(crate) struct CommittedIsr {
     pub(crate) isr: Vec<i32>,
     pub(crate) partition_epoch: i32,
+}
+
+impl PartitionState {
+    /// Classifies a follower that is short of space, by whether `min.insync.replicas` others can take records.
+    pub(crate) fn lack_of_space(&self, follower: i32, leader_has_space: bool) -> Space {
+        let Role::Leader(leadership) = &self.role else { return Space::Lacking };
+        let others = leadership.followers_with_space(&self.isr).filter(|id| *id != follower).count();
+        if others + usize::from(leader_has_space) >= self.min_isr() {
+            Space::LackingAndSpare
+        } else {
+            Space::Lacking
+        }
+    }
+
+    /// A follower that is short of space, and without which no record can be committed.
+    pub(crate) fn needed_follower_without_space(&self) -> Option<i32> {
+        let Role::Leader(leadership) = &self.role else { return None };
+        let with_space = || leadership.followers_with_space(&self.isr);
+        if with_space().count() + 1 >= self.min_isr() {
+            return None;
+        }
+        self.isr.iter().copied().find(|id| *id != self.leader && with_space().all(|other| other != *id))
+    }
 }
 
 impl Partition {
@@ -73,7 +96,7 @@ impl Partition {
         // Propose the ISR expansion before advancing the high watermark, so that the high watermark already
         // waits for the new member.
         let may_join = |id, epoch| self.may_join_isr(id, epoch);
-        let proposed = if fetch.is_short_of_space && isr.contains(&fetch.id) {
+        let proposed = if fetch.space != Space::Enough && isr.contains(&fetch.id) {
             leadership.shrink(isr, leader_end, now_ms, settings.replica_lag_max_ms)
         } else {
             leadership.expand(isr, fetch.id, &(log_start..self.high_watermark()), may_join)
