@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use metadata::local::LocalPartition;
 use storage::dirs::read_partition_metadata;
+use storage::leader_epochs::{LEADER_EPOCH_FILE, LeaderEpochs};
 use storage::names::FileKind;
 use uuid::Uuid;
 
@@ -16,10 +17,11 @@ pub(super) struct Stray {
     pub(super) path: PathBuf,
     topic_id: Uuid,
     partition: i32,
+    pub(super) latest_epoch: Option<i32>,
 }
 
 impl Stray {
-    /// Reads the topic id from the stray folder at `path`. Returns `None` if the
+    /// Reads the topic id and the latest leader epoch from the stray folder at `path`. Returns `None` if the
     /// folder has no topic id or no records, because it cannot be restored then.
     pub(super) fn read(log_dir: usize, path: PathBuf, partition: i32) -> Option<Self> {
         let topic_id = read_partition_metadata(&path).ok()??;
@@ -28,7 +30,11 @@ impl Stray {
             matches!(kind, Some((FileKind::Log, _)))
                 && fs::metadata(file.path()).is_ok_and(|file| file.len() > 0)
         });
-        has_records.then_some(Self { log_dir, path, topic_id, partition })
+
+        let epochs = fs::read_to_string(path.join(LEADER_EPOCH_FILE)).unwrap_or_default();
+        let latest = LeaderEpochs::parse(&epochs).ok().and_then(|epochs| epochs.latest());
+        let latest_epoch = latest.map(|entry| entry.epoch);
+        has_records.then_some(Self { log_dir, path, topic_id, partition, latest_epoch })
     }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! The metadata may have been wrong, for example after a startup without the metadata log. So if the
 //! partition is assigned to this broker again with the same topic id, its stray folder becomes the replica's
-//! log again. That does not happen if the replica has a newer log with records, or if the partition has gone on
-//! without this broker.
+//! log again. That does not happen if the replica has a newer log with records, or if a reassignment
+//! brings the partition back.
 
 use std::collections::HashSet;
 use std::fs;
@@ -73,7 +73,7 @@ impl ReplicaManager {
         current: Option<FoundLog>,
     ) -> Result<Option<FoundLog>, ReplicaError> {
         let has_records = current.as_ref().is_some_and(|current| current.log.log_end_offset() > 0);
-        let chosen = if has_records { None } else { self.choose_stray(mine) };
+        let chosen = if has_records { None } else { self.choose_stray(mine, settings) };
         let Some(stray) = chosen else {
             self.disown_strays(mine);
             return Ok(current);
@@ -98,13 +98,14 @@ impl ReplicaManager {
         let strays = self.strays.lock().of(mine);
         self.strays.lock().remove(mine);
         for stray in strays.iter().filter(|stray| !self.dirs[stray.log_dir].is_offline()) {
+            tracing::warn!("{} will not be used again. Delete it to free its space", stray.path.display());
             if let Err(error) = remove_partition_metadata(&stray.path) {
                 tracing::warn!("{error}");
             }
         }
     }
 
-    fn choose_stray(&self, mine: &LocalPartition) -> Option<Stray> {
+    fn choose_stray(&self, mine: &LocalPartition, settings: &TopicSettings) -> Option<Stray> {
         let mut strays = self.strays.lock().of(mine);
         strays.retain(|stray| !self.dirs[stray.log_dir].is_offline() && stray.path.exists());
         if strays.len() > 1 {
@@ -117,14 +118,19 @@ impl ReplicaManager {
         }
         let stray = strays.pop()?;
 
-        // If other brokers have led the partition since this log became a stray, copy theirs instead. A leader keeps
-        // tombstones and transaction markers only until the assigned replicas have them, so it may have removed some that the
-        // stray has never seen. Today's `cleanup.policy` does not tell whether it has.
+        // A leader keeps tombstones and transaction markers only until the assigned replicas have them. A replica that is
+        // being added may have missed some, and today's `cleanup.policy` does not tell whether it has.
         let state = &mine.state;
-        let others_lead = !state.isr.is_empty() && !state.isr.contains(&self.node_id);
-        let has_continued =
-            state.adding_replicas.contains(&self.node_id) || (others_lead && !self.is_metadata_restored);
-        (!has_continued).then_some(stray)
+        if state.adding_replicas.contains(&self.node_id) {
+            return None;
+        }
+
+        // Otherwise the metadata was wrong when this log became a stray. If other brokers lead by now, restore it only if it
+        // can certainly catch up as an ordinary follower.
+        let others_lead =
+            !state.isr.is_empty() && !state.isr.contains(&self.node_id) && !self.is_metadata_restored;
+        let can_catch_up = !settings.log.cleanup_compact && stray.latest_epoch <= Some(state.leader_epoch);
+        (!others_lead || can_catch_up).then_some(stray)
     }
 
     fn restore_stray(

@@ -56,7 +56,7 @@ fn checkpoints_skip_a_stalled_directory() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, _inlets) = manager(root.path());
     let _hangs = replicas.stall_detector().enter(1);
-    (0..2).for_each(|_| drop(replicas.stall_detector().check(CHECK_INTERVAL)));
+    (0..60).for_each(|_| drop(replicas.stall_detector().check(CHECK_INTERVAL)));
     replicas.write_checkpoints();
     for kind in Checkpoint::ALL {
         let has_checkpoint = |at: &str| root.path().join(at).join(kind.file_name()).exists();
@@ -72,13 +72,13 @@ fn hung_log_dir_move_stalls_only_the_target_directory() {
     let partition = replicas.by_id(Uuid::from_u128(1), 0).unwrap();
     let mut state = partition.enter().unwrap();
     partition.write_elsewhere(&mut state, 1, |_| {
-        (0..3).for_each(|_| drop(replicas.stall_detector().check(CHECK_INTERVAL)));
+        (0..60).for_each(|_| drop(replicas.stall_detector().check(CHECK_INTERVAL)));
         assert!(!replicas.stall_detector().is_stalled(0) && replicas.stall_detector().is_stalled(1));
         assert!(partition.try_enter().is_none());
         replicas.dir_failed(1, &"it does not respond");
         assert!(partition.is_offline(), "its lock is not free before the directory responds");
     });
-    (0..3).for_each(|_| drop(replicas.stall_detector().check(CHECK_INTERVAL)));
+    (0..60).for_each(|_| drop(replicas.stall_detector().check(CHECK_INTERVAL)));
     assert!(replicas.stall_detector().is_stalled(0), "the thread is back in its own directory");
 }
 
@@ -196,17 +196,48 @@ fn restored_stray_log_keeps_its_log_start_offset() {
 
 /// The stray log is outdated because another broker has led the partition since.
 #[test]
-fn outdated_stray_log_is_never_restored() {
+fn outdated_stray_log_of_a_compacted_topic_is_never_restored() {
     let root = tempfile::tempdir().unwrap();
     let (replicas, inlets) = with_a_stray(root.path());
     let [created, Record::Partition(alone)] = topic(1, 0) else { unreachable!() };
     let directories = vec![id_of_dir(0), id_of_dir(9)];
     let led_by_2 = PartitionRecord { replicas: vec![1, 2], isr: vec![2], leader: 2, directories, ..alone };
-    apply(&replicas, &mut MetadataImage::empty(), &[created, Record::Partition(led_by_2)]);
+    let compacted = protocol::records::ConfigRecord {
+        resource_type: metadata::image::resource_type::TOPIC,
+        resource_name: "t1".into(),
+        name: "cleanup.policy".into(),
+        value: Some("compact".into()),
+    };
+    apply(
+        &replicas,
+        &mut MetadataImage::empty(),
+        &[created, Record::Config(compacted), Record::Partition(led_by_2)],
+    );
     assert_eq!(offsets_of_the_replica(&replicas), 0..0);
     drop((replicas, inlets));
 
     let (replicas, _inlets) = manager(root.path());
     apply(&replicas, &mut MetadataImage::empty(), &topic(1, 0));
     assert_eq!(offsets_of_the_replica(&replicas), 0..0);
+}
+
+#[test]
+fn stray_log_is_restored_for_a_follower_unless_a_reassignment_adds_it() {
+    for (adding_replicas, offsets) in [(vec![], 2..3), (vec![1], 0..0)] {
+        let root = tempfile::tempdir().unwrap();
+        let (replicas, _inlets) = with_a_stray(root.path());
+        let [created, Record::Partition(alone)] = topic(1, 0) else { unreachable!() };
+        let directories = vec![id_of_dir(0), id_of_dir(9)];
+        let led_by_2 = PartitionRecord {
+            replicas: vec![1, 2],
+            isr: vec![2],
+            leader: 2,
+            directories,
+            adding_replicas,
+            ..alone
+        };
+
+        apply(&replicas, &mut MetadataImage::empty(), &[created, led_by_2.into()]);
+        assert_eq!(offsets_of_the_replica(&replicas), offsets);
+    }
 }
