@@ -44,6 +44,7 @@ pub(crate) struct AutoTopics {
     pending: Mutex<HashMap<String, Creation>>,
     /// One for each row of [`INTERNAL_TOPICS`]. Clients ask for their coordinator several times a second.
     factor_warnings: [LogPause; INTERNAL_TOPICS.len()],
+    lost_topic_warnings: LogPause,
 }
 
 /// One request to the controller.
@@ -68,7 +69,7 @@ impl AutoTopics {
         controller: Arc<dyn ControllerChannel>,
         metadata: Arc<MetadataCache>,
     ) -> Self {
-        let (pending, factor_warnings) = Default::default();
+        let (pending, factor_warnings, lost_topic_warnings) = Default::default();
         Self {
             node_id: config.node_id,
             fixed: config.properties.clone(),
@@ -77,6 +78,7 @@ impl AutoTopics {
             metadata,
             pending,
             factor_warnings,
+            lost_topic_warnings,
         }
     }
 
@@ -119,10 +121,7 @@ impl AutoTopics {
 
     fn begin_named(self: &Arc<Self>, client: Option<(&Requester, &str)>, names: &[String]) -> Vec<Creation> {
         let settings = self.settings.load_full();
-
-        // A new topic would displace the records of one that has only vanished, and overwrite its configuration.
-        let vanished = self.metadata.image().gaps.vanished_topics.clone();
-        let valid = names.iter().filter(|name| is_valid_name(name) && !vanished.contains(*name));
+        let valid = names.iter().filter(|name| is_valid_name(name));
         self.begin(client, valid.map(|name| creatable(&settings, &self.fixed, name)))
     }
 
@@ -207,8 +206,13 @@ impl Drop for CreationTask {
 impl CreationTask {
     async fn carry_out(&self, origin: Origin, client_id: &str) {
         let AutoTopics { settings, controller, metadata, .. } = &*self.by;
+        let topics = self.without_lost_topics().await;
+        if topics.is_empty() {
+            return;
+        }
+
         let request = CreateTopicsRequest::default()
-            .with_topics(self.topics.clone())
+            .with_topics(topics)
             .with_timeout_ms(settings.load().request_timeout_ms);
         let sent = send(&**controller, origin, CREATE_TOPICS_VERSION, client_id, &request);
         match sent.await {
@@ -221,6 +225,25 @@ impl CreationTask {
             }
             Err(e) => tracing::warn!("Auto topic creation failed for {} topics: {e}", self.topics.len()),
         }
+    }
+
+    /// The topics to create, except those whose metadata an operator may still restore.
+    async fn without_lost_topics(&self) -> Vec<CreatableTopic> {
+        let names = self.topics.iter().map(|topic| topic.name.to_string()).filter(|name| is_valid_name(name));
+        let gaps = self.by.metadata.image().gaps.clone();
+        let lost = self.by.metadata.rules.lost_topics(names.collect(), gaps).await;
+
+        if let Some(name) = lost.first().filter(|_| self.by.lost_topic_warnings.is_over(Instant::now())) {
+            tracing::error!(
+                "Topic {name} is not created automatically, because /config/topics/{name} exists without the znode \
+                 /brokers/topics/{name}. Restore that znode, or delete the configuration's to start a new topic"
+            );
+        }
+        self.topics
+            .iter()
+            .filter(|topic| !lost.iter().any(|name| name == topic.name.as_str()))
+            .cloned()
+            .collect()
     }
 
     /// Returns whether an internal topic has failed for its replication factor, and names the remedy then.

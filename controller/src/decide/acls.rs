@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use metadata::acls::{AclFilter, cannot_create, cannot_delete};
 use metadata::authorizer::is_address_range;
+use metadata::zookeeper::znode::{AclEntry, ResourcePattern};
 use protocol::acl::{CLUSTER, Operation, PatternType, Permission, ResourceType};
 use protocol::messages::create_acls_request::AclCreation;
 use protocol::messages::create_acls_response::AclCreationResult;
@@ -47,7 +48,9 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateAcls
         if let Ok(acl) = &result
             && known.insert(identity(acl))
         {
-            let id = entropy.id();
+            // A znode has no place for the ids of its ACLs, so they are derived from their content.
+            let derived = || AclEntry::of(acl).to_record(&ResourcePattern::of(acl)).id;
+            let id = if view.rules.acl_names_are_znodes { derived() } else { entropy.id() };
             records.push(Record::AccessControlEntry(AccessControlEntryRecord { id, ..acl.clone() }));
         }
 

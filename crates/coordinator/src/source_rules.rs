@@ -1,17 +1,24 @@
 //! What the coordinators may conclude from a metadata image. That depends on whether the metadata comes from
 //! the KRaft log or from a controller in ZooKeeper mode.
 
+use metadata::image::Gaps;
 use storage::TopicPartition;
 
 use crate::runtime::Reply;
 
-/// The differences between KRaft mode and ZooKeeper mode that affect groups and the log cleaner.
+/// The differences between KRaft mode and ZooKeeper mode that affect groups, topic creation and the log cleaner.
 pub trait SourceRules: Send + Sync + 'static {
     /// The newest version of a committed offset's value that the other brokers of the cluster can read.
     fn offset_version(&self) -> i16;
 
     /// How to interpret a topic that is missing from an image.
     fn absence(&self) -> Absence;
+
+    /// Returns the names that must not be created automatically, because what is left of a lost topic has them. The new topic
+    /// would displace its records and overwrite its configuration.
+    fn lost_topics(&self, _names: Vec<String>, _gaps: Gaps) -> Reply<Vec<String>> {
+        Reply::ready(Vec::new())
+    }
 
     /// Asks the metadata source whether these replicas are still in the ISR. A follower calls this once its
     /// own metadata has listed them in the ISR for several heartbeats.

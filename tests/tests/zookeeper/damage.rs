@@ -355,3 +355,27 @@ fn retention_resumes_once_an_invalid_value_is_corrected() {
         !ledger.cluster.node(1).data().join("ledger-0/00000000000000000000.log").exists()
     });
 }
+
+#[test]
+fn missing_topic_is_created_automatically_only_once_its_config_is_gone_too() {
+    let mut ledger = Ledger::start();
+    ledger.damage(LEDGER, Damage::Missing);
+    ledger.restart();
+
+    ledger.cluster.wire(1).metadata("ledger").unwrap();
+    ledger.wait_for_error_about(LEDGER);
+    assert_eq!(ledger.cluster.znodes().get(LEDGER), None);
+
+    ledger.damage(LEDGER_CONFIG, Damage::Missing);
+    ledger.cluster.wire(1).create_by_metadata("ledger");
+}
+
+#[test]
+fn missing_config_is_replaced_only_by_one_that_chooses_a_cleanup() {
+    let ledger = Ledger::start();
+    ledger.damage(LEDGER_CONFIG, Damage::Missing);
+
+    let set = |key, value| ledger.cluster.wire(1).set_config((TOPIC, "ledger"), key, Some(value));
+    assert_eq!(set("leader.replication.throttled.replicas", "*"), ErrorCode::INVALID_REQUEST);
+    assert_eq!(set("retention.ms", "-1"), ErrorCode::NONE);
+}

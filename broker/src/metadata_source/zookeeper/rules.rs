@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use coordinator::Reply;
-use metadata::zookeeper::znode::PartitionStateZnode;
+use metadata::image::Gaps;
+use metadata::zookeeper::znode::{ConfigZnode, PartitionStateZnode, TopicZnode};
 use storage::TopicPartition;
 
 use super::{ZnodeReader, Znodes};
@@ -28,6 +29,23 @@ impl SourceRules for ZnodeRules {
 
     fn absence(&self) -> Absence {
         Absence::Unconfirmed
+    }
+
+    fn lost_topics(&self, names: Vec<String>, gaps: Gaps) -> Reply<Vec<String>> {
+        let paths = names.iter().flat_map(|name| [format!("/config/topics/{name}"), TopicZnode::path(name)]);
+        self.read(paths).map(move |znodes| {
+            let mut lost = Vec::new();
+            for (name, znodes) in names.into_iter().zip(znodes.as_chunks().0) {
+                // A deletion removes both znodes.
+                let [(_, Some(config)), (_, None)] = znodes else { continue };
+                if gaps.vanished_topics.contains(&name)
+                    || ConfigZnode::decode(&config.data) != Ok(ConfigZnode::default())
+                {
+                    lost.push(name);
+                }
+            }
+            lost
+        })
     }
 
     fn confirms_isr(&self, partition: &TopicPartition, replicas: Vec<i32>) -> Reply<bool> {

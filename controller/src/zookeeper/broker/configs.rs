@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use metadata::MetadataImage;
-use metadata::zookeeper::znode::TopicZnode;
+use metadata::zookeeper::znode::{TopicZnode, ZnodeKind};
 use metadata::zookeeper::{Znode, diff};
 use parking_lot::Mutex;
 use zookeeper::client::{Client, Error};
@@ -29,7 +29,8 @@ use crate::store::zookeeper::session::watcher::{Found, Notifications, Target};
 pub(super) struct Settings {
     observer: Observer,
     turn: Arc<tokio::sync::Mutex<()>>,
-    /// The paths of the znodes that were last reported to the broker as existing.
+    /// The paths of the znodes that were last reported to the broker as existing. Those of topics are left out,
+    /// because their deletion has no notification, and they would stay here forever.
     known: Arc<Mutex<BTreeSet<String>>>,
 }
 
@@ -46,7 +47,7 @@ impl Settings {
     }
 
     /// Reads everything, and sets the watches on the notifications. Unless `is_startup`, a znode that this broker may not
-    /// read keeps its last value.
+    /// read keeps its last value, unless it has ACLs.
     pub(super) async fn begin(&self, client: Client, is_startup: bool) -> Result<Following, Error> {
         let _turn = self.turn.lock().await;
         client.sync().await?;
@@ -62,7 +63,7 @@ impl Settings {
         let known = self.known.lock().clone();
         let gone = known.into_iter().filter(|path| tree.get(path).is_none() && !is_hidden(path));
         let found = tree.iter().map(|(path, znode)| (path.to_owned(), Some(znode.clone())));
-        self.observe(found.chain(gone.map(|path| (path, None))).collect());
+        self.observe(found.chain(gone.map(|path| (path, None))).chain(denied_acls(&denied)).collect());
         Ok(Following { reader: reader.skipping_denied_settings(), notifications })
     }
 
@@ -98,7 +99,7 @@ impl Settings {
 
     fn observe(&self, znodes: Znodes) -> i64 {
         let mut known = self.known.lock();
-        for (path, znode) in &znodes {
+        for (path, znode) in znodes.iter().filter(|(path, _)| !path.starts_with("/config/topics/")) {
             match znode {
                 Some(_) => known.insert(path.clone()),
                 None => known.remove(path),
@@ -144,14 +145,26 @@ pub(super) async fn read_newest(client: Client, paths: Vec<String>) -> Result<Zn
 async fn read_permitted(reader: &mut Reader, paths: Vec<String>) -> Result<Znodes, Error> {
     let znodes = reader.data(&paths).await?;
     let denied = report_denied(reader);
-    Ok(paths.into_iter().zip(znodes).filter(|(path, _)| !denied.contains(path)).collect())
+    Ok(paths
+        .into_iter()
+        .zip(znodes)
+        .filter(|(path, _)| !denied.contains(path))
+        .chain(denied_acls(&denied))
+        .collect())
+}
+
+/// ACLs that this broker may not read count as damaged: they deny access, and are read again until that changes.
+fn denied_acls(denied: &BTreeSet<String>) -> impl Iterator<Item = (String, Option<Znode>)> {
+    let emptied = || Some(Znode { version: 1, ..Znode::default() });
+    let acls = denied.iter().filter(|path| matches!(ZnodeKind::of(path), ZnodeKind::Acls(_)));
+    acls.map(move |path| (path.clone(), emptied()))
 }
 
 fn report_denied(reader: &mut Reader) -> BTreeSet<String> {
     let denied = BTreeSet::from_iter(reader.take_denied());
     for path in &denied {
         tracing::error!(
-            "This broker is not authorized to read {path} in ZooKeeper, and ignores changes to it"
+            "This broker is not authorized to read {path} in ZooKeeper, so it cannot follow changes to it"
         );
     }
     denied

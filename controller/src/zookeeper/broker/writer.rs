@@ -106,6 +106,8 @@ pub(super) async fn change<T>(
         return Err(Error::BadArguments(CONFLICT).into());
     }
 
+    check_missing_topic_configs(&delta, &read)?;
+
     // Make every operation conditional on the version that was read.
     let controller = ControllerZnode::PATH.to_owned();
     let version = client.get_data(&controller).await?.1.version;
@@ -128,6 +130,25 @@ pub(super) async fn change<T>(
         write_unless_changed(client, multi).await?;
     }
     Ok((response, paths))
+}
+
+/// Refuses to create a topic's missing znode with values that say nothing about its cleanup, such as a reassignment's throttle.
+/// The default retention would then delete records without anybody having chosen it.
+fn check_missing_topic_configs(delta: &MetadataDelta, read: &[(String, Option<Znode>)]) -> Result<(), Error> {
+    for (path, _) in read.iter().filter(|(_, znode)| znode.is_none()) {
+        let Some(topic) = path.strip_prefix("/config/topics/") else { continue };
+        let values = delta.after().configs.of(&ConfigResource::topic(topic));
+        if !values.is_empty()
+            && !values.contains_key("cleanup.policy")
+            && !values.contains_key("retention.ms")
+        {
+            tracing::error!(
+                "The znode {path} is missing. Restore it, or set the topic's cleanup.policy or retention.ms"
+            );
+            return Err(Error::BadArguments("the stored configuration is missing"));
+        }
+    }
+    Ok(())
 }
 
 fn multis(delta: &MetadataDelta) -> Vec<Vec<Op>> {

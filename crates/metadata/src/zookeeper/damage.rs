@@ -164,4 +164,19 @@ mod tests {
             assert_eq!(after("/latest_producer_id_block", &[data]).next_producer_id, i64::MAX);
         }
     }
+
+    #[test]
+    fn topic_without_a_config_znode_gets_no_unclean_election() {
+        let mut tree = super::super::Tree::default();
+        tree.put(
+            "/brokers/topics/t",
+            Znode { data: r#"{"partitions":{"0":[1]}}"#.into(), ..Znode::default() },
+        );
+
+        let image = super::super::load::load(&tree, &mut |_| Uuid::max()).image;
+        assert_eq!(
+            image.configs.value(&ConfigResource::topic("t"), "unclean.leader.election.enable"),
+            Some("false")
+        );
+    }
 }

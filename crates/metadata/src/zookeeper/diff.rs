@@ -214,8 +214,8 @@ pub fn config(image: &MetadataImage, resource: &ConfigResource, new: &ConfigZnod
 
 pub(super) fn acls(image: &MetadataImage, pattern: &ResourcePattern, new: &AclsZnode) -> Vec<Record> {
     let new: Vec<_> = new.0.iter().map(|entry| entry.to_record(pattern)).collect();
-    let old = image.acls.values().filter(|acl| ResourcePattern::of(acl) == *pattern);
-    let gone = old.filter(|old| !new.iter().any(|new| new.id == old.id));
+    let ids: BTreeSet<Uuid> = new.iter().map(|new| new.id).collect();
+    let gone = pattern.acls_in(image).filter(|old| !ids.contains(&old.id));
     let mut records: Vec<Record> =
         gone.map(|old| RemoveAccessControlEntryRecord { id: old.id }.into()).collect();
     records.extend(new.into_iter().filter(|new| !image.acls.contains_key(&new.id)).map(Record::from));

@@ -6,7 +6,7 @@ use super::tree::Tree;
 use super::znode::{ConfigEntity, ZnodeError, ZnodeKind};
 use super::{damage, diff};
 use crate::delta::MetadataDelta;
-use crate::image::MetadataImage;
+use crate::image::{ConfigResource, MetadataImage};
 
 /// The result of [`load`].
 #[derive(Clone, Debug)]
@@ -32,13 +32,19 @@ pub fn load(tree: &Tree, new_topic_id: &mut dyn FnMut(&str) -> Uuid) -> Loaded {
             ZnodeKind::PartitionState(..) | ZnodeKind::Config(ConfigEntity::Resource(_)) => delta.after(),
             _ => &nothing,
         };
-        let records = match diff::data(known, path, Some(znode), new_topic_id) {
+        let mut records = match diff::data(known, path, Some(znode), new_topic_id) {
             Ok(difference) => difference.records,
             Err(error) => {
                 unreadable.push((path.to_owned(), error));
                 damage::substitute(known, path, znode)
             }
         };
+        if let (ZnodeKind::Topic(name), false) = (ZnodeKind::of(path), records.is_empty())
+            && tree.get(&format!("/config/topics/{name}")).is_none()
+        {
+            records.extend(damage::config(&nothing, &ConfigResource::topic(name), &[]));
+        }
+
         if let Err(error) = delta.replay_all(&records) {
             unreadable.push((path.to_owned(), ZnodeError::contradiction(error)));
         }

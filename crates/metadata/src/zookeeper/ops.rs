@@ -22,6 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use imbl::ordmap::{DiffItem, OrdMap};
 
 use super::op::Op;
 use super::znode::{ControllerEpochZnode, ProducerIdBlockZnode};
@@ -83,6 +84,18 @@ pub fn ops(delta: &MetadataDelta, writer: &Writer<'_>) -> Vec<Vec<Op>> {
     }
     producer_ids(delta, &mut ops);
     ops.into_multis()
+}
+
+/// The entries that were added, changed or removed. This skips what the maps share, so its cost follows the change.
+fn changed<'a, K: Ord, V: PartialEq>(
+    before: &'a OrdMap<K, V>,
+    after: &'a OrdMap<K, V>,
+) -> impl Iterator<Item = (&'a K, &'a V)> {
+    before.diff(after).map(|difference| match difference {
+        DiffItem::Add(key, value)
+        | DiffItem::Remove(key, value)
+        | DiffItem::Update { new: (key, value), .. } => (key, value),
+    })
 }
 
 fn producer_ids(delta: &MetadataDelta, ops: &mut Ops<'_>) {

@@ -118,7 +118,10 @@ fn changed(
     topic_id: Uuid,
     partition: i32,
 ) -> Option<Record> {
-    let is_new = old.is_none_or(|old| new.partition_epoch >= old.partition_epoch && new != *old);
+    // An unreadable state has no leader epoch. If its znode is created anew, the partition epoch starts again.
+    let is_new = old.is_none_or(|old| {
+        (new.partition_epoch >= old.partition_epoch || old.leader_epoch < 0) && new != *old
+    });
     let record: PartitionRecord = new.to_record(topic_id, partition, 1);
     is_new.then(|| record.into())
 }

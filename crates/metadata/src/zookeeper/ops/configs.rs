@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Ops;
+use super::{Ops, changed};
 use crate::delta::MetadataDelta;
 use crate::image::{ConfigResource, MetadataImage, QuotaEntity, resource_type};
 use crate::zookeeper::client_config;
@@ -42,8 +42,8 @@ pub(super) fn resources(delta: &MetadataDelta, ops: &mut Ops<'_>) {
 pub(super) fn clients(delta: &MetadataDelta, ops: &mut Ops<'_>) {
     let (before, after) = (delta.before(), delta.after());
     let of = client_config::of;
-    let changed = entities(before).into_iter().chain(entities(after)).collect::<BTreeSet<_>>();
-    let changed = changed.into_iter().filter(|entity| of(before, entity) != of(after, entity));
+    let changed =
+        changed_entities(before, after).into_iter().filter(|entity| of(before, entity) != of(after, entity));
     let (of_users, alone): (Vec<_>, Vec<_>) = changed.partition(|entity| user_of(entity).is_some());
     for entity in &alone {
         put_or_delete(before, after, entity, ops);
@@ -61,10 +61,10 @@ pub(super) fn clients(delta: &MetadataDelta, ops: &mut Ops<'_>) {
     }
 }
 
-/// All entities with a quota or a credential.
-fn entities(image: &MetadataImage) -> Vec<QuotaEntity> {
-    let users = image.scram.keys().map(|(_, user)| client_config::user(Some(user)));
-    image.quotas.keys().cloned().chain(users).collect()
+/// The entities whose quotas or credentials differ.
+fn changed_entities(before: &MetadataImage, after: &MetadataImage) -> BTreeSet<QuotaEntity> {
+    let users = changed(&before.scram, &after.scram).map(|((_, user), _)| client_config::user(Some(user)));
+    changed(&before.quotas, &after.quotas).map(|(entity, _)| entity.clone()).chain(users).collect()
 }
 
 /// The user of the entity; `Some(None)` is the default user.

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{ZnodeError, from_json, to_json, utf8};
+use crate::image::MetadataImage;
 
 const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
@@ -84,6 +85,26 @@ impl ResourcePattern {
         let AccessControlEntryRecord { resource_type, pattern_type, resource_name, .. } = acl;
         Self { resource_type: *resource_type, pattern_type: *pattern_type, name: resource_name.clone() }
     }
+
+    /// The ACLs of these resources, in an image whose ACLs have the ids of [`AclEntry::to_record`].
+    pub fn acls_in<'a>(
+        &'a self,
+        image: &'a MetadataImage,
+    ) -> impl Iterator<Item = &'a AccessControlEntryRecord> {
+        let prefix = self.id_prefix();
+        let neighbours =
+            image.acls.range(Uuid::from_u64_pair(prefix, 0)..=Uuid::from_u64_pair(prefix, u64::MAX));
+        neighbours.map(|(_, acl)| &**acl).filter(|acl| Self::of(acl) == *self)
+    }
+
+    /// The first half of the id of each ACL of these resources, which makes them neighbours in the image.
+    fn id_prefix(&self) -> u64 {
+        hash_of(self).as_u64_pair().0
+    }
+}
+
+fn hash_of(content: &impl std::fmt::Debug) -> Uuid {
+    Uuid::new_v5(&Uuid::nil(), format!("{content:?}").as_bytes())
 }
 
 /// One ACL of a resource.
@@ -112,8 +133,8 @@ impl AclEntry {
 
     /// The record of this ACL. ZooKeeper has no ids of ACLs, so the id is computed from the content.
     pub fn to_record(&self, pattern: &ResourcePattern) -> AccessControlEntryRecord {
-        let record = AccessControlEntryRecord {
-            id: Uuid::nil(),
+        AccessControlEntryRecord {
+            id: Uuid::from_u64_pair(pattern.id_prefix(), hash_of(&(pattern, self)).as_u64_pair().1),
             resource_type: pattern.resource_type,
             resource_name: pattern.name.clone(),
             pattern_type: pattern.pattern_type,
@@ -121,9 +142,7 @@ impl AclEntry {
             host: self.host.clone(),
             operation: self.operation,
             permission_type: self.permission_type,
-        };
-        let content = format!("{record:?}");
-        AccessControlEntryRecord { id: Uuid::new_v5(&Uuid::nil(), content.as_bytes()), ..record }
+        }
     }
 }
 
@@ -216,7 +235,7 @@ impl Acl {
     }
 
     fn entry(&self) -> Result<AclEntry, ZnodeError> {
-        if Principal::parse(&self.principal).is_none() {
+        if !self.principal.contains(':') {
             return Err(ZnodeError::new(KIND, format!("the principal {:?} has no type", self.principal)));
         }
         Ok(AclEntry {
