@@ -83,6 +83,14 @@ impl DataDir {
         })?;
         let (database, replayed) = read(&settings)?;
         let is_new = files(&settings.data_dir, "snapshot")?.is_empty();
+        if !is_new && files(&settings.log_dir, "log")?.is_empty() {
+            // Like Apache ZooKeeper, start anyway: a server without any client leaves no log either.
+            tracing::warn!(
+                "{} has no transaction log, so the server starts from its last snapshot, which may be outdated or empty. If the \
+                 log is in another directory or volume, stop the server and set dataLogDir to it",
+                settings.log_dir.display()
+            );
+        }
         if is_new || replayed > 0 {
             write_snapshot(&settings, &database)?;
         }
