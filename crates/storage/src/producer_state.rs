@@ -36,6 +36,9 @@ use crate::txn_index::AbortedTxn;
 pub use self::append::ProducerUpdate;
 pub use self::snapshot::SnapshotError;
 
+/// How many of the producers that look expired survive the replay of a log.
+const EXPIRED_KEPT_IN_REPLAY: usize = 1_000;
+
 /// How many of a producer's last batches are retained to detect duplicates. An idempotent producer may have at most
 /// this many batches in flight.
 pub const BATCHES_TO_RETAIN: usize = 5;
@@ -87,7 +90,8 @@ pub struct ProducerEntry {
     /// Timestamp of its last batch or marker (ms).
     pub last_timestamp: i64,
     /// The broker's time (ms) at the producer's last append. Expiration is measured from this time instead of
-    /// `last_timestamp`, since a producer can set any timestamp in a batch.
+    /// `last_timestamp`, since a producer can set any timestamp in a batch. Only the leader knows it; see
+    /// [`ProducerStates::replay`].
     pub appended_ms: i64,
     /// First offset of its open transaction.
     pub current_txn_first_offset: Option<i64>,
@@ -316,6 +320,8 @@ pub struct ProducerStates {
     map_end_offset: i64,
     snapshot_offset: i64,
     expiration_ms: i64,
+    /// The number of producers at which a replay next looks for expired ones.
+    replay_limit: usize,
 }
 
 /// State that only a log with transactions needs.
@@ -339,6 +345,7 @@ impl ProducerStates {
             map_end_offset: log_start_offset,
             snapshot_offset: log_start_offset,
             expiration_ms,
+            replay_limit: 0,
         }
     }
 
@@ -410,18 +417,36 @@ impl ProducerStates {
         aborted
     }
 
-    /// Applies a batch that is already in the log, on a follower or during recovery. The batch is treated as appended
-    /// at `now_ms`. If it is an abort marker, returns the aborted transaction.
+    /// Applies a batch that is already in the log, on a follower or during recovery. If it is an abort marker,
+    /// returns the aborted transaction. The time of its append is not stored, so its own timestamp is used, as in Kafka.
     ///
     /// Fails only if the batch or its transaction marker cannot be read. Batches of message formats 0 and 1 have no
     /// producer id, so they change no producer's state.
     pub fn replay(&mut self, batch: &RawBatch<'_>, now_ms: i64) -> Result<Option<AbortedTxn>, ProducerError> {
         let header = batch.header()?;
+        if self.entries.len() >= self.replay_limit.max(2 * EXPIRED_KEPT_IN_REPLAY) {
+            self.forget_oldest_expired(now_ms);
+        }
+
         let mut update = ProducerUpdate::default();
         if header.has_producer_id() {
             self.collect(&mut update, &header, batch, None)?;
         }
-        Ok(self.commit(update, header.next_offset(), now_ms).pop())
+
+        let appended_ms = if header.max_timestamp < 0 { now_ms } else { header.max_timestamp.min(now_ms) };
+        Ok(self.commit(update, header.next_offset(), appended_ms).pop())
+    }
+
+    /// Keeps the replay of a long log from collecting every producer that it ever had. The last writers stay until the next
+    /// regular expiration: they may only be sending old timestamps, and may be about to retry.
+    fn forget_oldest_expired(&mut self, now_ms: i64) {
+        let last_offset = |entry: &ProducerEntry| entry.batches().last().map(|batch| batch.last_offset);
+        let expired = self.entries.iter().filter(|(_, entry)| self.has_expired(entry, now_ms));
+        let mut expired: Vec<_> = expired.map(|(id, entry)| (last_offset(entry), *id)).collect();
+        expired.sort_unstable();
+        expired.iter().rev().skip(EXPIRED_KEPT_IN_REPLAY).for_each(|(_, id)| self.forget(*id));
+
+        self.replay_limit = 2 * self.entries.len();
     }
 
     /// Validates a batch, and records its effect on its producer in `update`. `origin` is `None` if the batch is being

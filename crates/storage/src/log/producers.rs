@@ -55,8 +55,7 @@ impl Log {
     /// Restores the producer state as of the log end.
     ///
     /// Loads the newest snapshot at or below `trusted_to`, and replays the batches after it. Transaction indexes from
-    /// `trusted_to` on are rebuilt. Replayed batches are treated as appended at `now_ms`, because their real append
-    /// time is not stored.
+    /// `trusted_to` on are rebuilt.
     pub(super) fn restore_producers(&mut self, trusted_to: i64, now_ms: i64) -> Result<(), StorageError> {
         // Delete the snapshots beyond the log end, and the transaction indexes that are not trusted.
         for offset in self.producers.snapshots_from(self.log_end_offset + 1) {

@@ -128,6 +128,13 @@ where
     G: Deref<Target = Log>,
     E: From<ReadError>,
 {
+    // Load the indexes into the page cache while the log is unlocked.
+    let cold =
+        lock().map(|log| log.segments[log.segment_index(from.max(log.log_start_offset))].cold_indexes())?;
+    if let Some(cold) = cold {
+        cold.load();
+    }
+
     loop {
         let range = lock()?.search_range(from, timestamp, skip_below_start)?;
         let found = range.search(timestamp);
@@ -168,6 +175,8 @@ impl Log {
 
         let max_timestamp = if segment.size() == 0 {
             MaxTimestamp::Empty
+        } else if let Some(largest) = segment.known_largest() {
+            MaxTimestamp::Known(largest)
         } else if let Some(cold) = segment.cold_indexes() {
             MaxTimestamp::Cold(cold)
         } else {

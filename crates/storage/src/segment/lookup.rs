@@ -162,6 +162,11 @@ impl Segment {
         header.base_offset >= self.base_offset && header.last_offset() <= offset
     }
 
+    /// The largest timestamp of the segment, if it is known without reading a file.
+    pub(crate) fn known_largest(&self) -> Option<i64> {
+        self.lazy.lock().largest.map(|largest| largest.timestamp)
+    }
+
     /// Largest timestamp of the segment.
     pub(crate) fn largest(&self) -> Result<Largest, ReadError> {
         let mut lazy = self.lazy.lock();

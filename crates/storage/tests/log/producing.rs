@@ -239,19 +239,36 @@ fn active_producer_with_old_timestamps_does_not_expire() {
     }
     log.producers_mut().remove_expired(NOW + DAY - 1);
     assert!(known(&mut log), "a day has not passed");
-    drop(log);
-    let (mut log, _) = open(&dir, &small(), OpenArgs { now_ms: NOW + DAY / 2, ..CRASH });
-    log.producers_mut().remove_expired(NOW + DAY);
-    assert!(known(&mut log), "found again after a crash, which may have come at once");
-    log.append_as_leader(&mut old(2), LEADER).unwrap();
-    log.truncate_to(2).unwrap().remove().unwrap();
-    log.producers_mut().remove_expired(NOW + DAY - 1);
-    assert!(known(&mut log), "found again after a truncation");
     log.close().unwrap();
     let (mut log, _) =
         open(&dir, &small(), OpenArgs { high_watermark: 2, ..OpenArgs::new_log(NOW + DAY - 1) });
     assert!(known(&mut log), "after a clean stop");
     log.producers_mut().remove_expired(NOW + 2 * DAY);
+    assert_eq!(log.producers().len(), 0);
+}
+
+#[test]
+fn recovery_keeps_only_the_last_expired_producers_and_only_until_the_next_check() {
+    const PRODUCERS: i64 = 10_000;
+    let temp = super::temp_dir();
+    let (dir, config) = (temp.path().join("t-0"), minikafka_storage::LogConfig::default());
+    let first_batch = |producer| {
+        let mut builder = BatchBuilder::new(0).producer(producer, 0, 0);
+        builder.push_pair(NOW, None, Some(b"v"));
+        builder.build()
+    };
+    let (mut log, _) = open(&dir, &config, OpenArgs::new_log(NOW));
+    for producer in 0..PRODUCERS {
+        log.append_as_leader(&mut first_batch(producer), LEADER).unwrap();
+    }
+    drop(log);
+
+    let now_ms = NOW + config.producer_id_expiration_ms;
+    let (mut log, _) = open(&dir, &config, OpenArgs { now_ms, ..CRASH });
+    assert!(log.producers().len() <= 2_000, "{} producers", log.producers().len());
+    assert!(log.append_as_leader(&mut first_batch(PRODUCERS - 1_000), LEADER).unwrap().duplicate);
+
+    log.expire_producers(now_ms);
     assert_eq!(log.producers().len(), 0);
 }
 
