@@ -149,7 +149,7 @@ impl Lookup {
         partition: &'a Partition,
         request: &ListOffsetsPartition,
     ) -> Result<Locked<'a>, ErrorCode> {
-        let state = partition.try_enter().filter(|_| !partition.is_offline());
+        let state = partition.enter_soon().filter(|_| !partition.is_offline());
         let state = state.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
         state.check_epoch(request.current_leader_epoch)?;
         if !state.is_leader() && !self.any_replica {

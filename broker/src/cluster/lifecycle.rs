@@ -191,7 +191,7 @@ impl Lifecycle {
             let sends_heartbeats = matches!(state, BrokerState::Fenced | BrokerState::Running);
             // While a request is open, the only deadline ends the life cycle. So no other branch loses a response that counts.
             input = tokio::select! {
-                () = self.leaving.cancelled(), if sends_heartbeats => LifecycleInput::ShutDown,
+                () = self.leaving.cancelled(), if sends_heartbeats => LifecycleInput::ShutDown { replicas: self.replicas.all().len() },
                 Some(response) = self.call(request) => response,
                 () = self.sleep_until(deadline, state) => LifecycleInput::Tick,
                 () = self.has_news(&mut dir_failures), if sends_heartbeats && request.is_none() => LifecycleInput::Hurry,

@@ -20,9 +20,6 @@ pub trait Faults: Send + Sync {
     /// The error of the disk.
     fn before_read(&self) -> io::Result<()>;
 
-    /// Whether a test has made the disk slow.
-    fn is_slow(&self) -> bool;
-
     /// Whether the node goes on when all its log directories have failed. Its broker then only leaves the cluster.
     fn spares_node(&self) -> bool;
 

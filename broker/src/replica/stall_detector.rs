@@ -2,9 +2,8 @@
 //!
 //! A disk may hang instead of failing: a write does not return, and the threads that wait for the writer's
 //! lock hang too. To detect this, a thread *enters* a directory when it locks one of its partitions, and is
-//! counted until it unlocks the partition. A periodic check looks at the count. If a thread that entered
-//! before the previous check has still not left, the directory is *stalled*. Other threads then avoid it
-//! until it responds again.
+//! counted until it unlocks the partition. A periodic check looks at the count. If a thread has not left
+//! after [`STALLED_AFTER`], the directory is *stalled*. Other threads then avoid it until it responds again.
 //!
 //! Each directory has two counters, called generations, and the checks switch between them. With a single
 //! counter, a hung thread could not be told apart from a steady flow of new ones.
@@ -12,8 +11,7 @@
 //! Long file operations, such as the creation of a log, are tracked separately. They do not make a directory
 //! stalled, but they reveal a hung disk even if no thread is appending to it.
 //!
-//! One kind of long operation can stall a directory: a sync that requests are waiting for. It holds no lock,
-//! so it is allowed to be slow, and stalls the directory only after [`HUNG_AFTER`].
+//! One kind of long operation can stall a directory: a sync that requests are waiting for.
 //!
 //! The cost is one addition and one subtraction for each lock of a partition. The task that runs the checks
 //! ([`crate::tasks::stalled_dirs`]) sleeps while no directory is in use.
@@ -29,13 +27,14 @@ use tokio::sync::{Notify, Semaphore, watch};
 use crate::blocking::serving_threads;
 use crate::hooks::faults::Faults;
 
-/// The interval between stall checks. A log directory counts as stalled if a thread is blocked in it for more
-/// than two intervals.
+/// The interval between stall checks.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(20);
-/// A directory that is stalled for this long counts as hung. Until then it may just be slow.
-pub(crate) const HUNG_AFTER: Duration = Duration::from_secs(1);
-/// How long a directory may be stalled under `dev` before requests get errors. See [`StallDetector::grace`].
-const STEERED_GRACE: Duration = Duration::from_secs(5);
+/// A directory is stalled if a thread is blocked in it for this long. A thread that waits for a CPU looks the same, so this
+/// is far more than a busy machine or a container's CPU limit delays a thread.
+const STALLED_AFTER: Duration = Duration::from_secs(1);
+const STALLED_AFTER_US: u64 = STALLED_AFTER.as_micros() as u64;
+/// A directory that is stalled for this long counts as hung. Until then, its requests wait instead of getting errors.
+pub(crate) const HUNG_AFTER: Duration = Duration::from_secs(4);
 /// If this many threads are using one log directory at once, it is marked as stalled without waiting for the
 /// next check. Otherwise all threads of the process could end up hung in it.
 const MAX_THREADS_PER_DIR: usize = 256;
@@ -58,8 +57,8 @@ struct DirProgress {
     /// The index into `inside`, 0 or 1, of the counter that threads increment when they enter now.
     generation: AtomicUsize,
     inside: [AtomicUsize; 2],
-    /// How long the directory has been stalled, in microseconds. 0 if it is not.
-    stalled_us: AtomicU64,
+    /// How long a thread has been blocked in the directory, in microseconds. 0 if none is.
+    blocked_us: AtomicU64,
 }
 
 /// The state of a node's directories, by their index in the configuration.
@@ -129,7 +128,7 @@ pub(crate) struct DirGuard<'a> {
 impl Drop for DirGuard<'_> {
     fn drop(&mut self) {
         let before = self.progress.inside[self.generation].fetch_sub(1, Ordering::SeqCst);
-        if before == 1 && self.progress.stalled_us.load(Ordering::Relaxed) > 0 {
+        if before == 1 && self.progress.blocked_us.load(Ordering::Relaxed) > STALLED_AFTER_US {
             // This was the last thread in its counter. It may be the one that stalled the directory, so check
             // now whether the directory has recovered.
             self.stall_detector.check_now.notify_one();
@@ -196,7 +195,9 @@ impl StallDetector {
 
         // If too many threads are inside the directory, mark it as stalled now. Waiting for the next check
         // would let more threads pile up.
-        if progress.is_crowded() && progress.stalled_us.fetch_max(1, Ordering::Relaxed) == 0 {
+        if progress.is_crowded()
+            && progress.blocked_us.fetch_max(STALLED_AFTER_US + 1, Ordering::Relaxed) <= STALLED_AFTER_US
+        {
             // Count the directory as stalled right away. The next check recomputes this count from scratch.
             self.stalled.fetch_add(1, Ordering::Relaxed);
         }
@@ -234,10 +235,10 @@ impl StallDetector {
         Work { stall_detector: self, id }
     }
 
-    /// How long a directory has been unresponsive. This is the longer of two times: how long it has been
-    /// stalled, and how long any of its long file operations has made no progress.
+    /// How long a directory has been unresponsive. This is the longer of two times: how long a thread has been
+    /// blocked in it, and how long any of its long file operations has made no progress.
     pub(crate) fn hangs_for(&self, dir: usize) -> Duration {
-        self.longest(|operation| operation.dir == dir).max(self.stalled_for(dir))
+        self.longest(|operation| operation.dir == dir).max(self.dirs[dir].blocked_for())
     }
 
     /// Among the long file operations that match `filter`, the longest time without progress.
@@ -255,14 +256,7 @@ impl StallDetector {
 
     /// Whether a directory is stalled. A thread that enters it now may hang.
     pub(crate) fn is_stalled(&self, dir: usize) -> bool {
-        self.any_stalled() && self.stalled_for(dir) > self.grace()
-    }
-
-    /// How long a directory may be stalled before requests get errors. This is zero except in a `dev` cluster.
-    /// Such a cluster often shares its machine with many tests, so a slow thread is more likely to be waiting
-    /// for a CPU than for the disk.
-    fn grace(&self) -> Duration {
-        self.faults.get().filter(|faults| !faults.is_slow()).map_or(Duration::ZERO, |_| STEERED_GRACE)
+        self.any_stalled() && !self.stalled_for(dir).is_zero()
     }
 
     /// Whether a directory is still stalled after the given timeout. This blocks the thread.
@@ -289,7 +283,7 @@ impl StallDetector {
 
     /// How long a directory has been stalled.
     pub(crate) fn stalled_for(&self, dir: usize) -> Duration {
-        Duration::from_micros(self.dirs[dir].stalled_us.load(Ordering::Relaxed))
+        self.dirs[dir].blocked_for().saturating_sub(STALLED_AFTER)
     }
 
     /// Waits until `is_over` returns true. It is called again whenever a directory recovers or goes offline.
@@ -348,7 +342,7 @@ impl StallDetector {
         self.awake_us.fetch_add(us, Ordering::Relaxed);
 
         let sync_hangs =
-            |dir| self.longest(|operation| operation.is_sync && operation.dir == dir) >= HUNG_AFTER;
+            |dir| self.longest(|operation| operation.is_sync && operation.dir == dir) >= STALLED_AFTER;
         let states: Vec<DirHealth> =
             self.dirs.iter().enumerate().map(|(dir, progress)| progress.check(us, sync_hangs(dir))).collect();
 
@@ -362,6 +356,10 @@ impl DirProgress {
     /// The number of threads that have entered and not left.
     fn inside(&self) -> usize {
         self.inside.iter().map(|inside| inside.load(Ordering::SeqCst)).sum()
+    }
+
+    fn blocked_for(&self) -> Duration {
+        Duration::from_micros(self.blocked_us.load(Ordering::Relaxed))
     }
 
     fn is_crowded(&self) -> bool {
@@ -379,15 +377,17 @@ impl DirProgress {
             self.generation.store(before, Ordering::Relaxed);
         }
 
-        if !have_left || sync_hangs || self.is_crowded() {
-            return DirHealth::Stalled(Duration::from_micros(
-                self.stalled_us.fetch_add(us, Ordering::Relaxed) + us,
-            ));
+        if sync_hangs || self.is_crowded() {
+            self.blocked_us.fetch_max(STALLED_AFTER_US, Ordering::Relaxed);
+        } else if have_left {
+            let was_stalled = self.blocked_us.swap(0, Ordering::Relaxed) > STALLED_AFTER_US;
+            return if was_stalled { DirHealth::Recovered } else { DirHealth::Responsive };
         }
 
-        match self.stalled_us.swap(0, Ordering::Relaxed) {
-            0 => DirHealth::Responsive,
-            _ => DirHealth::Recovered,
+        self.blocked_us.fetch_add(us, Ordering::Relaxed);
+        match self.blocked_for().saturating_sub(STALLED_AFTER) {
+            Duration::ZERO => DirHealth::Responsive,
+            stalled_for => DirHealth::Stalled(stalled_for),
         }
     }
 }
@@ -396,25 +396,37 @@ impl DirProgress {
 mod tests {
     use super::*;
 
+    /// Runs the checks of one second, none of which may find a stall or a recovery.
+    fn pass_a_quiet_second(stall_detector: &StallDetector) {
+        for _ in 0..=50 {
+            assert_eq!(stall_detector.check(CHECK_INTERVAL), [DirHealth::Responsive; 2]);
+            assert!(!stall_detector.any_stalled());
+        }
+    }
+
     #[test]
-    fn directory_is_stalled_if_a_thread_is_blocked_in_it_for_two_checks() {
+    fn threads_that_wait_up_to_a_second_for_a_cpu_stall_nothing() {
+        let stall_detector = StallDetector::new(2);
+        for _ in 0..3 {
+            let _waits = stall_detector.enter(1);
+            pass_a_quiet_second(&stall_detector);
+        }
+    }
+
+    #[test]
+    fn directory_is_stalled_if_a_thread_is_blocked_in_it_for_more_than_a_second() {
         let stall_detector = StallDetector::new(2);
         let stays = stall_detector.enter(1);
-        assert_eq!(
-            stall_detector.check(CHECK_INTERVAL),
-            [DirHealth::Responsive, DirHealth::Responsive],
-            "the thread may have entered just now"
-        );
+        pass_a_quiet_second(&stall_detector);
         assert_eq!(
             stall_detector.check(CHECK_INTERVAL),
             [DirHealth::Responsive, DirHealth::Stalled(CHECK_INTERVAL)]
         );
         assert!(stall_detector.is_stalled(1) && !stall_detector.is_stalled(0));
+
         drop(stall_detector.enter(1));
-        assert_eq!(
-            stall_detector.check(CHECK_INTERVAL),
-            [DirHealth::Responsive, DirHealth::Stalled(2 * CHECK_INTERVAL)]
-        );
+        assert_eq!(stall_detector.check(CHECK_INTERVAL)[1], DirHealth::Stalled(2 * CHECK_INTERVAL));
+
         drop(stays);
         assert_eq!(stall_detector.check(CHECK_INTERVAL), [DirHealth::Responsive, DirHealth::Recovered]);
         assert!(!stall_detector.any_stalled());
@@ -424,7 +436,7 @@ mod tests {
     fn directory_is_not_stalled_by_a_steady_flow_of_short_overlapping_operations() {
         let stall_detector = StallDetector::new(1);
         let mut inside = stall_detector.enter(0);
-        for _ in 0..10 {
+        for _ in 0..100 {
             assert_eq!(stall_detector.check(CHECK_INTERVAL), [DirHealth::Responsive]);
             inside = std::mem::replace(&mut inside, stall_detector.enter(0));
             drop(std::mem::replace(&mut inside, stall_detector.enter(0)));

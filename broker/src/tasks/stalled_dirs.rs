@@ -1,6 +1,6 @@
 //! Handles stalled log directories, so that clients of other directories are not affected.
 //!
-//! About 40 ms after a disk begins to hang, its directory counts as stalled. Spare threads take over the connections of the
+//! A second after a disk begins to hang, its directory counts as stalled. Spare threads take over the connections of the
 //! blocked threads, and no other thread uses the directory. Requests for it wait as futures, without a thread. Fetches
 //! leave its partitions out. When it responds again, everything continues. If it hangs for as long as a replica may lag
 //! (`replica.lag.time.max.ms`), it goes offline.
@@ -61,7 +61,7 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
                     if *duration >= HUNG_AFTER && !std::mem::replace(&mut told[at], true) {
                         let path = replicas.dirs()[at].absolute_path();
                         tracing::warn!(
-                            "{path} has not responded for {HUNG_AFTER:?}: its partitions are blocked"
+                            "{path} has not responded for several seconds: its partitions are blocked"
                         );
                     }
                 }

@@ -27,7 +27,7 @@ use protocol::{ErrorCode, StrBytes};
 use tempfile::TempDir;
 
 /// The longest pause for clients of the other disk.
-const MAX_CLIENT_PAUSE: Duration = Duration::from_millis(200);
+const MAX_CLIENT_PAUSE: Duration = Duration::from_secs(2);
 /// More clients than the node has threads.
 const CLIENTS: usize = 8;
 

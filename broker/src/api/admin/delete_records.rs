@@ -116,7 +116,7 @@ fn low_watermark(metadata: &MetadataCache, partition: &Partition) -> Result<i64,
     }
     let image = metadata.image();
     let is_alive = |id| image.cluster.broker(id).is_some_and(|broker| !broker.fenced);
-    let state = partition.try_enter().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+    let state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     match &state.role {
         Role::Leader(leadership) => Ok(leadership.low_watermark(state.log.log_start_offset(), is_alive)),
         _ => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
@@ -138,7 +138,7 @@ fn delete(
     if partition.is_offline() {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
-    let mut state = partition.try_enter().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+    let mut state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     let target = target(&state, offset, partition.high_watermark())?;
     state.log.advance_log_start(target);
     drop(state);

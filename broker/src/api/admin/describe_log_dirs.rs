@@ -85,7 +85,7 @@ fn describe<'a>(
     }
     let mut topics: HashMap<Arc<str>, Vec<DescribeLogDirsPartition>> = HashMap::new();
     for partition in partitions {
-        let size = partition.try_enter()?.log.size();
+        let size = partition.enter_soon()?.log.size();
         topics.entry(partition.name.topic.clone()).or_default().push(
             DescribeLogDirsPartition::default()
                 .with_partition_index(partition.name.partition)

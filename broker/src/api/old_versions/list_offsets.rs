@@ -112,7 +112,7 @@ async fn find_all(
 async fn find(replicas: &ReplicaManager, partition: &Arc<Partition>, replica_id: i32, query: Query) -> Found {
     stall_wait::wait_briefly_for_dir(replicas, partition.log_dir()).await;
     let (segments, log_end, high_watermark) = {
-        let state = partition.try_enter().filter(|_| !partition.is_offline());
+        let state = partition.enter_soon().filter(|_| !partition.is_offline());
         let state = state.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
         if !state.is_leader() && replica_id != DEBUGGING_REPLICA {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);

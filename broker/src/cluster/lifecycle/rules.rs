@@ -16,6 +16,9 @@ const SHUTDOWN_TIMEOUT_MS: i64 = 5_000;
 /// How long a stopping broker looks for a controller that responds. A longer search is useless: a new
 /// controller has no connection from this broker, and soon treats it as dead. This also moves its leaderships.
 const CONTROLLER_LOST_MS: i64 = 1_500;
+/// The wait for the release is this much longer for each replica, because the other brokers must apply its change first. The
+/// controller must write these changes before it responds, so the search for it gets a quarter of that time.
+const SHUTDOWN_MS_PER_REPLICA: i64 = 2;
 /// The pause between two heartbeats while the broker waits for its release.
 const SHUTDOWN_HEARTBEAT_MS: i64 = 20;
 
@@ -52,7 +55,7 @@ pub(crate) enum LifecycleInput {
     /// The controller should hear from the broker now.
     Hurry,
     /// The broker wants to stop.
-    ShutDown,
+    ShutDown { replicas: usize },
     /// The response to a registration.
     Registration(BrokerRegistrationResponse),
     /// The response to a heartbeat, and the epoch of the newest known registration of this broker.
@@ -91,6 +94,8 @@ pub(crate) struct LifecycleRules {
     deadline_ms: i64,
     /// When a controller has last responded during the controlled shutdown.
     heard_ms: i64,
+    /// The time that the controlled shutdown gets for this broker's replicas.
+    allowance_ms: i64,
     /// When a fenced broker has last warned, or has begun to send heartbeats.
     warned_ms: i64,
 }
@@ -108,6 +113,7 @@ impl LifecycleRules {
             due_ms: Some(now_ms),
             deadline_ms: now_ms + i64::from(settings.initial_broker_registration_timeout_ms),
             heard_ms: now_ms,
+            allowance_ms: 0,
             warned_ms: now_ms,
         }
     }
@@ -137,7 +143,8 @@ impl LifecycleRules {
                 self.enter(Fenced, Some(now_ms));
             }
             (LifecycleInput::Hurry, Fenced | Running) => self.due_ms = self.due_ms.map(|_| now_ms),
-            (LifecycleInput::ShutDown, Recovery | Fenced | Running) => {
+            (LifecycleInput::ShutDown { replicas }, Recovery | Fenced | Running) => {
+                self.allowance_ms = replicas as i64 * SHUTDOWN_MS_PER_REPLICA;
                 (self.deadline_ms, self.heard_ms) = (now_ms + SHUTDOWN_TIMEOUT_MS, now_ms);
                 self.enter(PendingControlledShutdown, Some(now_ms));
             }
@@ -190,7 +197,10 @@ impl LifecycleRules {
 
     fn gives_up_at(&self) -> Option<i64> {
         let is_leaving = self.state == BrokerState::PendingControlledShutdown;
-        is_leaving.then(|| self.deadline_ms.min(self.heard_ms + CONTROLLER_LOST_MS))
+        is_leaving.then(|| {
+            (self.deadline_ms + self.allowance_ms)
+                .min(self.heard_ms + CONTROLLER_LOST_MS + self.allowance_ms / 4)
+        })
     }
 
     fn due(&mut self, now_ms: i64) -> Option<LifecycleRequest> {
@@ -267,6 +277,7 @@ mod tests {
 
     fn registering() -> LifecycleRules {
         let mut rules = LifecycleRules {
+            allowance_ms: 0,
             id: 1,
             state: BrokerState::Registering,
             epoch: -1,
@@ -332,14 +343,30 @@ mod tests {
     #[test]
     fn controlled_shutdown_waits_longer_if_the_controller_responds_to_heartbeats() {
         let (mut unheard, mut heard) = (running(), running());
-        assert_eq!(unheard.step(ShutDown, 0), Some(LifecycleRequest::Heartbeat { want_shut_down: true }));
+        assert_eq!(
+            unheard.step(ShutDown { replicas: 0 }, 0),
+            Some(LifecycleRequest::Heartbeat { want_shut_down: true })
+        );
         assert_eq!(unheard.next_deadline(), Some(1_500));
         assert_eq!((unheard.step(Tick, 1_500), unheard.state()), (None, BrokerState::ShuttingDown));
-        heard.step(ShutDown, 0);
+        heard.step(ShutDown { replicas: 0 }, 0);
         for now_ms in [1_000, 2_000, 3_000, 4_000] {
             heard.step(heartbeat(ErrorCode::NONE, Some(7)), now_ms);
             assert!(heard.step(Tick, now_ms + 20).is_some());
         }
         assert_eq!(heard.next_deadline(), Some(5_000));
+    }
+
+    #[test]
+    fn controlled_shutdown_waits_longer_for_many_replicas() {
+        let mut rules = running();
+        rules.step(ShutDown { replicas: 20_000 }, 0);
+        assert_eq!(rules.next_deadline(), Some(11_500));
+
+        for now_ms in [10_000, 20_000, 30_000, 40_000] {
+            rules.step(heartbeat(ErrorCode::NONE, Some(7)), now_ms);
+            assert!(rules.step(Tick, now_ms + 20).is_some());
+        }
+        assert_eq!(rules.next_deadline(), Some(45_000));
     }
 }

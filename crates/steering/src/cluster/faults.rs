@@ -92,7 +92,7 @@ impl broker::Faults for Run {
         if self.faults.disk.lock().is_healthy() {
             return Ok(());
         }
-        if self.is_slow() {
+        if !self.faults.disk.lock().latency.is_zero() {
             tokio::task::block_in_place(|| self.wait_for_disk());
         }
         self.error(true)
@@ -100,10 +100,6 @@ impl broker::Faults for Run {
 
     fn before_read(&self) -> io::Result<()> {
         self.error(false)
-    }
-
-    fn is_slow(&self) -> bool {
-        !self.faults.disk.lock().latency.is_zero()
     }
 
     fn spares_node(&self) -> bool {
