@@ -51,8 +51,9 @@ pub(super) async fn answer(
                 response.nodes = nodes(controller, &quorum.voters);
                 response.error_message = no_message.clone();
             }
+            let clock_step_ms = net::wall_ms() - net::steady_ms();
             let states = |replicas: &[ReplicaDescription]| {
-                replicas.iter().map(|replica| replica_state(version, replica)).collect()
+                replicas.iter().map(|replica| replica_state(version, replica, clock_step_ms)).collect()
             };
             PartitionData::default()
                 .with_error_message(no_message)
@@ -84,13 +85,15 @@ fn unknown(version: i16, request: &DescribeQuorumRequest) -> DescribeQuorumRespo
     DescribeQuorumResponse::default().with_topics(topics.collect())
 }
 
-fn replica_state(version: i16, replica: &ReplicaDescription) -> ReplicaState {
+fn replica_state(version: i16, replica: &ReplicaDescription, clock_step_ms: i64) -> ReplicaState {
     let mut state = ReplicaState::default()
         .with_replica_id(BrokerId(replica.key.id))
         .with_log_end_offset(replica.log_end_offset);
     if version >= 1 {
-        state.last_fetch_timestamp = replica.last_fetch_timestamp_ms;
-        state.last_caught_up_timestamp = replica.last_caught_up_timestamp_ms;
+        // Raft's clock does not follow steps of the system clock, with which clients compare these times. -1 means unknown.
+        let shown = |at_ms: i64| if at_ms < 0 { at_ms } else { at_ms + clock_step_ms };
+        state.last_fetch_timestamp = shown(replica.last_fetch_timestamp_ms);
+        state.last_caught_up_timestamp = shown(replica.last_caught_up_timestamp_ms);
     }
     if version >= 2 {
         state.replica_directory_id = replica.key.directory_or_zero();

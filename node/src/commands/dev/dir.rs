@@ -8,7 +8,7 @@
 //!   between, it makes a new one.
 //! - A directory is renamed before it is deleted. If the deletion is interrupted, the name shows what the rest is.
 
-use std::fs::{self, DirBuilder};
+use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::process::CommandExt;
@@ -31,6 +31,8 @@ const REMOVED: &str = ".removed";
 pub(crate) struct TemporaryDir {
     path: PathBuf,
     _unsynced: ThrowAway,
+    /// systemd-tmpfiles deletes old files in `/tmp`, except below a directory that is itself locked.
+    _in_use: Option<File>,
     /// The thread that deletes the leftovers of killed processes.
     sweeper: Option<JoinHandle<()>>,
     /// See [`TemporaryDir::remove_after_a_kill`].
@@ -70,7 +72,8 @@ impl TemporaryDir {
     }
 
     fn at(path: PathBuf) -> Self {
-        Self { _unsynced: ThrowAway::at(&path), path, sweeper: None, remover: None }
+        let in_use = File::open(&path).ok().filter(|dir| dir.try_lock_shared().is_ok());
+        Self { _unsynced: ThrowAway::at(&path), _in_use: in_use, path, sweeper: None, remover: None }
     }
 
     /// Starts a shell that deletes the directory if this process ends without doing so, as a test does at Ctrl-C. The shell
@@ -159,5 +162,11 @@ mod tests {
         drop(TemporaryDir::at(live.clone()));
         assert!(unmarked.exists() && renamed.exists() && similar.exists());
         assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 3, "only those of the user are left");
+    }
+
+    #[test]
+    fn directory_is_locked_against_the_cleaning_of_tmp() {
+        let dir = TemporaryDir::at(tempfile::tempdir().unwrap().keep());
+        assert!(File::open(dir.path()).unwrap().try_lock().is_err());
     }
 }
