@@ -21,6 +21,7 @@ use coordinator::share::ShareCoordinator;
 use coordinator::transaction::{Order, TransactionConfig, TransactionCoordinator};
 use metadata::MetadataDelta;
 use metadata::authorizer::NodeAuthorizer;
+use metadata::config::Layers;
 use metadata::image::MetadataImage;
 use metadata::tokens::{TokenLogins, TokenSettings};
 use net::BindError;
@@ -51,9 +52,10 @@ use crate::fetch_session::FetchSessions;
 use crate::internal_topic::InternalTopic;
 use crate::internal_topic::load::Loader;
 use crate::limits::client_quotas::ClientQuotas;
+use crate::limits::connections;
 use crate::limits::heavy_requests::Heavy;
+use crate::limits::memory::MemoryShares;
 use crate::limits::startup_gate::Gate;
-use crate::limits::{connections, decompression};
 use crate::metadata_cache::{MetadataCache, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::metadata_source::MetadataSource;
 use crate::metadata_source::zookeeper::ZkMetadata;
@@ -84,13 +86,6 @@ const GROUP_LOAD_TIMEOUT: Duration = Duration::from_millis(200);
 const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 /// Extends [`METADATA_TIMEOUT`] for each unopened log, by about the time that it would take to open it.
 const TIMEOUT_PER_LOG: Duration = Duration::from_micros(200);
-
-/// The total number of partitions in fetch sessions is limited to the request memory budget divided by this
-/// number of bytes. A partition in a session actually uses about a tenth of this size.
-const SESSION_PARTITION_SHARE: usize = 4096;
-/// Fetch sessions may always hold at least this many partitions in total, even on a machine with little
-/// memory.
-const MIN_SESSION_PARTITIONS: usize = 100_000;
 
 /// At shutdown, up to this many logs are synced individually. Syncing the whole file system is faster for
 /// many logs, but also flushes the data of other programs.
@@ -398,16 +393,6 @@ impl Broker {
         self.ctx.metadata.wait_for(offset).await;
     }
 
-    /// Completes when a coordinator has freed a lot of memory, which the allocator may not have returned to
-    /// the system.
-    pub async fn memory_freed(&self) {
-        tokio::select! {
-            () = self.ctx.groups.memory_freed() => {}
-            () = self.ctx.transactions.memory_freed() => {}
-            () = self.ctx.share_states.memory_freed() => {}
-        }
-    }
-
     /// Completes when all log directories have failed, and the node must shut down.
     pub async fn failed(&self) {
         let mut failures = self.ctx.replicas.dir_failures();
@@ -581,16 +566,19 @@ fn context(
         connections::bounds(layers, &config.listener_names(), exempt, config.capacity, config.memory.clone())
     });
 
+    let memory_shares = MemoryShares::new(config.capacity.memory_bytes, &Layers::of(&config.properties));
+    tracing::info!("{memory_shares}");
+
     let log = Arc::new(InternalTopic::new(OFFSETS_TOPIC, replicas.clone(), &metadata.leniency));
     let quota_window = Window::new(settings.quota_window_num, settings.quota_window_size_seconds);
-    let group_config = group_config(&settings, config.memory.limit());
+    let group_config = group_config(&settings, memory_shares.member_bytes);
     let groups = GroupCoordinator::new(group_config, log, metadata.clone());
     groups.limit_settings_by(&config.properties);
     let (transactions, orders) = transaction_coordinator(transaction_config(&settings), &metadata, &replicas);
 
     let sessions = FetchSessions::new(
         usize::try_from(settings.max_incremental_fetch_session_cache_slots).unwrap_or(0),
-        (config.memory.limit() / SESSION_PARTITION_SHARE).max(MIN_SESSION_PARTITIONS),
+        memory_shares.session_partitions,
     );
 
     let throttles = Throttles::new(&settings);
@@ -610,8 +598,9 @@ fn context(
         throttles,
         settings,
         heavy: Heavy::new(1),
-        unpackers: Heavy::new(decompression::MAX_CONCURRENT),
-        converters: Heavy::new(decompression::MAX_CONCURRENT),
+        memory_shares,
+        unpackers: Heavy::new(memory_shares.decompressions),
+        converters: Heavy::new(memory_shares.decompressions),
         bounds,
         producer_ids: Arc::new(producer_ids),
         auto_topics,

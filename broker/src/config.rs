@@ -330,8 +330,8 @@ pub(crate) fn share_state_config(broker: &BrokerSettings) -> ShareStateConfig {
     }
 }
 
-/// The settings for the group coordinator. `request_bytes` is the memory for requests in flight.
-pub(crate) fn group_config(broker: &BrokerSettings, request_bytes: usize) -> GroupConfig {
+/// The settings for the group coordinator. `member_bytes` is the memory for the members of all groups.
+pub(crate) fn group_config(broker: &BrokerSettings, member_bytes: usize) -> GroupConfig {
     let count = |n: i32| usize::try_from(n).unwrap_or(0);
     let named = broker.group_consumer_assignors.iter().filter_map(|name| Assignor::by_name(name));
     let assignors: Vec<Assignor> = named.collect();
@@ -381,7 +381,7 @@ pub(crate) fn group_config(broker: &BrokerSettings, request_bytes: usize) -> Gro
         retention_check_interval_ms: broker.offsets_retention_check_interval_ms,
         offsets_partitions: broker.offsets_topic_num_partitions,
         offsets_codec: codec(broker.offsets_topic_compression_codec),
-        member_bytes: request_bytes / 4,
+        member_bytes,
     }
 }
 

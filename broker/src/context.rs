@@ -21,6 +21,7 @@ use crate::fetch_session::FetchSessions;
 use crate::internal_topic::load::Loader;
 use crate::limits::client_quotas::ClientQuotas;
 use crate::limits::heavy_requests::Heavy;
+use crate::limits::memory::MemoryShares;
 use crate::limits::startup_gate::Gate;
 use crate::metadata_cache::MetadataCache;
 use crate::metadata_source::zookeeper::ZkMetadata;
@@ -48,6 +49,8 @@ pub(crate) struct Context {
     pub(crate) heavy: Heavy,
     /// Runs Produce requests whose batches decompress to much data, a few at a time.
     pub(crate) unpackers: Heavy,
+    /// The shares of the memory, with the settings of the properties file.
+    pub(crate) memory_shares: MemoryShares,
     /// Runs light conversions for old clients while `unpackers` has no free slot.
     pub(crate) converters: Heavy,
     pub(crate) metadata: Arc<MetadataCache>,

@@ -10,6 +10,7 @@
 //! - A partition is either due or idle. A request visits only those that are due, so idle ones cost nothing. An idle one is due
 //!   again when a request names it, when it changes, or when the session gets another reader.
 
+mod eviction;
 mod high_watermark_delay;
 
 use std::collections::{BTreeMap, HashMap};
@@ -18,11 +19,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 
 use metadata::authorizer::AccessId;
+use net::LogPause;
 use parking_lot::{Mutex, MutexGuard};
 use protocol::{ErrorCode, StrBytes};
-use tokio::time::Sleep;
+use tokio::time::{Instant, Sleep};
 use uuid::Uuid;
 
+use self::eviction::{Candidate, EVICT_AFTER_MS, Worth};
 use self::high_watermark_delay::HighWatermarkDelay;
 use crate::replica::waiters::{IdlePartitions, IdleRegistration, Wait};
 use crate::wire::{PartitionKey, TopicKey};
@@ -33,8 +36,6 @@ pub(crate) const NO_SESSION: i32 = 0;
 const INITIAL_EPOCH: i32 = 0;
 /// The epoch of a request that closes its session: `FetchMetadata.FINAL_EPOCH`.
 const FINAL_EPOCH: i32 = -1;
-/// After this idle time, a session may be evicted for a new one. `FetchSessionCache` has the same constant.
-const EVICT_AFTER_MS: i64 = 120_000;
 
 /// The data for one partition in a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -328,6 +329,9 @@ pub(crate) struct FetchSessions {
     total: Arc<AtomicUsize>,
     /// Sessions that were evicted for new ones.
     evictions: AtomicU64,
+    /// Requests for a session that found no room.
+    refusals: AtomicU64,
+    refusal_warnings: LogPause,
     cache: Mutex<HashMap<i32, Arc<FetchSession>>>,
 }
 
@@ -353,10 +357,10 @@ impl SessionRequest {
 
 impl FetchSessions {
     /// `slots` is `max.incremental.fetch.session.cache.slots`. Kafka does not limit the
-    /// partitions in these slots. Here a client gets no session if there are too many partitions.
+    /// partitions in these slots. Here too many partitions lead to an eviction as well.
     pub(crate) fn new(slots: usize, max_partitions: usize) -> Self {
-        let total = Arc::new(AtomicUsize::new(0));
-        Self { slots, max_partitions, total, evictions: AtomicU64::new(0), cache: Mutex::new(HashMap::new()) }
+        let (total, evictions, refusals, refusal_warnings, cache) = Default::default();
+        Self { slots, max_partitions, total, evictions, refusals, refusal_warnings, cache }
     }
 
     /// The number of sessions, and the number of partitions in all of them.
@@ -369,6 +373,23 @@ impl FetchSessions {
     /// The number of sessions that were evicted for new ones since the start.
     pub(crate) fn evictions(&self) -> u64 {
         self.evictions.load(Ordering::Relaxed)
+    }
+
+    /// The number of requests for a session that have found no room since the start.
+    pub(crate) fn refusals(&self) -> u64 {
+        self.refusals.load(Ordering::Relaxed)
+    }
+
+    /// Ends the stale sessions that have been idle for longer than a connection may be.
+    pub(crate) fn expire(&self, connections_max_idle_ms: i64, now_ms: i64) {
+        let oldest_ms = now_ms.saturating_sub(connections_max_idle_ms.max(EVICT_AFTER_MS));
+        let is_expired = |_: &i32, session: &mut Arc<FetchSession>| {
+            session.last_fetch_ms.load(Ordering::Relaxed) < oldest_ms
+        };
+
+        // Every fetch needs the cache, so the sessions are freed after it is unlocked.
+        let expired: Vec<_> = self.cache.lock().extract_if(is_expired).collect();
+        drop(expired);
     }
 
     /// Finds, opens or closes the session of a request.
@@ -441,17 +462,50 @@ impl FetchSessions {
         self.total.load(Ordering::Relaxed).saturating_add(partitions) <= self.max_partitions
     }
 
+    /// Evicts sessions if a new one needs that. Returns false if it gets no room.
+    fn make_room(&self, cache: &mut HashMap<i32, Arc<FetchSession>>, new: Worth, now_ms: i64) -> bool {
+        if cache.len() < self.slots && self.has_room(new.partitions) {
+            return true;
+        }
+
+        let candidates = cache.iter().map(|(id, session)| {
+            let state = session.lock();
+            let worth =
+                Worth { is_follower: state.reader.follower.is_some(), partitions: state.partitions.len() };
+            Candidate { id: *id, worth, idle_ms: now_ms - session.last_fetch_ms.load(Ordering::Relaxed) }
+        });
+        let lacking =
+            (self.total.load(Ordering::Relaxed) + new.partitions).saturating_sub(self.max_partitions);
+        let Some(evicted) = eviction::choose(candidates.collect(), new, lacking) else { return false };
+
+        self.evictions.fetch_add(evicted.len() as u64, Ordering::Relaxed);
+        evicted.iter().for_each(|id| drop(cache.remove(id)));
+        true
+    }
+
+    #[cold]
+    fn report_refusal(&self, partitions: usize) {
+        self.refusals.fetch_add(1, Ordering::Relaxed);
+        if self.slots > 0 && self.refusal_warnings.is_over(Instant::now()) {
+            tracing::warn!(
+                "A client gets no fetch session for {partitions} partitions, so its fetches cost more. The cache holds {} \
+                 sessions (max.incremental.fetch.session.cache.slots), and the node's memory allows {} partitions in them",
+                self.slots,
+                self.max_partitions
+            );
+        }
+    }
+
     fn open(&self, request: SessionRequest, now_ms: i64) -> FetchContext {
-        if !self.has_room(request.partitions.len()) {
+        let worth =
+            Worth { is_follower: request.reader.follower.is_some(), partitions: request.partitions.len() };
+        let mut cache = self.cache.lock();
+        if !self.make_room(&mut cache, worth, now_ms) {
+            drop(cache);
+            self.report_refusal(worth.partitions);
             return sessionless(request.partitions);
         }
-        let mut cache = self.cache.lock();
-        if cache.len() >= self.slots {
-            if !evict(&mut cache, request.partitions.len(), now_ms) {
-                return sessionless(request.partitions);
-            }
-            self.evictions.fetch_add(1, Ordering::Relaxed);
-        }
+
         let id = loop {
             let id = random_id();
             if !cache.contains_key(&id) {
@@ -484,26 +538,6 @@ impl FetchSessions {
 fn sessionless(partitions: Vec<PartitionRequest>) -> FetchContext {
     let (session_id, epoch) = (NO_SESSION, FINAL_EPOCH);
     FetchContext { partitions, session_id, session: None, incremental: false, has_idle: false, epoch }
-}
-
-/// Makes room for a session with `size` partitions. Evicts the session with the longest idle time if it
-/// exceeds the limit. Otherwise evicts the smallest session if it has fewer partitions than the new one.
-fn evict(cache: &mut HashMap<i32, Arc<FetchSession>>, size: usize, now_ms: i64) -> bool {
-    let oldest = cache.iter().map(|(id, s)| (s.last_fetch_ms.load(Ordering::Relaxed), *id)).min();
-    if let Some((used_ms, id)) = oldest
-        && now_ms - used_ms > EVICT_AFTER_MS
-    {
-        cache.remove(&id);
-        return true;
-    }
-    let smallest = cache.iter().map(|(id, s)| (s.lock().partitions.len(), *id)).min();
-    match smallest {
-        Some((len, id)) if len < size => {
-            cache.remove(&id);
-            true
-        }
-        _ => false,
-    }
 }
 
 /// A positive id that a client cannot guess.
@@ -683,5 +717,19 @@ mod tests {
         drop(known);
         drop(sessions.resolve(request(full, -1, vec![]), 0));
         assert_ne!(open(3).session_id, 0, "the partitions of the closed session do not count any more");
+    }
+
+    #[test]
+    fn sessions_of_vanished_clients_are_evicted_for_their_partitions_or_expire() {
+        let sessions = FetchSessions::new(10, 1);
+        let opens =
+            |now_ms| sessions.resolve(request(0, 0, vec![partition(0)]), now_ms).unwrap().session_id != 0;
+        assert_eq!([0, 100_000, 200_000].map(opens), [true, false, true]);
+        assert_eq!((sessions.refusals(), sessions.evictions()), (1, 1));
+
+        sessions.expire(600_000, 800_000);
+        assert_eq!(sessions.size(), (1, 1));
+        sessions.expire(600_000, 800_001);
+        assert_eq!(sessions.size(), (0, 0));
     }
 }

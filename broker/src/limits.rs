@@ -1,6 +1,7 @@
 //! Limits on connections, memory and CPU time, and client quotas. They keep one client from starving the others.
 //!
-//! The table lists the limits of a node, including those that other crates enforce.
+//! The table lists the limits of a node, including those that other crates enforce. [`memory`] derives the defaults
+//! from the memory of the node.
 //!
 //! | Resource | Limit | Module |
 //! |---|---|---|
@@ -12,7 +13,7 @@
 //! | Incomplete request | 30 s for the rest and its memory, renewed whenever 4 KiB arrive | `net::connection::timeouts` |
 //! | Unread responses | `connections.max.idle.ms` | `net::connection::timeouts` |
 //! | Decompressed batch | 64 times its compressed size, at least 16 MiB and at most 256 MiB | `protocol::compress` |
-//! | Decompression | A connection yields after 512 KiB, and above 1 MiB it uses other threads, 8 at a time; gzip, zstd, recompression and errors count for more | `decompression` |
+//! | Decompression | A connection yields after 512 KiB, and above 1 MiB it uses other threads, up to 8 at a time; gzip, zstd, recompression and errors count for more | `decompression` |
 //! | Requests of 128 KiB or more (except Produce), or with large responses | One at a time, on another thread | `heavy_requests` |
 //! | Duplicate entries in a request | Limited where each one costs a full response | `protocol::guard::repeats` |
 //! | Regular expressions | 32 KiB, 1 MiB compiled, 32 classes such as `\pL`; 2 s in ListTransactions | `coordinator::pattern` |
@@ -23,11 +24,12 @@
 //! | Validation of a new keystore | One at a time, on another thread, with a 10 s timeout | `config::certificates` |
 //! | Authentication | 10 s in total; 40 KiB for the TLS handshake and for each SASL message | `net::login` |
 //! | Control API of `dev` | 256 connections, 192 requests per route, 96 MiB for bodies above 64 KiB | `steering::http` |
-//! | All brokers of `dev` | Together 5/8 of the file descriptor limit, and the default request memory of one node | `node::process::limits` |
+//! | All brokers of `dev` | Together 5/8 of the file descriptor limit, and the memory of one node | `node::process::limits` |
 
 pub(crate) mod client_quotas;
 pub(crate) mod connections;
 pub(crate) mod conversion;
 pub(crate) mod decompression;
 pub(crate) mod heavy_requests;
+pub(crate) mod memory;
 pub(crate) mod startup_gate;

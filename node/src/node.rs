@@ -250,7 +250,6 @@ async fn serve(
         stop = stops.next() => Ok(stop),
         failed = ended.wait_for(Option::is_some) => Err(controller_failure(failed.ok().as_deref())),
         () = dirs_failed(broker.as_ref()) => Err(NodeError::NoLogDir),
-        never = limits::give_back_memory(broker.as_ref()) => match never {},
     };
 
     if let Some(broker) = broker {
@@ -450,7 +449,7 @@ fn broker_config(
         node_id: config.node_id,
         cluster_id: dirs.cluster_id.clone(),
         incarnation_id: Uuid::nil(),
-        memory: broker::memory_budget(&settings, capacity),
+        memory: broker::memory_budget(&Layers::of(&config.properties), capacity),
         capacity,
         rack: settings.broker_rack,
         listeners,

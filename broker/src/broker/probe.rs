@@ -79,6 +79,8 @@ pub struct Snapshot {
     pub fetch_sessions: (usize, usize),
     /// Fetch sessions that were evicted for new ones.
     pub fetch_session_evictions: u64,
+    /// Requests for a fetch session that found no room.
+    pub fetch_session_refusals: u64,
     /// The number of groups by type and state. Empty while a partition with groups is being loaded.
     pub groups: BTreeMap<(&'static str, &'static str), u64>,
     /// Transactions.
@@ -306,6 +308,7 @@ impl Probe {
 
         snapshot.fetch_sessions = ctx.sessions.size();
         snapshot.fetch_session_evictions = ctx.sessions.evictions();
+        snapshot.fetch_session_refusals = ctx.sessions.refusals();
         snapshot.groups = ctx.groups.counts();
         snapshot.transactions = transactions(&ctx, &snapshot.partitions);
         snapshot.shares = ctx.shares.snapshot();

@@ -10,11 +10,13 @@ use metadata::config::{BrokerConfig as BrokerSettings, Layers};
 use net::{Bounds, ConnectionLimits, ConnectionQuotas, ListenerQuota, MemoryBudget, QuotaSettings};
 use protocol::throttle::rate::Window;
 
-/// The limits of the machine. They apply whatever the configuration says.
+use super::memory::MemoryShares;
+
+/// The limits of the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capacity {
-    /// The memory for requests in flight, in bytes. Used if `queued.max.request.bytes` is not set.
-    pub request_bytes: usize,
+    /// The memory of the node, which `limits::memory` divides.
+    pub memory_bytes: usize,
     /// The largest number of open files for connections.
     pub files: usize,
     /// The same for all brokers of the process together, if there can be several.
@@ -23,14 +25,13 @@ pub struct Capacity {
 
 impl Default for Capacity {
     fn default() -> Self {
-        Self { request_bytes: 256 * 1024 * 1024, files: usize::MAX, shared_files: None }
+        Self { memory_bytes: 1 << 30, files: usize::MAX, shared_files: None }
     }
 }
 
 /// The memory that the requests of all listeners share: `queued.max.request.bytes`.
-pub fn memory_budget(settings: &BrokerSettings, capacity: Capacity) -> Arc<MemoryBudget> {
-    let set = usize::try_from(settings.queued_max_request_bytes).ok().filter(|bytes| *bytes > 0);
-    MemoryBudget::new(set.unwrap_or(capacity.request_bytes))
+pub fn memory_budget(layers: &Layers<'_>, capacity: Capacity) -> Arc<MemoryBudget> {
+    MemoryBudget::new(MemoryShares::new(capacity.memory_bytes, layers).request_bytes)
 }
 
 /// The limits for the listeners with these names. `exempt` is the inter-broker listener, if it is one of them.
@@ -43,7 +44,7 @@ pub fn bounds(
 ) -> Arc<Bounds> {
     let settings = BrokerSettings::of(layers);
     let limits = ConnectionLimits {
-        request_bytes: usize::try_from(settings.socket_request_max_bytes).unwrap_or(0),
+        request_bytes: MemoryShares::new(capacity.memory_bytes, layers).largest_request_bytes,
         idle: u64::try_from(settings.connections_max_idle_ms).map_or(Duration::MAX, Duration::from_millis),
         ..ConnectionLimits::default()
     };
@@ -70,7 +71,7 @@ pub(crate) fn connection_quotas(
         }
     };
     QuotaSettings {
-        connections: count(settings.max_connections.into()).min(capacity.files),
+        connections: MemoryShares::new(capacity.memory_bytes, layers).connections.min(capacity.files),
         shared_connections: capacity.shared_files,
         creation_rate: rate(settings.max_connection_creation_rate.into()),
         window: Window::new(settings.quota_window_num, settings.quota_window_size_seconds),

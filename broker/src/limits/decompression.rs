@@ -10,8 +10,6 @@ use storage::validate::{self, CompressionType, ValidateArgs, ValidateError, Vali
 
 use crate::limits::heavy_requests::aside;
 
-/// How many connections may decompress large batches at once. Apache Kafka has as many request handler threads.
-pub(crate) const MAX_CONCURRENT: usize = 8;
 /// The most work that runs on the thread that serves the connection. Work is counted in bytes of lz4 or snappy, which
 /// decompress at 1 to 5 GB/s.
 const INLINE_BYTES: usize = 1024 * 1024;

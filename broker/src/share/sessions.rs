@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use net::LogPause;
 use parking_lot::Mutex;
 use protocol::ErrorCode;
 use tokio::sync::mpsc;
@@ -57,6 +58,7 @@ struct Session {
 pub(crate) struct ShareSessions {
     /// `group.share.max.share.sessions`.
     limit: usize,
+    refusal_warnings: LogPause,
     open: Mutex<BTreeMap<Member, Session>>,
     /// The number of the next session. A number is never used again.
     next_number: AtomicU64,
@@ -81,7 +83,16 @@ impl ShareSessions {
     /// Creates the sessions, and the receiver of those whose connection has ended.
     pub(crate) fn new(limit: usize) -> (Self, mpsc::UnboundedReceiver<(Member, u64)>) {
         let (abandoned, receiver) = mpsc::unbounded_channel();
-        (Self { limit, open: Mutex::default(), next_number: AtomicU64::new(0), abandoned }, receiver)
+        (
+            Self {
+                limit,
+                refusal_warnings: LogPause::default(),
+                open: Mutex::default(),
+                next_number: AtomicU64::new(0),
+                abandoned,
+            },
+            receiver,
+        )
     }
 
     /// Finds out what a ShareFetch fetches. The last request of a session fetches nothing.
@@ -98,6 +109,12 @@ impl ShareSessions {
             }
             open.remove(&member);
             if open.len() >= self.limit {
+                if self.refusal_warnings.is_over(tokio::time::Instant::now()) {
+                    tracing::warn!(
+                        "Refusing a share session: group.share.max.share.sessions is {}",
+                        self.limit
+                    );
+                }
                 return Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
             }
             let number = self.next_number.fetch_add(1, Ordering::Relaxed);

@@ -34,6 +34,7 @@ use crate::blocking::blocking;
 use crate::clock;
 use crate::clock::millis;
 use crate::context::Context;
+use crate::limits::memory::MemoryShares;
 use crate::metadata_cache::is_internal;
 use crate::replica::manager::{FlushRequest, ReplicaManager};
 use crate::replica::partition::{LockedLog, Partition};
@@ -238,7 +239,9 @@ impl Cleaner {
     fn clean(&self, claim: &Claim, cleanable: &Cleanable) -> Result<Cleaned, CleanError> {
         let (replicas, partition) = (&self.ctx.replicas, &claim.partition);
         let settings = self.ctx.settings();
-        let memory_bytes = u64::try_from(settings.log_cleaner_dedupe_buffer_size).unwrap_or(0);
+        let memory_bytes = self.ctx.settings_source.with_layers(&self.ctx.metadata.image(), |layers| {
+            MemoryShares::new(self.ctx.config.capacity.memory_bytes, layers).cleaner_bytes as u64
+        });
         let replicated_offset = if self.is_confirmed(claim) { claim.replicated_offset } else { 0 };
         let _files = partition.files.lock();
         let work = replicas.stall_detector().work(partition.log_dir());

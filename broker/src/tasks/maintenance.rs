@@ -108,7 +108,10 @@ pub(crate) async fn run(
             _ = retention.tick() => {
                 for_a_while(move || apply_retention(&replicas)).await;
             }
-            _ = producers.tick() => for_a_while(move || forget_producers(&replicas)).await,
+            _ = producers.tick() => {
+                ctx.sessions.expire(settings.connections_max_idle_ms, net::steady_ms());
+                for_a_while(move || forget_producers(&replicas)).await;
+            }
             () = until(next_removal) => {
                 let due = doomed.take_due();
                 for_a_while(move || due.iter().for_each(remove)).await;

@@ -76,9 +76,8 @@ pub trait Shard: Send + Sized + 'static {
         Ok(())
     }
 
-    /// Shrinks the maps that have lost most of their entries. Returns whether that freed a significant amount
-    /// of memory.
-    fn shrink(&mut self) -> bool;
+    /// Shrinks the maps that have lost most of their entries.
+    fn shrink(&mut self);
 
     /// Discards the shard because this broker has lost the leadership. Every parked request fails with
     /// `error`.
@@ -101,14 +100,12 @@ pub struct DeletedTopics {
     pub ids: Vec<Uuid>,
 }
 
-/// Shrinks a map that is more than three quarters empty, and returns whether it did. The cost of the copy is
-/// amortized over the removals.
-pub(crate) fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V>) -> bool {
+/// Shrinks a map that is more than three quarters empty. The cost of the copy is amortized over the removals.
+pub(crate) fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V>) {
     let is_sparse = map.capacity() > 32 && map.len() < map.capacity() / 4;
     if is_sparse {
         map.shrink_to(2 * map.len());
     }
-    is_sparse
 }
 
 /// The context of one call to a shard.

@@ -26,6 +26,7 @@ use tokio::time::Instant;
 
 use addresses::{AddressLimits, AddressRates};
 
+use crate::LogPause;
 use crate::dns::resolve;
 
 /// The connections of this process that count toward [`QuotaSettings::shared_connections`].
@@ -204,6 +205,15 @@ impl ConnectionQuotas {
             changed.as_mut().enable();
             if let Some(admitted) = self.try_admit(listener, ip) {
                 return admitted;
+            }
+
+            static WARNINGS: LogPause = LogPause::new();
+            if WARNINGS.is_over(Instant::now()) {
+                tracing::warn!(
+                    "New connections to listener {listener} must wait, because {} are open. Raise max.connections, or the \
+                     node's limits for memory and open files",
+                    self.connections()
+                );
             }
             changed.await;
         }

@@ -24,6 +24,7 @@ use crate::process::logging::{self, LogOptions};
 
 /// Runs a step.
 pub(crate) fn run(log: &LogOptions, command: &ContainerCommand) -> ExitCode {
+    crate::process::heap::manage();
     logging::init(log);
     step(command).unwrap_or_else(|error| {
         tracing::error!(target: "minikafka", "{error}");

@@ -24,6 +24,7 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 
 /// Runs the command.
 pub(crate) fn run(options: &SchemaRegistryOptions) -> ExitCode {
+    crate::process::heap::manage();
     logging::init(&options.log);
 
     match read(options).and_then(|config| net::tasks::block_on(until_signal(config))?) {

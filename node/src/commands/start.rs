@@ -58,6 +58,7 @@ pub(crate) enum StartError {
 
 /// Runs the command.
 pub(crate) fn run(options: &StartOptions) -> ExitCode {
+    crate::process::heap::manage();
     logging::init(&options.log);
     match start(options) {
         Ok(code) => ExitCode::from(code),

@@ -353,6 +353,11 @@ fn write_sessions(text: &mut Text, snapshot: &Snapshot) {
         "Incremental fetch sessions that were removed to make room for others.",
         snapshot.fetch_session_evictions,
     );
+    text.counter(
+        "minikafka_fetch_session_refusals_total",
+        "Fetch requests that got no session because the cache was full.",
+        snapshot.fetch_session_refusals,
+    );
     let mut family = text.family(
         "kafka_server_delayedoperationpurgatory_purgatorysize",
         Kind::Gauge,

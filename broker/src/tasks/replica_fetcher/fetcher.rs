@@ -138,6 +138,8 @@ pub(super) struct Fetcher {
     session: FollowerSession,
     /// Whether a partition was added since the last request.
     has_new: bool,
+    /// Whether the log directory had reached its reserve at the last request.
+    was_short_of_space: bool,
     /// The earliest time at which a paused partition may be fetched again.
     resume_ms: Option<i64>,
     /// The log directories whose checkpoints do not have the current log start offsets yet.
@@ -161,6 +163,7 @@ impl Fetcher {
             idle: Arc::default(),
             session: FollowerSession::default(),
             has_new: false,
+            was_short_of_space: false,
             resume_ms: None,
             trimmed: BTreeSet::new(),
             has_tried_trimmed: false,
@@ -265,6 +268,9 @@ impl Fetcher {
 
         self.link = Link::Up { version, may_wait: true };
         let mut terms = FetchSettings::new(ctx.config.node_id, ctx.lifecycle.epoch(), &ctx.settings());
+        let leaders = ctx.metadata.image().cluster.brokers.len().saturating_sub(1);
+        let share = ctx.memory_shares.bytes_per_replica_fetch(leaders * ctx.replicas.dirs().len());
+        terms.max_bytes = terms.max_bytes.min(share);
         if !may_wait {
             terms.max_wait_ms = 0;
         }
@@ -283,6 +289,16 @@ impl Fetcher {
                 followed.idle = None;
                 self.due.insert((id, index));
             }
+        }
+
+        // The leader must hear of a lack of space for idle partitions too. All of them are in the same log directory.
+        let is_short = self
+            .followed
+            .values()
+            .next()
+            .is_some_and(|any| ctx.replicas.reserve_of(&any.partition).is_reached());
+        if std::mem::replace(&mut self.was_short_of_space, is_short) != is_short {
+            self.due.extend(self.followed.keys());
         }
 
         self.has_new = false;

@@ -133,10 +133,10 @@ impl Offsets {
         }
     }
 
-    /// Shrinks the maps if most groups have been removed, and returns whether it did.
-    pub(super) fn shrink(&mut self) -> bool {
+    /// Shrinks the maps if most groups have been removed.
+    pub(super) fn shrink(&mut self) {
         shrink(&mut self.open);
-        shrink(&mut self.committed)
+        shrink(&mut self.committed);
     }
 
     /// The committed offset and the pending offsets of a partition.

@@ -204,16 +204,14 @@ impl runtime::Shard for Shard {
         self.write_topic_ids(cx)
     }
 
-    fn shrink(&mut self) -> bool {
+    fn shrink(&mut self) {
         self.timers.shrink();
         self.charges.shrink();
-
-        // `|` does not short-circuit, so every map gets shrunk.
-        self.groups.shrink()
-            | self.consumers.shrink()
-            | self.shares.shrink()
-            | self.streams.shrink()
-            | self.offsets.shrink()
+        self.groups.shrink();
+        self.consumers.shrink();
+        self.shares.shrink();
+        self.streams.shrink();
+        self.offsets.shrink();
     }
 
     fn unload(self, error: ErrorCode, responses: &mut Vec<(Token, ShardResponse)>) {

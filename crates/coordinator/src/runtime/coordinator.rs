@@ -56,7 +56,6 @@ pub struct Coordinator<S: Shard> {
     /// Each shard's alarm: the time of its next timer on the monotonic clock, and its partition.
     alarms: Mutex<BTreeSet<(i64, i32)>>,
     alarm_changed: Notify,
-    memory_freed: Notify,
 }
 
 /// The slot of one partition: its shard behind a lock, and the updates that are queued outside the lock.
@@ -184,7 +183,6 @@ impl<S: Shard> Coordinator<S> {
             started: Instant::now(),
             alarms: Mutex::new(BTreeSet::new()),
             alarm_changed: Notify::new(),
-            memory_freed: Notify::new(),
         })
     }
 
@@ -213,11 +211,6 @@ impl<S: Shard> Coordinator<S> {
                 () = sleep_until(wake) => self.fire_alarms().await,
             }
         }
-    }
-
-    /// Waits until a shard has been unloaded or has shrunk significantly since the last call.
-    pub async fn memory_freed(&self) {
-        self.memory_freed.notified().await;
     }
 
     /// Fires the timers of each shard whose alarm is due.
@@ -383,7 +376,6 @@ impl<S: Shard> Coordinator<S> {
         let mut responses = Vec::new();
         if let CellState::Active { shard, .. } = state {
             shard.unload(ErrorCode::NOT_COORDINATOR, &mut responses);
-            self.memory_freed.notify_one();
         }
         self.release(&cell, inner, responses);
     }
@@ -582,9 +574,7 @@ impl<S: Shard> Coordinator<S> {
 
         shard.settle(high_watermark, &mut cx);
         cell.applied_watermark.store(high_watermark, Ordering::SeqCst);
-        if shard.shrink() {
-            self.memory_freed.notify_one();
-        }
+        shard.shrink();
 
         // Move the shard's alarm only if its next timer is now earlier. An alarm that fires too early is
         // harmless, and costs only one extra check.

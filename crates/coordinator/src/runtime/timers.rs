@@ -70,7 +70,9 @@ impl<K: Clone + Eq + Hash> Timers<K> {
 
     /// Releases unused capacity once most timers have ended.
     pub fn shrink(&mut self) {
-        if super::shrink(&mut self.armed) | super::shrink(&mut self.keys) {
+        super::shrink(&mut self.armed);
+        super::shrink(&mut self.keys);
+        if self.heap.capacity() > 32.max(4 * self.heap.len()) {
             self.heap.shrink_to(2 * self.heap.len());
         }
     }

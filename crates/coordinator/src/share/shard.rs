@@ -176,8 +176,8 @@ impl Shard for StateShard {
         Ok(())
     }
 
-    fn shrink(&mut self) -> bool {
-        shrink(&mut self.entries)
+    fn shrink(&mut self) {
+        shrink(&mut self.entries);
     }
 
     fn unload(self, error: ErrorCode, responses: &mut Vec<(Token, StateResponse)>) {

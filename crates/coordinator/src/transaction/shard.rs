@@ -148,8 +148,8 @@ impl Shard for TransactionShard {
         self.loaded_end = Some(end_offset);
     }
 
-    fn shrink(&mut self) -> bool {
-        shrink(&mut self.transactions)
+    fn shrink(&mut self) {
+        shrink(&mut self.transactions);
     }
 
     fn unload(self, error: ErrorCode, responses: &mut Vec<(Token, Answer)>) {

@@ -306,6 +306,12 @@ impl<'a> Layers<'a> {
         [self.broker, self.cluster]
     }
 
+    /// Whether any layer sets exactly this key.
+    pub fn is_set(&self, name: &str) -> bool {
+        self.fixed.original(name).is_some()
+            || self.dynamic(name).iter().any(|layer| layer.get(name).is_some())
+    }
+
     /// The effective value of a broker key.
     pub fn value(&self, name: &str) -> Option<Value> {
         let key = self.fixed.key(name).or_else(|| dynamic_only_key(name))?;

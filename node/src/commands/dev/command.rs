@@ -18,6 +18,7 @@ use crate::process::signals::Signals;
 
 /// Runs the command.
 pub(crate) fn run(options: &DevOptions) -> ExitCode {
+    crate::process::heap::manage();
     logging::init_to(&options.log, options.ready_json);
     match dev(options) {
         Ok(()) => ExitCode::SUCCESS,

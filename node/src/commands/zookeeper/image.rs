@@ -75,6 +75,7 @@ pub(crate) fn zookeeper_shell(words: Vec<OsString>) -> ExitCode {
 
 /// Runs the server of this container.
 pub(crate) fn run(log: &LogOptions, file: Option<PathBuf>) -> ExitCode {
+    crate::process::heap::manage();
     logging::init(log);
     end(translated(file).map_err(ServerError::from).and_then(|Translation { properties, without_effect }| {
         if !without_effect.is_empty() {

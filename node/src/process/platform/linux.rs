@@ -75,6 +75,30 @@ fn group_limit(mount: &Path, line: &str) -> Option<u64> {
     groups.filter_map(limit).min()
 }
 
+/// Configures glibc's allocator, except for what its own environment variables set. Returns false with another C library.
+#[cfg_attr(not(target_env = "gnu"), expect(unused_variables, reason = "only glibc has arenas"))]
+pub(crate) fn tune_heap(arenas: i32) -> bool {
+    #[cfg(target_env = "gnu")]
+    {
+        // Requests and replica fetches are smaller, so their buffers are reused without page faults.
+        const LARGE_BYTES: i32 = 16 << 20;
+        for (variable, parameter, value) in [
+            ("MALLOC_ARENA_MAX", libc::M_ARENA_MAX, arenas),
+            ("MALLOC_MMAP_THRESHOLD_", libc::M_MMAP_THRESHOLD, LARGE_BYTES),
+            ("MALLOC_TRIM_THRESHOLD_", libc::M_TRIM_THRESHOLD, LARGE_BYTES),
+        ] {
+            if std::env::var_os(variable).is_none() {
+                #[expect(unsafe_code, reason = "the standard library has no call for this")]
+                // SAFETY: the call takes two numbers, and affects only later allocations.
+                unsafe {
+                    libc::mallopt(parameter, value);
+                }
+            }
+        }
+    }
+    cfg!(target_env = "gnu")
+}
+
 /// Gives the free memory of the allocator back to the system. By itself, glibc does that only at the end of a heap.
 pub(crate) fn trim_heap() {
     #[cfg(target_env = "gnu")]

@@ -56,5 +56,10 @@ pub(crate) fn memory_limit() -> u64 {
     u64::try_from(pages).unwrap_or(0).saturating_mul(rustix::param::page_size() as u64)
 }
 
+/// Returns false, because the allocator keeps its own settings.
+pub(crate) fn tune_heap(_arenas: i32) -> bool {
+    false
+}
+
 /// The allocator decides when free memory goes back to the system.
 pub(crate) fn trim_heap() {}

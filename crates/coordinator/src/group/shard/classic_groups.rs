@@ -55,9 +55,9 @@ impl ClassicGroups {
         states.map(|state| (state.name(), self.counts[state as usize]))
     }
 
-    /// Shrinks the map if most groups have been removed, and returns whether it did.
-    pub(super) fn shrink(&mut self) -> bool {
-        shrink(&mut self.groups)
+    /// Shrinks the map if most groups have been removed.
+    pub(super) fn shrink(&mut self) {
+        shrink(&mut self.groups);
     }
 
     pub(super) fn into_groups(self) -> impl Iterator<Item = ClassicGroup> {

@@ -134,9 +134,9 @@ impl<G: ModernGroup> ModernGroups<G> {
         }
     }
 
-    /// Shrinks the map if most groups have been removed, and returns whether it did.
-    pub(super) fn shrink(&mut self) -> bool {
-        shrink(&mut self.groups)
+    /// Shrinks the map if most groups have been removed.
+    pub(super) fn shrink(&mut self) {
+        shrink(&mut self.groups);
     }
 
     /// Records the end offset of a group's latest write.

@@ -119,7 +119,8 @@ const KEYS = [
         .does("Age at which the metadata log rolls a new segment.")
         => metadata_log_segment_ms: i64,
     int("metadata.max.idle.interval.ms").or("500").at_least(0)
-        .does("How often an idle controller writes a no-op record; 0 disables them.")
+        .does("How often an idle controller writes a no-op record. It writes none unless this is set explicitly, \
+               to more than 0.")
         => metadata_max_idle_interval_ms: i32,
     long("metadata.max.retention.bytes").or("104857600")
         .does("Combined size of metadata segments and snapshots above which the oldest are deleted.")
@@ -143,7 +144,8 @@ const KEYS = [
     long("socket.connection.setup.timeout.ms").or("10000"),
     int("socket.listen.backlog.size").or("50").at_least(1),
     int("socket.receive.buffer.bytes").or("102400"),
-    int("socket.request.max.bytes").or("104857600").at_least(1).does("Maximum size of a request.")
+    int("socket.request.max.bytes").or("104857600").at_least(1)
+        .does("Maximum size of a request. The default is lower if the node has little memory.")
         => socket_request_max_bytes: i32,
     int("socket.send.buffer.bytes").or("102400"),
     boolean("unstable.api.versions.enable").or("false").internal(),
@@ -167,7 +169,8 @@ const KEYS = [
         .does("How long the log cleaner sleeps when no log needs compaction.")
         => log_cleaner_backoff_ms: i64,
     long("log.cleaner.dedupe.buffer.size").or("134217728").cluster_wide()
-        .does("Memory for deduplicating keys during compaction, shared by all cleaner threads.")
+        .does("Memory for deduplicating keys during compaction, shared by all cleaner threads. The default is \
+               lower if the node has little memory.")
         => log_cleaner_dedupe_buffer_size: i64,
     long("log.cleaner.delete.retention.ms").or("86400000").at_least(0).cluster_wide()
         .does("Default for the topic property delete.retention.ms."),
@@ -350,7 +353,8 @@ const KEYS = [
     int("replica.fetch.min.bytes").or("1").does("Minimum bytes that a follower's fetch waits for.")
         => replica_fetch_min_bytes: i32,
     int("replica.fetch.response.max.bytes").or("10485760").at_least(0)
-        .does("Maximum bytes in a follower's fetch, across all partitions.")
+        .does("Maximum bytes in a follower's fetch, across all partitions. The default is lower if the node \
+               has little memory.")
         => replica_fetch_response_max_bytes: i32,
     int("replica.fetch.wait.max.ms").or("500").does("How long a follower's fetch waits for new records.")
         => replica_fetch_wait_max_ms: i32,

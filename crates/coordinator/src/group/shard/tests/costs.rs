@@ -90,8 +90,8 @@ fn shard_frees_the_capacity_of_its_maps_after_groups_expire() {
     for group in 0..200 {
         world.commit(&format!("g{group}"), "t", 1).unwrap();
     }
-    assert!(!world.shard.shrink());
+    assert!(world.shard.groups.capacity() > 0);
     world.pass(2 * 3_600_000);
-    assert!(world.shard.shrink() && !world.shard.shrink());
+    world.shard.shrink();
     assert_eq!((world.shard.groups.capacity(), &world.shard.offsets), (0, &Offsets::default()));
 }
