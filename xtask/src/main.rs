@@ -56,6 +56,8 @@ cargo xtask fuzz --merge [--target T]  write the smallest inputs with full cover
 cargo xtask sim [--seeds N] [--first S] [--bugs] ...   simulate clusters from seeds: `cargo xtask sim help`
 cargo xtask soak kill [--rounds N] [--first-round M] [--damage-every K]
                                       kill -9 under load, rounds M to N (0 to 1000); damage to files in one of K (5)
+cargo xtask soak age [--mode kraft|zookeeper|dev] [--minutes N] [--memory MIB] [--cpus N] [--rest SECONDS]
+                                      equal waves of short-lived clients; fails unless what the brokers use levels off
 cargo xtask soak chaos [--rounds N] [--first-round M] [--mode kraft|zookeeper] [--beside apache | --faults process|disk|power|steered]
                                       a mix of process, disk and power faults under load: rounds M to N (0 to 200);
                                       with `--faults process`, nodes are killed, frozen, disconnected or damaged;
@@ -112,6 +114,7 @@ fn main() -> ExitCode {
             Some(env) => soak_kill(&shell, &env),
             None => return usage(),
         },
+        ["soak", "age", words @ ..] => soak_age(&shell, words),
         ["soak", "chaos", options @ ..] => match chaos_options(options) {
             Some((faults, mode, env)) => soak_chaos(&shell, faults, mode, &env),
             None => return usage(),
@@ -165,6 +168,13 @@ fn fuzz_options<'a>(mut words: &[&'a str]) -> Option<fuzz::Options<'a>> {
 fn sim(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
     shell.run("cargo", &["build", "-q", "--profile", "sim", "-p", "minikafka-sim"])?;
     shell.run(&shell.program("sim/minikafka-sim"), words)
+}
+
+/// Builds the node and runs the ageing soak, whose light load needs no optimized generator.
+fn soak_age(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
+    let node = shell.node_under_test("release")?;
+    shell.run("cargo", &["build", "--example", "age"])?;
+    shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program("debug/examples/age"), words)
 }
 
 /// Converts the options of a soak to the environment variables of its test.
