@@ -322,6 +322,8 @@ pub struct ProducerStates {
     expiration_ms: i64,
     /// The number of producers at which a replay next looks for expired ones.
     replay_limit: usize,
+    /// The high watermark that the leader last sent to this follower.
+    leader_high_watermark: i64,
 }
 
 /// State that only a log with transactions needs.
@@ -346,6 +348,7 @@ impl ProducerStates {
             snapshot_offset: log_start_offset,
             expiration_ms,
             replay_limit: 0,
+            leader_high_watermark: i64::MAX,
         }
     }
 
@@ -417,8 +420,14 @@ impl ProducerStates {
         aborted
     }
 
+    /// Batches from this offset on were appended just now, whatever their timestamps say. Their producers may still retry.
+    pub fn set_leader_high_watermark(&mut self, offset: i64) {
+        self.leader_high_watermark = offset;
+    }
+
     /// Applies a batch that is already in the log, on a follower or during recovery. If it is an abort marker,
-    /// returns the aborted transaction. The time of its append is not stored, so its own timestamp is used, as in Kafka.
+    /// returns the aborted transaction. The time of its append is not stored, so for a committed batch its own timestamp
+    /// is used, as in Kafka.
     ///
     /// Fails only if the batch or its transaction marker cannot be read. Batches of message formats 0 and 1 have no
     /// producer id, so they change no producer's state.
@@ -433,7 +442,9 @@ impl ProducerStates {
             self.collect(&mut update, &header, batch, None)?;
         }
 
-        let appended_ms = if header.max_timestamp < 0 { now_ms } else { header.max_timestamp.min(now_ms) };
+        let is_new = header.last_offset() >= self.leader_high_watermark;
+        let appended_ms =
+            if is_new || header.max_timestamp < 0 { now_ms } else { header.max_timestamp.min(now_ms) };
         Ok(self.commit(update, header.next_offset(), appended_ms).pop())
     }
 

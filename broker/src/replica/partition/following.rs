@@ -80,6 +80,7 @@ impl Partition {
         let mut appended = None;
         if !records.is_empty() {
             self.before_write()?;
+            state.log.set_leader_high_watermark(leader.high_watermark);
             let write = || append_copied(&mut state.log, records, now_ms);
             appended = Some(self.home.stall_detector.write_inside(self.log_dir(), write)?);
 

@@ -166,6 +166,11 @@ impl Log {
         Ok(())
     }
 
+    /// Tells a follower's log which of the batches that it appends next are not committed yet.
+    pub fn set_leader_high_watermark(&mut self, offset: i64) {
+        self.producers.states.set_leader_high_watermark(offset);
+    }
+
     /// Updates the producer state after a follower has written batches to the active segment.
     pub(super) fn follow_producers(&mut self, records: &[u8], now_ms: i64) -> Result<(), StorageError> {
         let base_offset = self.active().base_offset();

@@ -404,3 +404,15 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn follower_keeps_a_live_producer_that_sends_old_timestamps() {
+    let mut states = ProducerStates::new(0, DAY);
+    states.set_leader_high_watermark(1);
+    for id in 0..2 {
+        states.replay(&RawBatch { position: 0, bytes: &data(id, (id, 0, 0), 1, false) }, 400 * DAY).unwrap();
+    }
+
+    states.remove_expired(400 * DAY);
+    assert_eq!((states.get(0).is_some(), states.get(1).is_some()), (false, true));
+}
