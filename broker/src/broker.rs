@@ -53,6 +53,7 @@ use crate::internal_topic::InternalTopic;
 use crate::internal_topic::load::Loader;
 use crate::limits::client_quotas::ClientQuotas;
 use crate::limits::connections;
+use crate::limits::decompression::DecompressionSlots;
 use crate::limits::heavy_requests::Heavy;
 use crate::limits::memory::MemoryShares;
 use crate::limits::startup_gate::Gate;
@@ -600,6 +601,7 @@ fn context(
         heavy: Heavy::new(1),
         memory_shares,
         unpackers: Heavy::new(memory_shares.decompressions),
+        decompressions: DecompressionSlots::new(memory_shares.decompressions),
         converters: Heavy::new(memory_shares.decompressions),
         bounds,
         producer_ids: Arc::new(producer_ids),

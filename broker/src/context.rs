@@ -20,6 +20,7 @@ use crate::connection_state::ConnectionState;
 use crate::fetch_session::FetchSessions;
 use crate::internal_topic::load::Loader;
 use crate::limits::client_quotas::ClientQuotas;
+use crate::limits::decompression::DecompressionSlots;
 use crate::limits::heavy_requests::Heavy;
 use crate::limits::memory::MemoryShares;
 use crate::limits::startup_gate::Gate;
@@ -49,6 +50,7 @@ pub(crate) struct Context {
     pub(crate) heavy: Heavy,
     /// Runs Produce requests whose batches decompress to much data, a few at a time.
     pub(crate) unpackers: Heavy,
+    pub(crate) decompressions: DecompressionSlots,
     /// The shares of the memory, with the settings of the properties file.
     pub(crate) memory_shares: MemoryShares,
     /// Runs light conversions for old clients while `unpackers` has no free slot.

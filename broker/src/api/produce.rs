@@ -290,13 +290,18 @@ impl Appending<'_> {
         }
 
         // Reject oversized messages before spending time on decompressing them.
-        let max_bytes = partition.settings().log.max_message_bytes as usize;
+        let max_message_bytes = partition.settings().log.max_message_bytes;
+        let max_bytes = max_message_bytes as usize;
         if batches(set).map_while(Result::ok).any(|message| message.bytes.len() > max_bytes) {
             result.error = ErrorCode::MESSAGE_TOO_LARGE;
             return;
         }
 
-        match message_set::to_batch(set, max_decompressed(set.len().min(max_bytes), CLIENT_RATIO)) {
+        let limit = max_decompressed(set.len().min(max_bytes), CLIENT_RATIO);
+        match message_set::to_batch(
+            set,
+            limit.min(self.ctx.memory_shares.open_batch_bytes(max_message_bytes)),
+        ) {
             Ok(Some(mut batch)) => self.append(partition, &mut batch, result),
             Ok(None) => self.append(partition, set, result),
             Err(refused) => result.error = refused.code(),
@@ -307,13 +312,17 @@ impl Appending<'_> {
     fn append(&mut self, partition: &Arc<Partition>, records: &mut [u8], result: &mut PartitionResult) {
         let now_ms = clock::now_ms();
         let settings = partition.settings();
-        let args = settings.validate_args(&partition.name, now_ms);
+        let mut args = settings.validate_args(&partition.name, now_ms);
+        // Compaction and recompression hold a whole batch in memory. Otherwise it is read piece by piece.
+        if args.compacted || args.compression != validate::CompressionType::Producer {
+            args.max_decompressed_bytes = self.ctx.memory_shares.open_batch_bytes(args.max_message_bytes);
+        }
         if let Err(refused) = validate::check_request(self.header.api_version, records) {
             result.error = refused.code();
             return;
         }
 
-        let validated = match self.produced.unpacking.validate(records, &args) {
+        let validated = match self.produced.unpacking.validate(records, &args, &self.ctx.decompressions) {
             Ok(validated) => validated,
             Err(refused) => {
                 result.refuse(&refused, partition);

@@ -4,6 +4,7 @@
 //! connection decompresses only a small amount. If the batch has more, its validation restarts as blocking work, while
 //! another thread serves the other connections. The connection's next request then runs that way too, if a slot is free.
 
+use parking_lot::{Condvar, Mutex};
 use protocol::batch::BatchHeader;
 use protocol::compress::{Codec, DecompressError, is_slow_level};
 use storage::validate::{self, CompressionType, ValidateArgs, ValidateError, Validated};
@@ -21,6 +22,45 @@ const SLOW_CODEC_WEIGHT: usize = 3;
 const SLOW_INPUT_WEIGHT: usize = 16;
 /// Compressing a record takes this many times longer than checking it.
 const REWRITE_WEIGHT: usize = 8;
+
+/// Limits how many large batches are open at once.
+///
+/// A request cannot be parked once some of its batches are appended, so its thread waits here. That wait is short: a slot
+/// is held only for computation, never for IO.
+#[derive(Debug)]
+pub(crate) struct DecompressionSlots {
+    free: Mutex<usize>,
+    freed: Condvar,
+}
+
+impl DecompressionSlots {
+    pub(crate) fn new(slots: usize) -> Self {
+        Self { free: Mutex::new(slots), freed: Condvar::new() }
+    }
+
+    /// Waits for a slot and calls `work`. Another thread serves the other connections meanwhile.
+    fn run<T>(&self, work: impl FnOnce() -> T) -> T {
+        aside(|| {
+            let mut free = self.free.lock();
+            self.freed.wait_while(&mut free, |free| *free == 0);
+            *free -= 1;
+            drop(free);
+
+            let _slot = Slot(self);
+            work()
+        })
+    }
+}
+
+/// A taken slot. It is freed on drop.
+struct Slot<'a>(&'a DecompressionSlots);
+
+impl Drop for Slot<'_> {
+    fn drop(&mut self) {
+        *self.0.free.lock() += 1;
+        self.0.freed.notify_one();
+    }
+}
 
 /// The recent decompression work of one connection.
 #[derive(Debug, Default)]
@@ -56,6 +96,7 @@ impl DecompressionBudget {
         &mut self,
         records: &mut [u8],
         args: &ValidateArgs<'_>,
+        slots: &DecompressionSlots,
     ) -> Result<Validated, ValidateError> {
         // The last batch of a turn may exceed what is left. Restarting it would waste what was decompressed so far.
         let expected = expected_work(records, args.compression);
@@ -65,10 +106,10 @@ impl DecompressionBudget {
         let here = is_light.then(|| validate::validate(records, &few));
         let validated = match here {
             Some(Err(ValidateError::Decompress(DecompressError::TooLarge(INLINE_BYTES)))) => {
-                aside(|| validate::validate(records, args))
+                slots.run(|| validate::validate(records, args))
             }
             Some(validated) => validated,
-            None => aside(|| validate::validate(records, args)),
+            None => slots.run(|| validate::validate(records, args)),
         };
 
         let reported = match &validated {

@@ -4,7 +4,8 @@
 
 use std::fmt;
 
-use metadata::config::{BrokerConfig as BrokerSettings, Layers};
+use metadata::config::{BrokerConfig as BrokerSettings, Layers, listeners};
+use protocol::compress::ALWAYS_ALLOWED;
 
 /// The shares, in parts of [`WHOLE`].
 const REQUESTS: usize = 8;
@@ -20,6 +21,7 @@ const WHOLE: usize =
 
 /// What an idle connection uses.
 const CONNECTION_BYTES: usize = 10 << 10;
+const TLS_CONNECTION_BYTES: usize = 36 << 10;
 /// What a partition in a fetch session uses.
 const SESSION_PARTITION_BYTES: usize = 400;
 /// What the decompression of a large batch is expected to use.
@@ -62,6 +64,8 @@ impl MemoryShares {
         let queued = usize::try_from(settings.queued_max_request_bytes).ok().filter(|bytes| *bytes > 0);
         let request_bytes = queued.unwrap_or(share(REQUESTS));
         let largest_request = request_bytes.max(share(REQUESTS));
+        let connection_bytes =
+            if listeners::any_has_tls(layers.fixed) { TLS_CONNECTION_BYTES } else { CONNECTION_BYTES };
         Self {
             total_bytes,
             request_bytes,
@@ -73,7 +77,7 @@ impl MemoryShares {
             connections: limited(
                 "max.connections",
                 settings.max_connections.into(),
-                share(CONNECTIONS) / CONNECTION_BYTES,
+                share(CONNECTIONS) / connection_bytes,
             ),
             cleaner_bytes: limited(
                 "log.cleaner.dedupe.buffer.size",
@@ -86,6 +90,11 @@ impl MemoryShares {
             member_bytes: request_bytes / REQUESTS * GROUP_MEMBERS,
             decompressions: (share(REST) / DECOMPRESSION_BYTES).clamp(1, MAX_DECOMPRESSIONS),
         }
+    }
+
+    /// The largest decompressed batch that may be held in memory as a whole. Rewriting it takes up to three times as much.
+    pub(crate) fn open_batch_bytes(&self, max_message_bytes: u32) -> usize {
+        (self.total_bytes / 8).max(ALWAYS_ALLOWED).max(max_message_bytes as usize)
     }
 
     /// The most bytes that each of this many fetchers may ask for. A fetcher can have two requests in flight.
@@ -154,5 +163,18 @@ mod tests {
         let shares = shares(128, &settings);
         assert_eq!((shares.cleaner_bytes, shares.largest_request_bytes), (128 << 20, 100 << 20));
         assert_eq!((shares.connections, shares.bytes_per_replica_fetch(2)), (9000, i32::MAX));
+    }
+
+    #[test]
+    fn tls_listener_lowers_the_number_of_connections() {
+        let map = ("listener.security.protocol.map", "IN:PLAINTEXT,OUT:SASL_SSL");
+        assert_eq!(shares(128, &[map, ("listeners", "IN://:1")]).connections, 2867);
+        assert_eq!(shares(128, &[map, ("listeners", "IN://:1,out://:2")]).connections, 796);
+    }
+
+    #[test]
+    fn batch_may_decompress_to_an_eighth_of_the_memory_or_to_max_message_bytes() {
+        let limit = |total_mib, max_mib: u32| shares(total_mib, &[]).open_batch_bytes(max_mib << 20) >> 20;
+        assert_eq!([limit(64, 1), limit(512, 1), limit(128, 20)], [16, 64, 20]);
     }
 }

@@ -255,6 +255,10 @@ impl Cleaner {
             now_ms: clock::now_ms(),
             replicated_offset,
             memory_bytes: memory_bytes / self.threads() as u64,
+            max_decompressed_bytes: self
+                .ctx
+                .memory_shares
+                .open_batch_bytes(partition.settings().log.max_message_bytes),
             load_factor: settings.log_cleaner_io_buffer_load_factor,
             hash_seed: RandomState::new(),
             stop: &|bytes| self.keep_pace(bytes, &is_over) || is_over() || space.is_exhausted(bytes),

@@ -475,7 +475,7 @@ impl<S: Service> Connection<S> {
     fn account(&mut self) {
         self.frames.set(self.read.memory().max(self.granted));
         let unsent = if self.out.is_empty() { 0 } else { self.out.memory() };
-        self.kept.set(self.parked_memory() + unsent);
+        self.kept.set(self.parked_memory() + unsent + self.stream.unsent_memory());
     }
 
     /// Ends the wait of parked fetches, if others need their memory.

@@ -64,6 +64,14 @@ impl Transport {
         }
     }
 
+    /// The memory of the encrypted bytes that the socket has not taken yet.
+    pub(crate) fn unsent_memory(&self) -> usize {
+        match self {
+            Self::Plain(_) => 0,
+            Self::Tls(stream) => stream.unsent_memory(),
+        }
+    }
+
     pub(crate) fn socket(&self) -> &TcpStream {
         match self {
             Self::Plain(socket) => socket,

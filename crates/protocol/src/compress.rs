@@ -9,7 +9,7 @@
 //!
 //! Invariants: the output is never larger than the caller allows. Other memory is bounded by the codec: at most 4 MiB
 //! for an lz4 block, the window of a zstd frame, 22 times the input for a raw snappy block. No number in the input
-//! decides it. Contexts and buffers are reused within a thread ([`with_decompressor`]).
+//! decides it. Contexts and buffers are reused ([`with_decompressor`]).
 //! Source: Kafka's `org.apache.kafka.common.compress`.
 
 mod decompressor;
@@ -17,18 +17,18 @@ mod gzip;
 mod lz4;
 mod pieces;
 mod snappy;
+mod spares;
 mod zstandard;
-
-use std::cell::RefCell;
 
 use bytes::BytesMut;
 
 pub use decompressor::Decompressor;
 pub(crate) use lz4::{set_old_lz4_checksum, with_right_lz4_checksum};
 pub use pieces::Pieces;
+pub use spares::Spares;
 
 /// Every batch may decompress to this many bytes, however small it is.
-const ALWAYS_ALLOWED: usize = 16 * 1024 * 1024;
+pub const ALWAYS_ALLOWED: usize = 16 * 1024 * 1024;
 /// No batch may decompress to more bytes than this, however large it is. Apache Kafka has no such limit.
 pub const MAX_DECOMPRESSED: usize = 256 * 1024 * 1024;
 /// A client's batch may decompress to this many times its size, if that is above 16 MiB. If the broker refuses a
@@ -122,16 +122,14 @@ pub enum DecompressError {
     Unsupported(i16),
 }
 
-thread_local! {
-    static DECOMPRESSOR: RefCell<Decompressor> = RefCell::new(Decompressor::new());
-}
+static DECOMPRESSORS: Spares<Decompressor> = Spares::new();
 
-/// Calls `f` with the decompressor of this thread. If `f` itself calls this function, the inner call gets a new one.
+/// Calls `f` with a decompressor that nobody else is using.
 pub fn with_decompressor<R>(f: impl FnOnce(&mut Decompressor) -> R) -> R {
-    DECOMPRESSOR.with(|cell| match cell.try_borrow_mut() {
-        Ok(mut decompressor) => f(&mut decompressor),
-        Err(_) => f(&mut Decompressor::new()),
-    })
+    let mut decompressor = DECOMPRESSORS.take().unwrap_or_default();
+    let result = f(&mut decompressor);
+    DECOMPRESSORS.put(decompressor);
+    result
 }
 
 /// Decompresses `input` into a new buffer of at most `limit` bytes.

@@ -52,6 +52,8 @@ pub struct CleanArgs<'a> {
     pub replicated_offset: i64,
     /// `log.cleaner.dedupe.buffer.size`: the maximum size of the offset map.
     pub memory_bytes: u64,
+    /// A log cannot be cleaned if one of its batches decompresses to more than this.
+    pub max_decompressed_bytes: usize,
     /// `log.cleaner.io.buffer.load.factor`: how full the offset map may get.
     pub load_factor: f64,
     /// The random seed of the offset map's hash function.

@@ -33,7 +33,9 @@ fn args(topic_partition: &TopicPartition) -> ValidateArgs<'_> {
 /// The budget of a connection that has produced one batch.
 fn after(codec: Codec, kib: usize) -> DecompressionBudget {
     let mut budget = DecompressionBudget::default();
-    budget.validate(&mut batch(codec, kib), &args(&TopicPartition::new("t", 0))).unwrap();
+    budget
+        .validate(&mut batch(codec, kib), &args(&TopicPartition::new("t", 0)), &DecompressionSlots::new(1))
+        .unwrap();
     budget
 }
 
@@ -59,7 +61,11 @@ fn rejected_batch_counts_as_heavy_only_if_it_was_compressed() {
     for codec in Codec::ALL {
         let mut budget = DecompressionBudget::default();
         budget
-            .validate(&mut batch(codec, 900), &ValidateArgs { compacted: true, ..args(&partition) })
+            .validate(
+                &mut batch(codec, 900),
+                &ValidateArgs { compacted: true, ..args(&partition) },
+                &DecompressionSlots::new(1),
+            )
             .unwrap_err();
         assert_eq!(budget.is_heavy(), codec != Codec::None, "{codec:?}");
     }
@@ -77,7 +83,7 @@ fn gzip_blocks_without_content_count_as_work() {
     patch_crc(&mut padded);
 
     let mut budget = DecompressionBudget::default();
-    budget.validate(&mut padded, &args(&TopicPartition::new("t", 0))).unwrap();
+    budget.validate(&mut padded, &args(&TopicPartition::new("t", 0)), &DecompressionSlots::new(1)).unwrap();
     assert!(budget.is_heavy());
 }
 
@@ -93,4 +99,27 @@ fn large_or_slow_recompression_is_known_to_be_heavy_before_it_starts() {
         assert!(is_heavy(200, codec, default), "{codec:?}");
         assert!(is_heavy(1, codec, slow), "{codec:?}");
     }
+}
+
+#[test]
+fn first_large_batch_of_a_connection_waits_for_a_slot_and_a_small_one_does_not() {
+    let (slots, partition) = (DecompressionSlots::new(1), TopicPartition::new("t", 0));
+    let produce = |kib| {
+        DecompressionBudget::default()
+            .validate(&mut batch(Codec::Lz4, kib), &args(&partition), &slots)
+            .is_ok()
+    };
+
+    std::thread::scope(|scope| {
+        let large = slots.run(|| {
+            assert!(produce(1));
+            let large = scope.spawn(|| produce(2000));
+            while !slots.freed.notify_one() {
+                assert!(!large.is_finished(), "it did not wait");
+                std::thread::yield_now();
+            }
+            large
+        });
+        assert!(large.join().unwrap());
+    });
 }

@@ -114,18 +114,36 @@ pub fn protocol_map(
         map.insert(name.trim().to_uppercase(), protocol_named(protocol.trim(), KEY)?);
     }
     if fixed.original(KEY).is_none() {
-        let listeners = fixed.value("listeners").map(|value| value.to_string()).unwrap_or_default();
-        let listener_names = split_csv(&listeners)
-            .into_iter()
-            .filter_map(|entry| entry.split_once(':').map(|(name, _)| name.to_uppercase()));
         let secured = |name: &str| matches!(name, "SSL" | "SASL_SSL" | "SASL_PLAINTEXT");
-        if !listener_names.chain(controller_listener_names.iter().cloned()).any(|name| secured(&name)) {
+        if !listener_names(fixed)
+            .into_iter()
+            .chain(controller_listener_names.iter().cloned())
+            .any(|name| secured(&name))
+        {
             for name in controller_listener_names {
                 map.entry(name.clone()).or_insert(SecurityProtocol::Plaintext);
             }
         }
     }
     Ok(map)
+}
+
+/// The names in `listeners`, in upper case.
+fn listener_names(fixed: &StaticConfig) -> Vec<String> {
+    let listeners = fixed.value("listeners").map(|value| value.to_string()).unwrap_or_default();
+    split_csv(&listeners)
+        .into_iter()
+        .filter_map(|entry| entry.split_once(':').map(|(name, _)| name.to_uppercase()))
+        .collect()
+}
+
+/// Whether one of the `listeners` uses TLS.
+pub fn any_has_tls(fixed: &StaticConfig) -> bool {
+    let protocols = protocol_map(fixed, &[]).unwrap_or_default();
+    let has_tls = |name: &String| {
+        matches!(protocols.get(name), Some(SecurityProtocol::Ssl | SecurityProtocol::SaslSsl))
+    };
+    listener_names(fixed).iter().any(has_tls)
 }
 
 /// The protocol `name`, which is set as the value of `key`.

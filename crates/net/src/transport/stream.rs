@@ -25,6 +25,8 @@ const HANDSHAKE_BYTES: usize = 40 * 1024;
 /// The most bytes that one key of TLS 1.3 encrypts. From twice as many on, Java asks for a new key after each record, and rustls
 /// closes a connection that asks so often.
 const KEY_BYTES: u64 = 1 << 36;
+/// The most encrypted bytes that rustls keeps for the socket.
+const SEND_BUFFER_BYTES: usize = 64 * 1024;
 
 pub(crate) struct TlsStream {
     socket: TcpStream,
@@ -64,6 +66,10 @@ impl TlsStream {
     /// Notes that so many bytes were encrypted.
     fn count(&mut self, bytes: usize) {
         self.key_bytes = self.key_bytes.saturating_sub(bytes as u64);
+    }
+
+    pub(crate) fn unsent_memory(&self) -> usize {
+        if self.tls.wants_write() { SEND_BUFFER_BYTES } else { 0 }
     }
 
     pub(crate) fn socket(&self) -> &TcpStream {

@@ -1,22 +1,18 @@
 //! Zstandard frames.
 
-use std::cell::Cell;
-
 use bytes::BytesMut;
 use zstd::zstd_safe::{self, CCtx, DCtx, InBuffer, OutBuffer};
 
 use super::decompressor::{Decompressor, PIECE};
-use super::{Codec, DecompressError};
+use super::{Codec, DecompressError, Spares};
 
 /// Kafka's default level.
 pub(super) const DEFAULT_LEVEL: i32 = 3;
 /// A larger compression context is freed after use. The default level needs 1.3 MB.
 const MAX_KEPT_BYTES: usize = 4 * 1024 * 1024;
 
-thread_local! {
-    /// For a small batch, a new context would cost a quarter as much as the compression.
-    static COMPRESSOR: Cell<Option<CCtx<'static>>> = const { Cell::new(None) };
-}
+/// For a small batch, a new context would cost a quarter as much as the compression.
+static COMPRESSORS: Spares<CCtx<'static>> = Spares::new();
 
 #[derive(Debug, Default)]
 pub(super) struct Reader {
@@ -71,7 +67,7 @@ fn error(code: zstd_safe::ErrorCode) -> DecompressError {
 /// Appends a frame. Kafka's levels are -131072 to 22.
 pub(super) fn compress(level: Option<i32>, input: &[u8], out: &mut BytesMut) {
     let level = level.unwrap_or(DEFAULT_LEVEL).clamp(zstd_safe::min_c_level(), zstd_safe::max_c_level());
-    let mut context = COMPRESSOR.take().unwrap_or_else(CCtx::create);
+    let mut context = COMPRESSORS.take().unwrap_or_else(CCtx::create);
 
     let start = out.len();
     out.resize(start + zstd_safe::compress_bound(input.len()), 0);
@@ -80,5 +76,7 @@ pub(super) fn compress(level: Option<i32>, input: &[u8], out: &mut BytesMut) {
         .expect("the level is in range and the output has room for any input");
     out.truncate(start + len);
 
-    COMPRESSOR.set(Some(context).filter(|context| context.sizeof() <= MAX_KEPT_BYTES));
+    if context.sizeof() <= MAX_KEPT_BYTES {
+        COMPRESSORS.put(context);
+    }
 }

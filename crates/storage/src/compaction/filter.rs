@@ -21,7 +21,7 @@
 use std::collections::HashMap;
 
 use bytes::BytesMut;
-use protocol::batch::{BatchBuilder, BatchHeader, HEADER_SIZE, RawBatch, RecordRef, TimestampType};
+use protocol::batch::{BatchBuilder, BatchHeader, HEADER_SIZE, RawBatch, RecordRef, Records, TimestampType};
 use protocol::compress::{LOG_RATIO, max_decompressed};
 
 use super::offset_map::{KeyHash, OffsetMap};
@@ -52,6 +52,23 @@ pub(crate) struct Rules<'a> {
     pub(crate) advances: &'a Advances,
     /// `delete.retention.ms`.
     pub(crate) delete_retention_ms: i64,
+}
+
+/// The buffer for a decompressed batch.
+pub(crate) struct Scratch {
+    bytes: Vec<u8>,
+    limit: usize,
+}
+
+impl Scratch {
+    pub(crate) fn new(limit: usize) -> Self {
+        Self { bytes: Vec::new(), limit }
+    }
+
+    pub(crate) fn open<'a>(&'a mut self, batch: &RawBatch<'a>) -> Result<Records<'a>, String> {
+        let limit = max_decompressed(batch.bytes.len(), LOG_RATIO).min(self.limit);
+        batch.open_records(limit, &mut self.bytes).map_err(|e| e.to_string())
+    }
 }
 
 /// What a cleaning does with a batch.
@@ -87,7 +104,7 @@ impl Rules<'_> {
         header: &BatchHeader,
         batch: &RawBatch<'_>,
         transactions: &mut Transactions,
-        scratch: &mut Vec<u8>,
+        scratch: &mut Scratch,
     ) -> Result<(CleanedBatch, Option<AbortedTxn>), String> {
         let (retention, txn) = self.batch_retention(header, batch, transactions);
 
@@ -98,8 +115,7 @@ impl Rules<'_> {
         if retention.discard {
             keeps_all = false;
         } else {
-            let records = batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), scratch);
-            let (mut records, mut next) = (records.map_err(|e| e.to_string())?, Vec::new());
+            let (mut records, mut next) = (scratch.open(batch)?, Vec::new());
             while self.map.read_ahead(&mut records, &mut next).map_err(|e| e.to_string())? {
                 for (record, key) in &next {
                     if header.is_control() || self.keeps(header, record, *key) {

@@ -9,9 +9,8 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use protocol::batch::{BatchHeader, RawBatch};
-use protocol::compress::{LOG_RATIO, max_decompressed};
 
-use super::filter::{CleanedBatch, LastOfProducer, Rules, offset_in_batch};
+use super::filter::{CleanedBatch, LastOfProducer, Rules, Scratch, offset_in_batch};
 use super::offset_map::OffsetMap;
 use super::transactions::Transactions;
 use super::{CleanArgs, CleanError};
@@ -57,7 +56,7 @@ pub(crate) struct Cleaning<'a> {
     transactions: Transactions,
     /// The groups of segments that have not been cleaned yet, as index ranges into `job.sources`.
     groups: std::vec::IntoIter<Range<usize>>,
-    scratch: Vec<u8>,
+    scratch: Scratch,
 }
 
 /// A cleaned segment that has been written to disk, and is ready to replace the segments in `sources`.
@@ -81,7 +80,8 @@ impl CleaningJob {
         let map = self.build_map(&mut args)?;
         let groups = self.groups(map.latest_offset() + 1).into_iter();
         let transactions = Transactions::new(self.aborted.clone());
-        Ok(Cleaning { job: self, args, map, transactions, groups, scratch: Vec::new() })
+        let scratch = Scratch::new(args.max_decompressed_bytes);
+        Ok(Cleaning { job: self, args, map, transactions, groups, scratch })
     }
 
     /// Builds the offset map, which maps each key in the dirty part of the log to its last offset.
@@ -99,7 +99,7 @@ impl CleaningJob {
 
         let aborted = self.aborted.iter().filter(|txn| txn.last_offset >= start).copied().collect();
         let mut transactions = Transactions::new(aborted);
-        let mut scratch = Vec::new();
+        let mut scratch = Scratch::new(args.max_decompressed_bytes);
         for source in self.sources.iter().filter(|source| source.next_base_offset > start) {
             let complete = source.walk(&self.dir, args.stop, |header, batch| {
                 // Track transactions, because the records of an aborted transaction must stay out of the map. Here it
@@ -172,10 +172,9 @@ fn add_keys(
     start: i64,
     header: &BatchHeader,
     batch: &RawBatch<'_>,
-    scratch: &mut Vec<u8>,
+    scratch: &mut Scratch,
 ) -> Result<bool, String> {
-    let records = batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), scratch);
-    let (mut records, mut next) = (records.map_err(|e| e.to_string())?, Vec::new());
+    let (mut records, mut next) = (scratch.open(batch)?, Vec::new());
 
     while map.read_ahead(&mut records, &mut next).map_err(|e| e.to_string())? {
         for (record, key) in &next {

@@ -1,18 +1,14 @@
 //! Rewrites a batch, to change its codec or because its offset deltas do not count up from 0.
 
-use std::cell::RefCell;
-
 use protocol::batch::{BatchBuilder, BatchHeader, HEADER_SIZE, RawBatch, TimestampType};
-use protocol::compress::Codec;
+use protocol::compress::{Codec, Spares};
 
 use super::{RecordCheck, ValidateArgs, ValidateError, ValidatedBatch};
 
 /// A buffer larger than this is freed after use.
 const MAX_KEPT_BYTES: usize = 4 * 1024 * 1024;
 
-thread_local! {
-    static SCRATCH: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
-}
+static SCRATCH: Spares<Vec<u8>> = Spares::new();
 
 /// Checks the records and builds a new batch with the codec and level of `target`. Its base offset is 0.
 pub(super) fn rewrite(
@@ -21,11 +17,11 @@ pub(super) fn rewrite(
     target: (Codec, Option<i32>),
     args: &ValidateArgs<'_>,
 ) -> Result<ValidatedBatch, ValidateError> {
-    // Reuse this thread's decompression buffer, unless it has grown too large to keep.
-    let mut scratch = SCRATCH.take();
+    // Reuse a decompression buffer, unless it has grown too large to keep.
+    let mut scratch = SCRATCH.take().unwrap_or_default();
     let result = rewrite_through(&mut scratch, batch, header, target, args);
     if scratch.len() <= MAX_KEPT_BYTES {
-        SCRATCH.set(scratch);
+        SCRATCH.put(scratch);
     }
     result
 }
