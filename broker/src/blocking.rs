@@ -2,7 +2,7 @@
 
 pub(crate) mod disk_wait;
 
-pub(crate) use net::tasks::{blocking, lock};
+pub(crate) use net::tasks::{aside, blocking, lock};
 
 /// The number of threads that serve clients. Half of them are spare. They serve clients
 /// while a disk hangs and blocks the threads that write to it.

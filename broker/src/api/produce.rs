@@ -33,11 +33,11 @@ use storage::{AppendOrigin, ProducerArgs, VerificationGuard};
 
 use self::request::{PartitionResult, ProduceRequest, ProducedTopic, TopicResult};
 use crate::api::Request;
+use crate::blocking::aside;
 use crate::clock;
 use crate::connection_state::Produced;
 use crate::context::Context;
 use crate::hooks::results;
-use crate::limits::heavy_requests::aside;
 use crate::metrics::{Flow, error_codes};
 use crate::replica::acks::PendingAck;
 use crate::replica::own_append::writable;

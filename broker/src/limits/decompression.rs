@@ -9,7 +9,7 @@ use protocol::batch::BatchHeader;
 use protocol::compress::{Codec, DecompressError, is_slow_level};
 use storage::validate::{self, CompressionType, ValidateArgs, ValidateError, Validated};
 
-use crate::limits::heavy_requests::aside;
+use crate::blocking::aside;
 
 /// The most work that runs on the thread that serves the connection. Work is counted in bytes of lz4 or snappy, which
 /// decompress at 1 to 5 GB/s.

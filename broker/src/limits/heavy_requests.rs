@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use net::RequestOutcome;
-use tokio::runtime::{Handle, RuntimeFlavor};
+use net::tasks::aside;
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
@@ -45,14 +45,6 @@ impl Heavy {
         let freed = self.freed.clone().notified_owned();
         let taken = self.free.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |free| free.checked_sub(1));
         taken.map(|_| Turn(self)).map_err(|_| freed)
-    }
-}
-
-/// Calls `f`. Another thread takes over the connections of this thread meanwhile.
-pub(crate) fn aside<T>(f: impl FnOnce() -> T) -> T {
-    match Handle::try_current().map(|handle| handle.runtime_flavor()) {
-        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(f),
-        _ => f(),
     }
 }
 

@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 
-use crate::blocking::serving_threads;
+use crate::blocking::{aside, serving_threads};
 use crate::hooks::faults::Faults;
 
 /// The interval between stall checks.
@@ -202,7 +202,7 @@ impl StallDetector {
             self.stalled.fetch_add(1, Ordering::Relaxed);
         }
 
-        tokio::task::block_in_place(work)
+        aside(work)
     }
 
     /// Records activity, and resumes the checks if they are paused.
@@ -278,7 +278,7 @@ impl StallDetector {
 
         let Some(left) = HUNG_AFTER.checked_sub(self.stalled_for(dir)) else { return false };
         let permit = self.waiting_threads.try_acquire();
-        permit.is_ok() && !tokio::task::block_in_place(|| self.hangs(dir, left))
+        permit.is_ok() && !aside(|| self.hangs(dir, left))
     }
 
     /// How long a directory has been stalled.
@@ -500,5 +500,10 @@ mod tests {
         assert!((0..2 * QUIET_CHECKS).any(|_| !look_on()));
         drop(stall_detector.enter(0));
         assert!(!stall_detector.pause_if_idle());
+    }
+
+    #[tokio::test]
+    async fn single_threaded_runtime_can_wait_inside_a_directory() {
+        assert_eq!(StallDetector::new(1).hand_over(0, || 7), 7);
     }
 }

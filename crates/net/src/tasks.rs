@@ -131,6 +131,16 @@ impl Tasks {
     }
 }
 
+/// Calls `f`, which may block. If this thread is a worker, another thread takes over its connections meanwhile.
+///
+/// Unlike `block_in_place`, this also works in a runtime with one thread, such as the one that serves metrics.
+pub fn aside<T>(f: impl FnOnce() -> T) -> T {
+    match tokio::runtime::Handle::try_current().map(|handle| handle.runtime_flavor()) {
+        Ok(tokio::runtime::RuntimeFlavor::MultiThread) => tokio::task::block_in_place(f),
+        _ => f(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc;

@@ -25,12 +25,12 @@ use storage::LogSlice;
 
 use crate::api::fetch::read::{Limits, ReadResult, read_loaded};
 use crate::api::fetch::response::FetchAnswer;
+use crate::blocking::aside;
 use crate::connection_state::ConnectionState;
 use crate::context::Context;
 use crate::fetch_session::PartitionRequest;
 use crate::limits::client_quotas::{Consumer, Limited, Muting};
 use crate::limits::conversion::{LIGHT_BYTES, light_part};
-use crate::limits::heavy_requests::aside;
 use crate::wire::{PartitionKey, TopicKey, begin_response};
 
 /// The first version that gets record batches without conversion.

@@ -4,10 +4,10 @@
 use net::RequestOutcome;
 
 use super::Received;
+use crate::blocking::aside;
 use crate::connection_state::Produced;
 use crate::context::Context;
 use crate::limits::conversion::are_light;
-use crate::limits::heavy_requests::aside;
 use crate::verification::permits::Permit;
 
 /// Calls `handle` as blocking work if a decompression slot is free. Otherwise the request waits for a slot,

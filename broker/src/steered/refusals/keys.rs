@@ -6,7 +6,7 @@ use protocol::compress::{CLIENT_RATIO, max_decompressed};
 use protocol::request::HeaderView;
 
 use crate::api::produce::request::{ProduceRequest, ProducedTopic};
-use crate::limits::heavy_requests::aside;
+use crate::blocking::aside;
 use crate::server::BrokerService;
 
 /// How many bytes of records are read on the thread that serves the connection.

@@ -637,9 +637,9 @@ impl<S: Shard> Cell<S> {
             lock::late(&self.inner, may_wait)
         };
 
-        // First wait only briefly. A longer wait goes through `block_in_place`, so that it does not hold up
+        // First wait only briefly. A longer wait goes through `aside`, so that it does not hold up
         // other async tasks.
-        let inner = lock::soon(&self.inner).or_else(|| tokio::task::block_in_place(wait));
+        let inner = lock::soon(&self.inner).or_else(|| net::tasks::aside(wait));
         inner.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
