@@ -24,6 +24,8 @@ const CONNECTION_BYTES: usize = 10 << 10;
 const TLS_CONNECTION_BYTES: usize = 36 << 10;
 /// What a partition in a fetch session uses.
 const SESSION_PARTITION_BYTES: usize = 400;
+/// Enough for 100,000 partitions. Fetch sessions get more only as far as that is a tenth of the memory for requests.
+const AMPLE_SESSION_BYTES: usize = 100_000 * SESSION_PARTITION_BYTES;
 /// What the decompression of a large batch is expected to use.
 const DECOMPRESSION_BYTES: usize = 16 << 20;
 /// Apache Kafka has as many request handler threads.
@@ -64,6 +66,7 @@ impl MemoryShares {
         let queued = usize::try_from(settings.queued_max_request_bytes).ok().filter(|bytes| *bytes > 0);
         let request_bytes = queued.unwrap_or(share(REQUESTS));
         let largest_request = request_bytes.max(share(REQUESTS));
+        let session_bytes = (request_bytes / 10).max(AMPLE_SESSION_BYTES);
         let connection_bytes =
             if listeners::any_has_tls(layers.fixed) { TLS_CONNECTION_BYTES } else { CONNECTION_BYTES };
         Self {
@@ -86,7 +89,7 @@ impl MemoryShares {
             ),
             replica_fetch_bytes: (!layers.is_set("replica.fetch.response.max.bytes"))
                 .then(|| share(REPLICA_FETCHES)),
-            session_partitions: share(FETCH_SESSIONS) / SESSION_PARTITION_BYTES,
+            session_partitions: session_bytes.min(share(FETCH_SESSIONS)) / SESSION_PARTITION_BYTES,
             member_bytes: request_bytes / REQUESTS * GROUP_MEMBERS,
             decompressions: (share(REST) / DECOMPRESSION_BYTES).clamp(1, MAX_DECOMPRESSIONS),
         }

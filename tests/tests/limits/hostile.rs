@@ -463,7 +463,7 @@ fn no_response_leaks_records_of_another_topic() {
 #[ignore = "needs open files"]
 fn many_producer_ids_fetch_sessions_and_members_use_bounded_memory() {
     let _alone = alone();
-    // Memory for 102,400 partitions in fetch sessions.
+    // Memory for about 100,000 partitions in fetch sessions.
     let limits = [("group.max.size", "50"), ("queued.max.request.bytes", "419430400")];
     let node = Node::fresh(Target::Ours, &limits);
     let mut wire = Wire::connect(&node.bootstrap()).expect("the node accepts connections");
