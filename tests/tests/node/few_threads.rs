@@ -14,7 +14,7 @@ use protocol::ErrorCode;
 /// A user without other processes, because the limit counts all processes of a user.
 const USER: &str = "61234";
 /// Enough threads for an idle node, and a few more.
-const LIMIT: &str = "--nproc=14:14";
+const LIMIT: &str = "--nproc=15:15";
 
 struct Running(Child);
 
