@@ -14,7 +14,7 @@ use coordinator::transaction::TransactionConfig;
 pub(crate) use metadata::config::BrokerConfig as BrokerSettings;
 use metadata::config::authorizer::AuthorizerSettings;
 use metadata::config::response::answer;
-use metadata::config::{ConfigError, Layers, NoOverrides, StaticConfig, TopicConfig, cleanup};
+use metadata::config::{ConfigError, Layers, NoOverrides, StaticConfig, TopicConfig};
 use metadata::image::{ConfigResource, MetadataImage};
 use net::client::ClientSecurity;
 use net::{MemoryBudget, Protection};
@@ -207,7 +207,7 @@ impl SettingsSource {
         image: &MetadataImage,
         resource: &ConfigResource,
     ) -> Result<(), ConfigError> {
-        cleanup::validate(resource.kind, &image.configs.of(resource), self.properties.is_zookeeper_mode())
+        self.properties.validate_cleanup(resource.kind, &image.configs.of(resource))
     }
 
     /// Handles a DescribeConfigs request.

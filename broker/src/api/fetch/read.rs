@@ -329,9 +329,8 @@ fn read_one(
         result.is_throttled =
             state.settings.leader_throttled.has(partition.name.partition, ctx.config.node_id);
         let would_discard = request.max_bytes == FETCH_BYTES_WITHOUT_SPACE && slice.len > MARKER_BYTES;
-        if would_discard
-            || (result.is_throttled && !state.isr.contains(&follower.id) && is_over_the_rate(ctx))
-        {
+        let must_wait = result.is_throttled && !state.isr.contains(&follower.id) && is_over_the_rate(ctx);
+        if would_discard || must_wait {
             return Ok(result);
         }
     }

@@ -2,7 +2,7 @@
 //! their values, because it could delete what the stored value was meant to keep.
 
 use super::keys::{broker_key_of, topic_keys_of};
-use super::{ConfigError, Overrides, parse, topic_key};
+use super::{ConfigError, Overrides, StaticConfig, parse, topic_key};
 use crate::image::resource_type;
 
 const FOREVER: &str = "9223372036854775807";
@@ -43,6 +43,16 @@ pub fn validate(kind: i8, values: &dyn Overrides, is_zookeeper_mode: bool) -> Re
         }
     });
     result
+}
+
+impl StaticConfig {
+    /// Calls [`validate`] with the definitions of this node's keys.
+    ///
+    /// # Errors
+    /// One of the values that are invalid.
+    pub fn validate_cleanup(&self, kind: i8, values: &dyn Overrides) -> Result<(), ConfigError> {
+        validate(kind, values, self.is_zookeeper_mode())
+    }
 }
 
 #[cfg(test)]
