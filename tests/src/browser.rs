@@ -1,16 +1,17 @@
 //! A real browser, without a window: Chromium, steered by WebDriver.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::io;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::http;
 use crate::needs::Need;
 use crate::node::WAIT_TIMEOUT;
 use crate::node::output::Output;
 use crate::node::process::dying_with_the_test;
+use crate::wait::within;
 
 /// Time between two looks at a page.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
@@ -54,12 +55,12 @@ impl Browser {
 
     /// Waits until the page shows this text, and returns how long that took.
     pub fn wait_for(&self, text: &str) -> Duration {
-        self.wait(&format!("the page does not show {text:?}"), || self.text().contains(text))
+        self.wait(&format!("the page shows {text:?}"), || self.text().contains(text))
     }
 
     /// Waits until an expression of JavaScript is true.
     pub fn wait_until(&self, condition: &str) {
-        self.wait(&format!("{condition} is not true"), || self.run(&format!("return {condition}")) == true);
+        self.wait(&format!("{condition} is true"), || self.run(&format!("return {condition}")) == true);
     }
 
     /// Clicks the first element that matches a selector of CSS, as soon as a user could.
@@ -81,7 +82,7 @@ impl Browser {
     }
 
     fn act(&self, selector: &str, action: &str, body: &Value) {
-        self.wait(&format!("{selector} cannot be used"), || {
+        self.wait(&format!("{selector} can be used"), || {
             let found =
                 self.ask("POST", &self.path("element"), &json!({"using": "css selector", "value": selector}));
             let path = |id| self.path(&format!("element/{id}/{action}"));
@@ -89,13 +90,11 @@ impl Browser {
         });
     }
 
-    fn wait(&self, otherwise: &str, is_done: impl Fn() -> bool) -> Duration {
+    fn wait(&self, what: &str, is_done: impl Fn() -> bool) -> Duration {
         let began = Instant::now();
-        while !is_done() {
-            assert!(began.elapsed() < WAIT_TIMEOUT, "{otherwise}. The page shows:\n{}", self.text());
-            std::thread::sleep(LOOK_AGAIN);
-        }
-        began.elapsed()
+        within(WAIT_TIMEOUT).every(LOOK_AGAIN).until_ok(what, || {
+            is_done().then(|| began.elapsed()).ok_or_else(|| format!("The page shows:\n{}", self.text()))
+        })
     }
 
     /// All text that the page shows.
@@ -113,37 +112,19 @@ impl Browser {
     }
 
     fn ask(&self, method: &str, path: &str, body: &Value) -> Value {
-        let answer = self.exchange(method, path, &body.to_string()).expect("chromedriver answers");
+        let answer = self.exchange(method, path, body).expect("chromedriver answers");
         answer["value"].clone()
     }
 
-    fn exchange(&self, method: &str, path: &str, body: &str) -> io::Result<Value> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
-        write!(
-            stream,
-            "{method} {path} HTTP/1.1\r\nHost: 127.0.0.1:{}\r\nContent-Type: application/json\r\n\
-             Content-Length: {}\r\n\r\n{body}",
-            self.port,
-            body.len()
-        )?;
-        let (mut answer, mut length) = (BufReader::new(stream), 0);
-        for line in answer.by_ref().lines() {
-            let line = line?.to_lowercase();
-            if line.is_empty() {
-                break;
-            }
-            if let Some(bytes) = line.strip_prefix("content-length:") {
-                length = bytes.trim().parse().map_err(io::Error::other)?;
-            }
-        }
-        Ok(serde_json::from_reader(answer.take(length))?)
+    fn exchange(&self, method: &str, path: &str, body: &Value) -> io::Result<Value> {
+        http::call_by_length(&format!("127.0.0.1:{}", self.port), method, path, body)
     }
 }
 
 impl Drop for Browser {
     fn drop(&mut self) {
         // This ends the browser. Its driver ends with the signal.
-        let _ = self.exchange("DELETE", &format!("/session/{}", self.session), "");
+        let _ = self.exchange("DELETE", &format!("/session/{}", self.session), &Value::Null);
         let _ = self.driver.kill();
         let _ = self.driver.wait();
     }

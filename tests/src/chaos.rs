@@ -29,6 +29,7 @@ use crate::node::WAIT_TIMEOUT;
 use crate::random::Random;
 use crate::setup;
 use crate::verify::history::{Chain, Event, History, Limits, PartitionId, now, violations};
+use crate::wait::until_ok;
 use crate::wire::{Wire, name};
 
 pub mod breaker;
@@ -203,17 +204,16 @@ impl<S: Stage + ?Sized> Run<S> {
             .with_replication_factor(3)
             .with_configs(settings.iter().map(config).collect());
         let request = CreateTopicsRequest::default().with_topics(vec![wanted]).with_timeout_ms(30_000);
-        let deadline = Instant::now() + WAIT_TIMEOUT;
         // In ZooKeeper mode, only the controller creates topics.
-        for (_, address) in self.brokers.iter().cycle() {
+        let mut brokers = self.brokers.iter().cycle();
+        until_ok(&format!("{topic} is created"), || {
+            let (_, address) = brokers.next().expect("there are brokers");
             let answer = Wire::connect(address).and_then(|mut wire| wire.call(7, &request));
-            let made = answer.map(|answer| ErrorCode(answer.topics[0].error_code));
-            if let Ok(ErrorCode::NONE | ErrorCode::TOPIC_ALREADY_EXISTS) = made {
-                break;
+            match answer.map(|answer| ErrorCode(answer.topics[0].error_code)) {
+                Ok(ErrorCode::NONE | ErrorCode::TOPIC_ALREADY_EXISTS) => Ok(()),
+                other => Err(format!("{other:?}")),
             }
-            assert!(Instant::now() < deadline, "{topic} cannot be created: {made:?}");
-            std::thread::sleep(LOOK_AGAIN);
-        }
+        });
     }
 
     /// Whether the clients beside the topic of a round run. Apache Kafka does not keep their rules.
@@ -225,14 +225,12 @@ impl<S: Stage + ?Sized> Run<S> {
         self.create_topic(topic, PARTITIONS, &[("segment.ms", "400")]);
         for partition in 0..PARTITIONS {
             let broker = self.brokers[0].0;
-            let (place, deadline) = (PartitionId::new(topic, partition), Instant::now() + WAIT_TIMEOUT);
-            let view = loop {
-                match self.view(broker, &place) {
-                    Some(view) if view.isr.len() == 3 => break view,
-                    view => assert!(Instant::now() < deadline, "{topic}-{partition} stays {view:?}"),
-                }
-                std::thread::sleep(LOOK_AGAIN);
-            };
+            let place = PartitionId::new(topic, partition);
+            let view =
+                until_ok(&format!("{topic}-{partition} is in sync"), || match self.view(broker, &place) {
+                    Some(view) if view.isr.len() == 3 => Ok(view),
+                    view => Err(format!("{view:?}")),
+                });
             let leader = view.leader.unwrap_or_default();
             history.add(Event::Led { at: now(), observer: broker, place, epoch: view.epoch, leader });
         }
@@ -389,20 +387,15 @@ impl<S: Stage + ?Sized> Run<S> {
     /// The end offsets of the partitions, from their leaders.
     fn ends(&self, topic: &str) -> BTreeMap<i32, i64> {
         let end = |partition| {
-            let deadline = Instant::now() + WAIT_TIMEOUT;
-            loop {
+            until_ok(&format!("{topic}-{partition} has an end"), || {
                 let view = self.view(self.brokers[0].0, &PartitionId::new(topic, partition));
                 let leader = view.and_then(|view| Some((view.leader?, view.epoch)));
                 let asked = leader.and_then(|(leader, epoch)| {
                     let mut wire = self.connect(leader, WAIT_TIMEOUT)?;
                     latest(&mut wire, &PartitionId::new(topic, partition), epoch, 0).ok()
                 });
-                if let Some(end) = asked {
-                    return (partition, end);
-                }
-                assert!(Instant::now() < deadline, "{topic}-{partition} has no end");
-                std::thread::sleep(LOOK_AGAIN);
-            }
+                asked.map(|end| (partition, end)).ok_or_else(|| format!("leader and epoch {leader:?}"))
+            })
         };
         (0..PARTITIONS).map(end).collect()
     }

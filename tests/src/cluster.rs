@@ -3,8 +3,6 @@
 //!
 //! A test for both modes is a function of the [`Mode`]. [`in_both_modes!`](crate::in_both_modes) makes two tests of it.
 
-use std::time::{Duration, Instant};
-
 use protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use protocol::messages::metadata_request::MetadataRequestTopic;
@@ -18,13 +16,11 @@ use uuid::Uuid;
 
 use crate::faults::network::{CLIENTS, Network};
 use crate::node::ports::free_port;
-use crate::node::{LOOPBACK, Node, Target, WAIT_TIMEOUT};
+use crate::node::{LOOPBACK, Node, Target};
+use crate::wait::{until, until_ok, until_value};
 use crate::wire::{Wire, batch, name};
 use crate::znodes::Znodes;
 use crate::zookeeper::{Ensemble, ZooKeeper};
-
-/// Pause between two checks while a test waits for a state.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
 /// The znode under which all clusters keep theirs.
 const CHROOT: &str = "/kafka";
@@ -339,8 +335,7 @@ impl Cluster {
 
     /// Produces a batch of one record with acks=all to the leader, which may change meanwhile. Returns the offset.
     pub fn produce(&self, topic: &str, partition: i32, value: &str) -> i64 {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
+        until_ok(&format!("{topic}-{partition} is writable"), || {
             let asked = self.brokers()[0];
             let view = self.wait_partition(asked, topic, partition, |view| view.leader.is_some());
             let leader = view.leader.expect("waited for");
@@ -349,37 +344,22 @@ impl Cluster {
                 && let Ok((error, offset)) = self.wire(leader).produce(topic, partition, batch(&[value]))
             {
                 if error == ErrorCode::NONE {
-                    return offset;
+                    return Ok(offset);
                 }
                 assert!(error.is_retriable(), "{topic}-{partition}: {error:?}");
             }
-            assert!(Instant::now() < deadline, "{topic}-{partition} is not writable: {view:?}");
-        }
+            Err(format!("{view:?}"))
+        })
     }
 
     /// The state of the quorum. The broker forwards the request.
     pub fn quorum(&self, broker: usize) -> QuorumState {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            match describe_quorum(&mut self.wire(broker)) {
-                Some(state) => return state,
-                None => assert!(Instant::now() < deadline, "the quorum has no leader"),
-            }
-            std::thread::sleep(LOOK_AGAIN);
-        }
+        until("the quorum has a leader", || describe_quorum(&mut self.wire(broker)))
     }
 
     /// Waits until the quorum has the wanted state. Returns the state.
     pub fn wait_quorum(&self, broker: usize, is_so: impl Fn(&QuorumState) -> bool) -> QuorumState {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            let state = self.quorum(broker);
-            if is_so(&state) {
-                return state;
-            }
-            assert!(Instant::now() < deadline, "the quorum stays {state:?}");
-            std::thread::sleep(LOOK_AGAIN);
-        }
+        until_value("the quorum has the expected state", || self.quorum(broker), is_so)
     }
 }
 
@@ -408,29 +388,24 @@ impl Cluster {
         index: i32,
         is_so: impl Fn(&PartitionView) -> bool,
     ) -> PartitionView {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            let view = self.partition(broker, topic, index);
-            match view {
-                Some(view) if is_so(&view) => return view,
-                view => assert!(Instant::now() < deadline, "{topic}-{index} stays {view:?}"),
+        until_ok(&format!("{topic}-{index} has the expected state"), || {
+            match self.partition(broker, topic, index) {
+                Some(view) if is_so(&view) => Ok(view),
+                view => Err(format!("{view:?}")),
             }
-            std::thread::sleep(LOOK_AGAIN);
-        }
+        })
     }
 
     /// Waits until the partition's log has the same bytes on these brokers. Returns the bytes.
     pub fn wait_identical(&self, brokers: &[usize], topic: &str, index: i32) -> Vec<u8> {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
+        until_ok(&format!("{topic}-{index} is identical on {brokers:?}"), || {
             let logs: Vec<_> = brokers.iter().map(|id| self.log_bytes(*id, topic, index)).collect();
             if logs.iter().all(|log| *log == logs[0]) {
-                return logs.into_iter().next().unwrap_or_default();
+                return Ok(logs.into_iter().next().unwrap_or_default());
             }
             let sizes: Vec<_> = logs.iter().map(Vec::len).collect();
-            assert!(Instant::now() < deadline, "{topic}-{index} differs on {brokers:?}; sizes {sizes:?}");
-            std::thread::sleep(LOOK_AGAIN);
-        }
+            Err(format!("sizes {sizes:?}"))
+        })
     }
 
     /// All segments of the partition's log on one node, joined together.

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use client::{Client, IsolationLevel, NewTopic, OffsetAt, Record, TopicPartition};
 use protocol::messages::MetadataRequest;
@@ -22,6 +22,7 @@ use tempfile::TempDir;
 use crate::cluster::{Cluster, Mode, Role};
 use crate::node::{Node, Target};
 use crate::random::Random;
+use crate::wait::within;
 
 pub mod applications;
 
@@ -35,6 +36,7 @@ const TARGET: &str = "target";
 const PARTITIONS: i32 = 3;
 /// The time for the next progress after a kill. An abandoned transaction ends after 10 s, or after 60 s with Flink.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(150);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The size of a run.
 #[derive(Clone, Copy)]
@@ -257,10 +259,7 @@ impl Run {
         for round in 0..kills {
             let before = ends(&self.all, self.target).await;
             write(&self.client, source.by_ref().take(portion)).await;
-            let deadline = Instant::now() + WAIT_TIMEOUT;
-            while !self.has_committed_after(&before).await {
-                self.go_on(deadline).await;
-            }
+            self.keep_alive_until("a commit", async |run| run.has_committed_after(&before).await).await;
             write(&self.client, source.by_ref().take(portion)).await;
             // Not a wait for a state: the kill meets another step of the work each time.
             tokio::time::sleep(Duration::from_millis(self.random.between(0, 40))).await;
@@ -313,16 +312,22 @@ impl Run {
 
     /// Waits until all replicas are in sync, and the program has committed something. It must not end.
     pub async fn wait_for_progress(&mut self) {
-        let (before, deadline) = (ends(&self.all, self.target).await, Instant::now() + WAIT_TIMEOUT);
-        while !(self.has_committed_after(&before).await && self.is_in_sync()) {
-            assert!(Instant::now() < deadline, "{}: no progress", self.name);
+        let (before, what) = (ends(&self.all, self.target).await, format!("{}: progress", self.name));
+        let has_progressed = async || {
+            if self.has_committed_after(&before).await && self.is_in_sync() {
+                return true;
+            }
             assert_eq!(
                 self.program.child.try_wait().expect("its state"),
                 None,
                 "the program has seen an error"
             );
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
+            false
+        };
+        within(WAIT_TIMEOUT)
+            .every(2 * POLL_INTERVAL)
+            .until_async(&what, has_progressed, |is_so| *is_so)
+            .await;
     }
 
     fn is_in_sync(&self) -> bool {
@@ -345,33 +350,36 @@ impl Run {
 
     /// Waits until the group of the program has read everything, and all transactions have ended.
     pub async fn finish(&mut self) {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
         let group = self.program.words[2].clone();
-        while !is_done(&self.client, &group).await || self.has_open_transactions().await {
-            self.go_on(deadline).await;
-        }
+        self.keep_alive_until("the work is complete", async |run| {
+            is_done(&run.client, &group).await && !run.has_open_transactions().await
+        })
+        .await;
     }
 
     /// Like [`Run::finish`], for a program without a group: writes one more record to each partition, and waits until the
     /// program has copied them.
     pub async fn finish_without_group(&mut self) {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
         let last = |partition| format!("last of {partition}");
         write(&self.client, (0..PARTITIONS).map(last)).await;
-        loop {
-            let copied: Vec<String> = self.written().await.into_iter().map(|(_, value)| value).collect();
+        self.keep_alive_until("the last records are copied", async |run| {
+            let copied: Vec<String> = run.written().await.into_iter().map(|(_, value)| value).collect();
             let is_done = (0..PARTITIONS).all(|partition| copied.contains(&last(partition)));
-            if is_done && !self.has_open_transactions().await {
-                return;
-            }
-            self.go_on(deadline).await;
-        }
+            is_done && !run.has_open_transactions().await
+        })
+        .await;
     }
 
-    async fn go_on(&mut self, deadline: Instant) {
-        assert!(Instant::now() < deadline, "{}: the work is not complete", self.name);
-        self.program.keep_alive();
-        tokio::time::sleep(Duration::from_millis(100)).await;
+    async fn keep_alive_until(&mut self, what: &str, is_so: impl AsyncFn(&Self) -> bool) {
+        let what = format!("{}: {what}", self.name);
+        let check = async || {
+            let is_reached = is_so(self).await;
+            if !is_reached {
+                self.program.keep_alive();
+            }
+            is_reached
+        };
+        within(WAIT_TIMEOUT).every(POLL_INTERVAL).until_async(&what, check, |is_reached| *is_reached).await;
     }
 
     async fn has_open_transactions(&self) -> bool {
@@ -415,18 +423,20 @@ pub async fn counts_exactly_once(counter: Application, nodes: Nodes, extent: Ext
     let each = extent.records / WORDS;
     let expected: BTreeMap<String, String> =
         (0..WORDS).map(|word| (format!("w{word}"), each.to_string())).collect();
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    let counts = async || {
         run.finish().await;
         // The last count of a word is the newest.
         let counts: BTreeMap<String, String> = run.written().await.into_iter().collect();
-        if counts == expected {
-            return;
-        }
         let is_too_much = |count: &String| count.parse::<usize>().is_ok_and(|count| count > each);
-        assert!(!counts.values().any(is_too_much) && Instant::now() < deadline, "{counts:?}");
-        run.go_on(deadline).await;
-    }
+        assert!(!counts.values().any(is_too_much), "{counts:?}");
+        if counts != expected {
+            run.program.keep_alive();
+        }
+        counts
+    };
+    // The last `finish` may need a whole timeout of its own.
+    let wait = within(2 * WAIT_TIMEOUT).every(POLL_INTERVAL);
+    wait.until_async("every word is counted", counts, |counts| *counts == expected).await;
 }
 
 /// Writes records to the partitions of the source in turn.
@@ -466,9 +476,12 @@ async fn read(client: &Client, topic: &str, from: &BTreeMap<TopicPartition, i64>
     }
     let text = |bytes: Option<bytes::Bytes>| String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
     let mut records = Vec::new();
-    while ends.iter().any(|(partition, end)| consumer.position(partition).is_none_or(|at| at < *end)) {
-        let more = consumer.poll(Duration::from_millis(200)).await.expect("records");
-        records.extend(more.into_iter().map(|record| (text(record.key), text(record.value))));
-    }
+    let reading = async {
+        while ends.iter().any(|(partition, end)| consumer.position(partition).is_none_or(|at| at < *end)) {
+            let more = consumer.poll(Duration::from_millis(200)).await.expect("records");
+            records.extend(more.into_iter().map(|record| (text(record.key), text(record.value))));
+        }
+    };
+    tokio::time::timeout(WAIT_TIMEOUT, reading).await.expect("the topic is read to its end");
     records
 }

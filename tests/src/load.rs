@@ -18,7 +18,7 @@ use uuid::Uuid;
 use crate::node::Target;
 use crate::random::Random;
 use crate::verify::ledger::{Ledger, Value};
-use crate::wait::until;
+use crate::wait::{until, until_accepted};
 use crate::wire::{Wire, name, produce_request};
 
 const IN_FLIGHT: usize = 5;
@@ -250,28 +250,21 @@ impl Committer {
             .with_group_id(GroupId(StrBytes::from_static_str(GROUP)))
             .with_topics(Some(vec![topic]));
         let request = OffsetFetchRequest::default().with_groups(vec![group]);
-        loop {
+        let answer = until_accepted("OffsetFetch", || {
             let answer = wire.call(8, &request).expect("an answer to OffsetFetch");
-            let error = ErrorCode(answer.groups[0].error_code);
-            if error == ErrorCode::NONE {
-                return answer.groups[0].topics[0].partitions[0].committed_offset;
-            }
-            assert!(error.is_retriable(), "OffsetFetch: {error:?}");
-        }
+            (ErrorCode(answer.groups[0].error_code), answer)
+        });
+        answer.groups[0].topics[0].partitions[0].committed_offset
     }
 
     /// Asks for the coordinator, which creates the offsets topic.
     pub fn find_coordinator(wire: &mut Wire) {
         let key = StrBytes::from_static_str(GROUP);
         let request = FindCoordinatorRequest::default().with_key_type(0).with_coordinator_keys(vec![key]);
-        loop {
+        until_accepted("FindCoordinator", || {
             let answer = wire.call(4, &request).expect("an answer to FindCoordinator");
-            let error = ErrorCode(answer.coordinators[0].error_code);
-            if error == ErrorCode::NONE {
-                return;
-            }
-            assert!(error.is_retriable(), "FindCoordinator: {error:?}");
-        }
+            (ErrorCode(answer.coordinators[0].error_code), ())
+        });
     }
 }
 

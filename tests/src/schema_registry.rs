@@ -4,10 +4,10 @@ use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
 
+use crate::http;
 use crate::node::WAIT_TIMEOUT;
 use crate::node::output::Output;
 use crate::node::process::dying_with_the_test;
-use crate::scrape::exchange;
 use crate::setup;
 
 /// Sends a request such as `GET /subjects`. Returns the status and the body, or `None` if there is no response.
@@ -15,15 +15,7 @@ pub fn call(url: &str, line: &str, body: &Value) -> Option<(u16, Value)> {
     let rest = url.strip_prefix("http://").expect("the URL is for HTTP");
     let (address, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let (method, path) = line.split_once(' ').expect("the line has a method");
-
-    let body = if body.is_null() { String::new() } else { body.to_string() };
-    let request = format!(
-        "{method} {prefix}{path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Type: application/json\r\n\
-         Content-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    let response = exchange(address, request.as_bytes()).ok()?;
-    Some((response.status, serde_json::from_str(&response.body).unwrap_or(Value::String(response.body))))
+    http::call(address, method, &format!("{prefix}{path}"), body).ok()
 }
 
 /// The body of a successful GET request.

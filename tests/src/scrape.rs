@@ -3,42 +3,13 @@
 //! The parser panics at the first wrong line and prints it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Read, Write};
-use std::net::TcpStream;
-use std::time::Duration;
+use std::io;
 
-/// An HTTP answer.
-#[derive(Debug, Clone)]
-pub struct HttpAnswer {
-    /// The status code, such as 200.
-    pub status: u16,
-    /// The headers, with names in lower case.
-    pub headers: BTreeMap<String, String>,
-    /// The body.
-    pub body: String,
-}
+use crate::http::{Response, exchange};
 
-/// Sends bytes without any change, and reads the answer to its end.
-pub fn exchange(address: &str, request: &[u8]) -> io::Result<HttpAnswer> {
-    let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(Duration::from_secs(60)))?;
-    stream.write_all(request)?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text)?;
-    parse_answer(&text).ok_or_else(|| io::Error::other(format!("no HTTP answer: {text:?}")))
-}
-
-/// Sends a GET request for a path.
-pub fn get(address: &str, path: &str) -> io::Result<HttpAnswer> {
+/// Sends a GET request to the metrics listener, which must close the connection without being asked to.
+pub fn get(address: &str, path: &str) -> io::Result<Response> {
     exchange(address, format!("GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n").as_bytes())
-}
-
-fn parse_answer(text: &str) -> Option<HttpAnswer> {
-    let (head, body) = text.split_once("\r\n\r\n")?;
-    let mut lines = head.split("\r\n");
-    let status = lines.next()?.strip_prefix("HTTP/1.")?.split(' ').nth(1)?.parse().ok()?;
-    let headers = lines.map(|line| line.split_once(": ").map(|(n, v)| (n.to_lowercase(), v.to_owned())));
-    Some(HttpAnswer { status, headers: headers.collect::<Option<_>>()?, body: body.to_owned() })
 }
 
 /// The name and the sorted labels of a sample.

@@ -6,11 +6,11 @@ use std::process::{Child, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use crate::http;
 use crate::needs::Need;
 use crate::node::WAIT_TIMEOUT;
 use crate::node::output::Output;
 use crate::node::process::dying_with_the_test;
-use crate::scrape::exchange;
 use crate::setup;
 
 /// Defines a test for each mode of the controller. `$test` gets the options of `dev` for that mode.
@@ -172,14 +172,7 @@ impl Steered {
 
 /// Sends a request to `/v1/PATH` at one address. `None` if nothing answers there.
 pub fn call(address: &str, method: &str, path: &str, body: &Value) -> Option<(u16, Value)> {
-    let body = if body.is_null() { String::new() } else { body.to_string() };
-    let request = format!(
-        "{method} /v1/{path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Type: application/json\r\n\
-         Content-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    let answer = exchange(address, request.as_bytes()).ok()?;
-    Some((answer.status, serde_json::from_str(&answer.body).unwrap_or(Value::String(answer.body))))
+    http::call(address, method, &format!("/v1/{path}"), body).ok()
 }
 
 impl Drop for Steered {

@@ -26,6 +26,7 @@ use tokio::net::TcpSocket;
 use uuid::Uuid;
 
 use crate::node::WAIT_TIMEOUT;
+use crate::wait::within;
 
 /// The timestamp that asks ListOffsets for the first offset.
 const EARLIEST: i64 = -2;
@@ -243,14 +244,12 @@ impl Wire {
     /// Creates a topic as clients do that only ask for its metadata. A slow broker answers before the topic is ready,
     /// so this asks again.
     pub fn create_by_metadata(&mut self, topic: &str) {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            let errors = self.metadata(topic).expect("an answer to Metadata");
-            if errors.iter().all(|error| *error == ErrorCode::NONE) {
-                return;
-            }
-            assert!(Instant::now() < deadline, "{topic} is never ready: {errors:?}");
-        }
+        let errors = || self.metadata(topic).expect("an answer to Metadata");
+        // No pause, because callers measure the time to the first record.
+        let wait = within(WAIT_TIMEOUT).every(Duration::ZERO);
+        wait.until_value(&format!("{topic} is ready"), errors, |errors| {
+            errors.iter().all(|error| *error == ErrorCode::NONE)
+        });
     }
 
     /// Asks for the id of an idempotent producer.

@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
 
 use crate::node::WAIT_TIMEOUT;
+use crate::wait::{until_ok, within};
 
 const SESSION_MS: i32 = 10_000;
 const LIMIT: Duration = Duration::from_secs(5);
@@ -180,15 +181,10 @@ impl Znodes {
 
     /// Waits until the znode at this path, or its absence, is as wanted.
     pub fn wait<T>(&mut self, path: &str, is_so: impl Fn(Option<&Znode>) -> Option<T>) -> T {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
+        within(WAIT_TIMEOUT).every(Duration::from_millis(2)).until_ok(path, || {
             let znode = self.get(path);
-            if let Some(found) = is_so(znode.as_ref()) {
-                return found;
-            }
-            assert!(Instant::now() < deadline, "{path} stays {znode:?}");
-            std::thread::sleep(Duration::from_millis(2));
-        }
+            is_so(znode.as_ref()).ok_or_else(|| format!("{znode:?}"))
+        })
     }
 
     /// A request for a path, without a watch.
@@ -206,19 +202,15 @@ impl Znodes {
 
     /// Sends a request until a server answers it. `None` if there is no such znode.
     fn call(&mut self, operation: i32, body: &[u8]) -> Option<Bytes> {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            match self.try_call(operation, body) {
-                Ok((0, answer)) => return Some(answer),
-                Ok((NO_NODE, _)) => return None,
-                Ok((error, _)) => panic!("ZooKeeper answers operation {operation} with {error}"),
-                Err(error) => {
-                    self.stream = None;
-                    assert!(Instant::now() < deadline, "ZooKeeper does not answer: {error}");
-                    std::thread::sleep(Duration::from_millis(5));
-                }
+        until_ok("ZooKeeper responds", || match self.try_call(operation, body) {
+            Ok((0, answer)) => Ok(Some(answer)),
+            Ok((NO_NODE, _)) => Ok(None),
+            Ok((error, _)) => panic!("ZooKeeper answers operation {operation} with {error}"),
+            Err(error) => {
+                self.stream = None;
+                Err(error.to_string())
             }
-        }
+        })
     }
 
     /// Sends a request. Returns the error's number and the rest of the answer.

@@ -6,21 +6,20 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tempfile::TempDir;
 
 use crate::certificates::{Authority, STORE_PASSWORD};
 use crate::needs::Need;
+use crate::node::LOOPBACK;
 use crate::node::output::Output;
 use crate::node::ports::free_port;
 use crate::node::process::dying_with_the_test;
-use crate::node::{LOOPBACK, WAIT_TIMEOUT};
 use crate::setup;
+use crate::wait::until_ok;
 use crate::znodes::{SUPER_DIGEST, Znodes};
 
-/// Pause between two questions to a server that starts.
-const ASK_AGAIN: Duration = Duration::from_millis(5);
 /// The longest time for a server's answer about its state.
 const ANSWER: Duration = Duration::from_millis(500);
 /// Sessions can be from two of these ticks to [`LONGEST_SESSION_MS`] long.
@@ -164,12 +163,8 @@ impl ZooKeeper {
                 self.spawn(at);
             }
         }
-        let deadline = Instant::now() + WAIT_TIMEOUT;
         for server in &self.servers {
-            while server.mode(&self.host).is_none() {
-                assert!(Instant::now() < deadline, "ZooKeeper is not ready:\n{}", server.output.tail());
-                std::thread::sleep(ASK_AGAIN);
-            }
+            until_ok("ZooKeeper is ready", || server.mode(&self.host).ok_or_else(|| server.output.tail()));
         }
     }
 

@@ -18,6 +18,7 @@ use super::reader::latest;
 use crate::node::WAIT_TIMEOUT;
 use crate::random::Random;
 use crate::verify::history::{Event, History, PartitionId, Value};
+use crate::wait::until;
 use crate::wire::{Wire, name};
 
 /// The settings of the topic.
@@ -103,7 +104,7 @@ async fn transaction(
 pub fn read_tables(brokers: &Addresses, topic: &str, history: &History) {
     let (place, deadline) = (PartitionId::new(topic, 0), Instant::now() + WAIT_TIMEOUT);
     let mut directory = Directory::new(brokers, topic, Random::new(0));
-    let end = loop {
+    let end = until(&format!("{topic} has an end"), || {
         directory.refresh();
         let ask = |leader: super::directory::Leader| {
             directory
@@ -111,12 +112,8 @@ pub fn read_tables(brokers: &Addresses, topic: &str, history: &History) {
                 .and_then(|mut wire| latest(&mut wire, &place, leader.epoch, 0))
                 .ok()
         };
-        if let Some(end) = directory.leader(0).and_then(ask) {
-            break end;
-        }
-        assert!(Instant::now() < deadline, "{topic} has no end");
-        std::thread::sleep(POLL_INTERVAL);
-    };
+        directory.leader(0).and_then(ask)
+    });
     for (node, address) in brokers {
         let read = || Wire::connect(address).and_then(|mut wire| read_table(&mut wire, topic, end)).ok();
         // A tombstone can go while a reader is on its way to it. The next read does not see its key either.

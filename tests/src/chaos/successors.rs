@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
@@ -14,6 +14,7 @@ use super::observer::create;
 use crate::cluster::{metadata, text};
 use crate::random::Random;
 use crate::verify::history::{Event, History, PartitionId, now};
+use crate::wait::within;
 use crate::wire::{Wire, name};
 
 /// Enough groups for every broker to be the coordinator of some.
@@ -86,11 +87,10 @@ pub fn commit_offsets(
         read_and_commit(number);
         std::thread::sleep(Duration::from_millis(40));
     }
-    let stopped = Instant::now();
-    while !(0..2).all(|number| read_and_commit(number).is_some()) {
-        assert!(stopped.elapsed() < super::limits().recovered, "the committed offsets cannot be read");
-        std::thread::sleep(super::LOOK_AGAIN);
-    }
+    let wait = within(super::limits().recovered).every(super::LOOK_AGAIN);
+    wait.wait_for("the committed offsets can be read", || {
+        (0..2).all(|number| read_and_commit(number).is_some())
+    });
 }
 
 /// Reads the offset of a group, and commits another one. That counts only if the coordinator had the same topic all the time.

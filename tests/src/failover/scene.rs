@@ -13,6 +13,7 @@ use crate::clients::CLIENTS;
 use crate::clients::program::Program;
 use crate::cluster::{Cluster, Mode, Role, create_topic};
 use crate::node::{Target, WAIT_TIMEOUT};
+use crate::wait::until_ok;
 use crate::wire::Wire;
 
 /// The topic that the probers write to.
@@ -138,14 +139,15 @@ impl Scene {
             let led = self.brokers.iter().filter(|id| views.iter().any(|view| view.leader == Some(**id)));
             views.len() == PARTITIONS && led.count() == count && at > 0
         };
-        let deadline = Instant::now() + WAIT_TIMEOUT;
         let mut elected = 0;
-        while !preferred(elected) {
-            assert!(Instant::now() < deadline, "some broker leads nothing: {:?}", self.view.newest());
+        until_ok("every broker leads a partition", || {
+            if preferred(elected) {
+                return Ok(());
+            }
             self.elect_preferred();
             elected += 1;
-            std::thread::sleep(LOOK_AGAIN);
-        }
+            Err(format!("{:?}", self.view.newest()))
+        });
         self.wait_written(Instant::now());
         std::thread::sleep(UNDISTURBED);
         self.probers.iter().for_each(Prober::forget);

@@ -10,6 +10,7 @@ use client::{
     TopicPartition,
 };
 use minikafka_tests::node::{Node, Target as Server};
+use minikafka_tests::wait::{until_async, within};
 
 use super::{client_of, create, node};
 
@@ -27,16 +28,13 @@ async fn topics_are_created_described_grown_and_deleted() {
     admin.create_partitions("orders", 4, None).await.unwrap();
     let names: Vec<String> = admin.list_topics().await.unwrap().into_iter().map(|t| t.name).collect();
     assert_eq!(names, ["orders", "pay"]);
-    let deadline = Instant::now() + Duration::from_secs(30);
-    let described = loop {
-        let described: Vec<_> =
-            admin.describe_topics(&["orders", "typo"]).await.unwrap().into_iter().collect();
-        // Brokers of Apache Kafka hear of new partitions a moment after the answer.
-        if described[0].1.as_ref().unwrap().partitions.len() == 4 {
-            break described;
-        }
-        assert!(Instant::now() < deadline, "{described:?}");
-    };
+    let describe =
+        async || admin.describe_topics(&["orders", "typo"]).await.unwrap().into_iter().collect::<Vec<_>>();
+    // Brokers of Apache Kafka hear of new partitions a moment after the answer.
+    let described = until_async("the topic has grown", describe, |topics| {
+        topics[0].1.as_ref().unwrap().partitions.len() == 4
+    })
+    .await;
     let [(_, orders), (_, typo)] = &described[..] else { panic!() };
     let orders = orders.as_ref().unwrap();
     assert_eq!((orders.partitions[3].leader, &*orders.partitions[3].isr), (Some(1), &[1][..]));
@@ -177,10 +175,7 @@ async fn a_timeout_error_names_the_unreachable_address() {
 
 /// A broker hears of a change a moment after the controller.
 pub(crate) async fn until(is_so: impl AsyncFn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !is_so().await {
-        assert!(Instant::now() < deadline);
-    }
+    within(Duration::from_secs(30)).until_async("the change is visible", is_so, |is_so| *is_so).await;
 }
 
 #[tokio::test]

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use client::{Client, ClientBuilder, Consumer, Error, ErrorCode, NewTopic, OffsetAt, Record, TopicPartition};
 use futures_util::TryStreamExt;
-use minikafka_tests::node::Node;
+use minikafka_tests::node::{Node, WAIT_TIMEOUT};
+use minikafka_tests::wait::{in_time, until_async, within};
 
 use super::{create, node};
 
@@ -52,6 +53,7 @@ pub(super) async fn read(consumer: &mut Consumer, count: usize) -> Vec<i32> {
 
 /// Lets all members poll until each has a share, and returns the sizes.
 pub(super) async fn settle(members: &mut [&mut Consumer], partitions: usize) -> Vec<usize> {
+    // Tests spawn this future. With `until_async`, the compiler cannot prove that it is `Send`.
     let deadline = tokio::time::Instant::now() + SOON;
     loop {
         for member in members.iter_mut() {
@@ -88,7 +90,10 @@ async fn a_consumer_can_seek_pause_and_resume() {
     consumer.seek(("orders", 0), 98).unwrap();
     let rest: Vec<_> = {
         let mut records = std::pin::pin!(consumer.stream());
-        vec![records.try_next().await.unwrap().unwrap(), records.try_next().await.unwrap().unwrap()]
+        vec![
+            in_time("a record", records.try_next()).await.unwrap().unwrap(),
+            in_time("a record", records.try_next()).await.unwrap().unwrap(),
+        ]
     };
     assert_eq!(rest.iter().map(number).collect::<Vec<_>>(), [98, 99]);
 }
@@ -101,11 +106,16 @@ async fn cancelling_recv_loses_no_records() {
     consumer.assign([("orders", 0)]);
     let sending = tokio::spawn(async move { send(&client, "orders", 0..2000).await });
     let mut numbers = Vec::new();
-    while numbers.len() < 2000 {
+    let receive = async || {
         if let Ok(record) = tokio::time::timeout(Duration::from_micros(300), consumer.recv()).await {
             numbers.push(number(&record.unwrap()));
         }
-    }
+        numbers.len()
+    };
+    within(WAIT_TIMEOUT)
+        .every(Duration::ZERO)
+        .until_async("all records arrive", receive, |count| *count >= 2000)
+        .await;
     sending.await.unwrap();
     assert!(numbers.into_iter().eq(0..2000));
 }
@@ -140,11 +150,13 @@ async fn every_assignment_strategy_spreads_partitions_evenly() {
         assert_eq!(settle(&mut [&mut first, &mut second], 4).await, [2, 2], "{strategy}");
         send(&client, strategy, 0..100).await;
         let mut numbers = Vec::new();
-        while numbers.len() < 100 {
+        let poll = async || {
             for member in [&mut first, &mut second] {
                 numbers.extend(member.poll(Duration::from_millis(20)).await.unwrap().iter().map(number));
             }
-        }
+            numbers.len()
+        };
+        until_async("all records arrive", poll, |count| *count >= 100).await;
         numbers.sort_unstable();
         assert!(numbers.into_iter().eq(0..100), "{strategy}");
         second.close().await.unwrap();
@@ -187,14 +199,17 @@ async fn manual_commits_succeed_during_a_cooperative_rebalance() {
         second
     });
     let mut offset = 0;
-    while first.assignment().count() == 4 || !joining.is_finished() {
-        assert!(first.poll(Duration::from_millis(1)).await.unwrap().is_empty());
-        let Some(partition) = first.assignment().next().cloned() else { continue };
-        offset += 1;
-        first.commit_offsets([(&partition, offset)]).await.unwrap();
-        let committed = client.admin().committed("billing", None).await.unwrap();
-        assert_eq!(committed[&partition].offset, offset);
-    }
+    in_time("the rebalance ends", async {
+        while first.assignment().count() == 4 || !joining.is_finished() {
+            assert!(first.poll(Duration::from_millis(1)).await.unwrap().is_empty());
+            let Some(partition) = first.assignment().next().cloned() else { continue };
+            offset += 1;
+            first.commit_offsets([(&partition, offset)]).await.unwrap();
+            let committed = client.admin().committed("billing", None).await.unwrap();
+            assert_eq!(committed[&partition].offset, offset);
+        }
+    })
+    .await;
     let second = joining.await.unwrap();
     let taken = second.assignment().next().unwrap();
     let refused = first.commit_offsets([(taken, 7)]).await.unwrap_err();
@@ -212,17 +227,18 @@ async fn subscribe_and_assign_replace_each_other() {
     consumer.seek(("orders", 1), 0).unwrap();
     read(&mut consumer, 1).await;
     // The group learns of it, and does not take the partition away.
-    let deadline = tokio::time::Instant::now() + SOON;
-    while client.admin().describe_groups(&["billing"]).await.all().unwrap()[0].1.state != "Empty" {
-        assert!(tokio::time::Instant::now() < deadline);
+    let state = async || {
         consumer.poll(Duration::from_millis(10)).await.unwrap();
-    }
+        client.admin().describe_groups(&["billing"]).await.all().unwrap()[0].1.state.clone()
+    };
+    within(SOON).until_async("the group is empty", state, |state| state == "Empty").await;
     assert_eq!(consumer.assignment().collect::<Vec<_>>(), [&("orders", 1).into()]);
     consumer.subscribe(["orders"]).unwrap();
-    while consumer.assignment().count() != 2 {
-        assert!(tokio::time::Instant::now() < deadline);
+    let assigned = async || {
         consumer.poll(Duration::from_millis(10)).await.unwrap();
-    }
+        consumer.assignment().count()
+    };
+    within(SOON).until_async("both partitions are assigned", assigned, |count| *count == 2).await;
 }
 
 #[tokio::test]
@@ -255,9 +271,11 @@ async fn auto_offset_reset_applies_to_an_out_of_range_position() {
     let error = tokio::time::timeout(SOON, read_with("none").recv()).await.unwrap().unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::OFFSET_OUT_OF_RANGE));
     let mut latest = read_with("latest");
-    while latest.position(("orders", 0)) != Some(10) {
+    let position = async || {
         assert!(latest.poll(Duration::from_millis(10)).await.unwrap().is_empty());
-    }
+        latest.position(("orders", 0))
+    };
+    until_async("the position is reset to the end", position, |position| *position == Some(10)).await;
     send(&client, "orders", 10..11).await;
     assert_eq!(read(&mut latest, 1).await, [10]);
 }

@@ -1,7 +1,7 @@
 //! Producers and consumers when brokers are gone, topics are deleted and logs are damaged.
 
 use std::os::unix::fs::FileExt;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use client::{
     Client, ClientBuilder, Consumer, Error, ErrorCode, GroupProtocol, Partitioner, Rebalance,
@@ -9,6 +9,7 @@ use client::{
 };
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::node::{Node, Target};
+use minikafka_tests::wait::{until_async, within};
 use tokio::sync::mpsc;
 
 use super::consumer::{SOON, number, read, send};
@@ -95,10 +96,7 @@ async fn a_producer_auto_creates_a_deleted_topic_again() {
     assert_eq!(write().await, Some(0));
     delete(&client).await;
     // The broker hears of the deletion a moment after the controller.
-    let deadline = Instant::now() + SOON;
-    while write().await != Some(0) {
-        assert!(Instant::now() < deadline);
-    }
+    within(SOON).until_async("the topic starts again", write, |offset| *offset == Some(0)).await;
 }
 
 #[tokio::test]
@@ -118,10 +116,12 @@ async fn a_group_reads_all_partitions_of_a_recreated_topic() {
     for consumer in &mut consumers {
         // Without commits, a rebalance repeats records.
         let mut missing: Vec<i32> = (100..130).collect();
-        while !missing.is_empty() {
+        let receive = async || {
             let found = read(consumer, 1).await[0];
             missing.retain(|number| *number != found);
-        }
+            missing.clone()
+        };
+        until_async("no record is missing", receive, Vec::is_empty).await;
     }
 }
 

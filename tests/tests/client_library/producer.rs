@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Client, Codec, Error, ErrorCode, Partitioner, Record, partition_for_key};
+use minikafka_tests::wait::within;
 
 use super::{all_records, client_of, create, node};
 
@@ -79,10 +80,10 @@ async fn a_metadata_refresh_picks_up_added_partitions() {
     client.admin().create_partitions("orders", 5, None).await.unwrap();
     let expected = partition_for_key(b"customer-7", 5);
     assert_ne!(expected, 0);
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
-    while send().await.partition != expected {
-        assert!(tokio::time::Instant::now() < deadline);
-    }
+    let partition = async || send().await.partition;
+    within(Duration::from_secs(30))
+        .until_async("the key moves to a new partition", partition, |at| *at == expected)
+        .await;
 }
 
 #[tokio::test]

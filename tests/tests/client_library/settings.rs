@@ -1,12 +1,13 @@
 //! The effect of the Java client's properties, both in the library and in the configuration files of the tools.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use client::{Client, ClientBuilder, Error, NewTopic, Record};
 use minikafka_tests::certificates::{Authority, STORE_PASSWORD, shown};
 use minikafka_tests::kafka_tools::{Ran, run_ours};
 use minikafka_tests::node::ports::free_ports;
 use minikafka_tests::node::{Node, Target};
+use minikafka_tests::wait::within;
 
 use super::consumer::SOON;
 use super::{client_of, create, node};
@@ -44,13 +45,13 @@ async fn a_consumer_creates_its_topic_only_with_allow_auto_create_topics() {
         consumer.subscribe([topic]).unwrap();
         consumer
     });
-    let deadline = Instant::now() + SOON;
-    while consumers[1].assignment().count() == 0 {
+    let assigned = async || {
         for consumer in &mut consumers {
             consumer.poll(Duration::from_millis(20)).await.unwrap();
         }
-        assert!(Instant::now() < deadline);
-    }
+        consumers[1].assignment().count()
+    };
+    within(SOON).until_async("the new topic is assigned", assigned, |count| *count > 0).await;
     assert!(client.admin().list_topics().await.unwrap().iter().all(|topic| topic.name != "refused"));
 }
 

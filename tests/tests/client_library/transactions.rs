@@ -1,12 +1,13 @@
 //! Transactions of the producer.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use client::{
     Client, ErrorCode, GroupCredentials, IsolationLevel, OffsetAt, Producer, Record, Result, TopicPartition,
 };
 use minikafka_tests::node::{Node, Target};
+use minikafka_tests::wait::{in_time, within};
 
 use super::create;
 
@@ -34,15 +35,9 @@ async fn end(client: &Client, topic: &str) -> i64 {
 /// Waits until a question has this answer. The coordinator tells the partitions of the end of a transaction after it has
 /// told the producer.
 async fn soon<T: PartialEq + std::fmt::Debug>(wanted: T, ask: impl AsyncFn() -> T) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    loop {
-        let answer = ask().await;
-        if answer == wanted {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{answer:?} and not {wanted:?}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    within(Duration::from_secs(30))
+        .until_async(&format!("{wanted:?}"), ask, |answer| *answer == wanted)
+        .await;
 }
 
 /// All committed values of a topic with one partition.
@@ -52,10 +47,13 @@ async fn committed(client: &Client, topic: &str) -> Vec<String> {
     consumer.assign([(topic, 0)]);
     consumer.seek((topic, 0), 0).unwrap();
     let mut values = Vec::new();
-    while consumer.position((topic, 0)).is_none_or(|at| at < end) {
-        let records = consumer.poll(Duration::from_millis(200)).await.unwrap();
-        values.extend(records.into_iter().map(|r| String::from_utf8(r.value.unwrap().to_vec()).unwrap()));
-    }
+    in_time(&format!("{topic} is read up to {end}"), async {
+        while consumer.position((topic, 0)).is_none_or(|at| at < end) {
+            let records = consumer.poll(Duration::from_millis(200)).await.unwrap();
+            values.extend(records.into_iter().map(|r| String::from_utf8(r.value.unwrap().to_vec()).unwrap()));
+        }
+    })
+    .await;
     values
 }
 

@@ -4,10 +4,9 @@
 //! `quorum.rs` has Apache Kafka's controller in a quorum with minikafka. In ZooKeeper mode, every broker here can
 //! be the controller.
 
-use std::time::{Duration, Instant};
-
 use minikafka_tests::cluster::{Cluster, Mode, Quorum, Role};
-use minikafka_tests::node::{Target, WAIT_TIMEOUT};
+use minikafka_tests::node::Target;
+use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::ErrorCode;
 use protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -205,14 +204,11 @@ fn administer(cluster: &mut Cluster, topic: &str) {
         cluster.wait_identical(replicas, topic, partition);
     }
     assert_eq!(cluster.admin(2).delete_topic(topic).expect("an answer to DeleteTopics"), ErrorCode::NONE);
-    let deadline = Instant::now() + WAIT_TIMEOUT;
     for (id, partition) in (2..=APACHE).flat_map(|id| [(id, 0), (id, 1), (id, 2)]) {
-        while cluster.partition(id, topic, partition).is_some()
-            || cluster.node(id).data().join(format!("{topic}-{partition}")).exists()
-        {
-            assert!(Instant::now() < deadline, "{topic}-{partition} stays on {id}");
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        wait_for(&format!("{topic}-{partition} is gone from {id}"), || {
+            cluster.partition(id, topic, partition).is_none()
+                && !cluster.node(id).data().join(format!("{topic}-{partition}")).exists()
+        });
     }
 }
 

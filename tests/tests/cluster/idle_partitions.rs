@@ -1,12 +1,11 @@
 //! Follower fetches skip idle partitions without missing changes to them, and followers learn of a new high watermark
 //! immediately.
 
-use std::time::Instant;
-
 use minikafka_tests::cluster::{Cluster, Mode, Role};
+use minikafka_tests::node::Target;
 use minikafka_tests::node::ports::free_port;
-use minikafka_tests::node::{Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::Scrape;
+use minikafka_tests::wait::until_value;
 use minikafka_tests::wire::{batch, name};
 use protocol::ErrorCode;
 use protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -30,12 +29,14 @@ fn follower_fetches_skip_idle_partitions_until_they_change() {
             .find("kafka_server_brokertopicmetrics_totalfetchrequests_total", &[("topic", "idle")])
     };
     let come_to_rest = || {
-        let (deadline, mut before) = (Instant::now() + WAIT_TIMEOUT, None);
-        while before.is_none() || reads() != before {
-            assert!(Instant::now() < deadline, "each write makes the followers read the idle partitions");
-            before = reads();
+        let around_writes = || {
+            let before = reads();
             (0..10).for_each(|_| _ = cluster.produce("hot", 0, "value"));
-        }
+            (before, reads())
+        };
+        until_value("the followers skip the idle partitions", around_writes, |(before, after)| {
+            before.is_some() && before == after
+        });
     };
     come_to_rest();
     for partition in 0..IDLE as i32 {

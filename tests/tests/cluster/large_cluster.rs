@@ -13,6 +13,7 @@ use minikafka_tests::cluster::{Cluster, Quorum, QuorumState, Role, describe_quor
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::{CLUSTER_ID, Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::Scrape;
+use minikafka_tests::wait::{until, within};
 use minikafka_tests::wire::{Wire, name};
 use protocol::features::FEATURES;
 use protocol::messages::broker_registration_request::{Feature, Listener};
@@ -42,18 +43,13 @@ fn answer(listener: TcpListener) {
 
 /// A connection to the active controller.
 fn leader(cluster: &Cluster) -> (Wire, QuorumState) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        for id in 1..=3 {
+    until("a controller leads", || {
+        (1..=3).find_map(|id| {
             let address = format!("127.0.0.1:{}", cluster.node(id).controller_port());
             let mut wire = Wire::connect(&address).expect("the controller listens");
-            if let Some(state) = describe_quorum(&mut wire) {
-                return (wire, state);
-            }
-        }
-        assert!(Instant::now() < deadline, "no controller leads");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+            describe_quorum(&mut wire).map(|state| (wire, state))
+        })
+    })
 }
 
 /// Registers a broker and sends its heartbeats until `is_silent` is set.
@@ -138,11 +134,9 @@ fn fencing_a_broker_with_many_partitions_causes_no_controller_election() {
     silent[0].store(true, Ordering::Relaxed);
     let fell_silent = Instant::now();
     let fenced = "kafka_controller_kafkacontroller_fencedbrokercount";
-    while Scrape::of(&metrics).value(fenced, &[]) < 1.0 {
-        assert!(fell_silent.elapsed() < WAIT_TIMEOUT, "the broker is never fenced");
-        // Each check goes through all partitions, so it does not run often.
-        std::thread::sleep(Duration::from_millis(250));
-    }
+    // Each check goes through all partitions, so it does not run often.
+    let wait = within(WAIT_TIMEOUT).every(Duration::from_millis(250));
+    wait.wait_for("the broker is fenced", || Scrape::of(&metrics).value(fenced, &[]) >= 1.0);
     let took = fell_silent.elapsed();
     println!("fenced after {took:?}");
     let (_, after) = leader(&cluster);

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use minikafka_tests::cluster::{Cluster, Quorum, Role, create_topic, metadata, text};
 use minikafka_tests::kafka_tools::{Tools, run_ours};
 use minikafka_tests::node::{Target, WAIT_TIMEOUT};
+use minikafka_tests::wait::{until_accepted, until_ok, until_value};
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
 use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
@@ -35,16 +36,9 @@ fn create_and_use(cluster: &Cluster, broker: usize, topic: &str) {
 
 /// Produces one record like a client: retries while the leader, which is another broker, does not know the topic yet.
 fn produce_soon(wire: &mut Wire, topic: &str, partition: i32) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        let (error, _) = wire.produce(topic, partition, batch(&["value"])).expect("an answer to Produce");
-        match error {
-            ErrorCode::NONE => return,
-            error => {
-                assert!(error.is_retriable() && Instant::now() < deadline, "{topic}-{partition}: {error:?}")
-            }
-        }
-    }
+    until_accepted(&format!("Produce to {topic}-{partition}"), || {
+        wire.produce(topic, partition, batch(&["value"])).expect("an answer to Produce")
+    });
 }
 
 /// How long it takes until `broker` can create a topic.
@@ -104,36 +98,27 @@ fn combined_nodes_survive_the_loss_of_the_active_controller() {
     create_and_use(&cluster, leaving, "by-the-empty");
 
     // Changes from static to dynamic voters. This works as soon as the leader knows the directories of all voters.
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        let level = FeatureUpdateKey::default()
-            .with_feature(text("kraft.version"))
-            .with_max_version_level(1)
-            .with_upgrade_type(1);
-        let request =
-            UpdateFeaturesRequest::default().with_feature_updates(vec![level]).with_timeout_ms(30_000);
-        let answer = cluster.wire(1).call(1, &request).expect("an answer to UpdateFeatures");
-        if answer.error_code == 0 {
-            break;
-        }
-        let why = answer.error_message.unwrap_or_default();
-        assert!(Instant::now() < deadline, "kraft.version: {} {why}", answer.error_code);
-    }
+    let level = FeatureUpdateKey::default()
+        .with_feature(text("kraft.version"))
+        .with_max_version_level(1)
+        .with_upgrade_type(1);
+    let request = UpdateFeaturesRequest::default().with_feature_updates(vec![level]).with_timeout_ms(30_000);
+    let upgrade = || cluster.wire(1).call(1, &request).expect("an answer to UpdateFeatures");
+    until_value("kraft.version is upgraded", upgrade, |answer| answer.error_code == 0);
     create_and_use(&cluster, 2, "with-dynamic-voters");
     assert_eq!(cluster.quorum(3).voter_ids(), [1, 2, 3]);
 }
 
 /// Commits an offset of a group at its coordinator. Returns the id of the coordinator.
 fn commit(cluster: &Cluster, group: &str) -> usize {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    until_accepted(&format!("OffsetCommit of {group}"), || {
         let request =
             FindCoordinatorRequest::default().with_key_type(0).with_coordinator_keys(vec![text(group)]);
         let answer = cluster.wire(1).call(4, &request).expect("an answer to FindCoordinator");
         let found = &answer.coordinators[0];
         let mut error = ErrorCode(found.error_code);
+        let coordinator = found.node_id.0 as usize;
         if error == ErrorCode::NONE {
-            let coordinator = found.node_id.0 as usize;
             let partition =
                 OffsetCommitRequestPartition::default().with_partition_index(0).with_committed_offset(1);
             let topic = OffsetCommitRequestTopic::default()
@@ -145,12 +130,9 @@ fn commit(cluster: &Cluster, group: &str) -> usize {
                 .with_topics(vec![topic]);
             let answer = cluster.wire(coordinator).call(8, &request).expect("an answer to OffsetCommit");
             error = ErrorCode(answer.topics[0].partitions[0].error_code);
-            if error == ErrorCode::NONE {
-                return coordinator;
-            }
         }
-        assert!(error.is_retriable() && Instant::now() < deadline, "{group}: {error:?}");
-    }
+        (error, coordinator)
+    })
 }
 
 #[test]
@@ -194,8 +176,7 @@ fn directory_id(cluster: &Cluster, id: usize) -> String {
 fn add_controller(tools: &mut Tools, cluster: &Cluster, asked: usize, id: usize) {
     let (server, config) = (cluster.node(asked).bootstrap(), cluster.node(id).config());
     // Adding fails until the leader has seen that the node has fetched everything.
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    until_ok(&format!("controller {id} is added"), || {
         let words = ["--bootstrap-server", &server, "--command-config", &config, "add-controller"];
         let ran = match id {
             3 => run_ours("kafka-metadata-quorum", &words, ""),
@@ -203,10 +184,11 @@ fn add_controller(tools: &mut Tools, cluster: &Cluster, asked: usize, id: usize)
         };
         if ran.code == 0 {
             assert!(ran.text.contains(&format!("Added controller {id}")), "{}", ran.text);
-            return;
+            return Ok(());
         }
-        assert!(ran.text.contains("TimeoutException") && Instant::now() < deadline, "{}", ran.text);
-    }
+        assert!(ran.text.contains("TimeoutException"), "{}", ran.text);
+        Err(ran.text)
+    });
 }
 
 fn remove_controller(tools: &mut Tools, cluster: &Cluster, asked: usize, id: usize, directory: &str) {

@@ -1,11 +1,10 @@
 //! Tests moves of replicas between brokers. The data moves too, at most at the rate of the throttles, and the old
 //! broker deletes it from its disk. Also tests that a deletion of records waits for all replicas.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use minikafka_tests::cluster::{Cluster, Mode, text};
-use minikafka_tests::node::WAIT_TIMEOUT;
-use minikafka_tests::wait::wait_for;
+use minikafka_tests::wait::{until_accepted, until_value, wait_for};
 use minikafka_tests::wire::{Wire, batch, name};
 use protocol::ErrorCode;
 use protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -38,14 +37,9 @@ fn cluster(mode: Mode) -> Cluster {
 
 /// Produces to the leader with acks=all, and retries while the broker does not know that it leads. Returns the offset.
 fn produce(wire: &mut Wire, topic: &str, partition: i32, value: &str) -> i64 {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        let (error, offset) = wire.produce(topic, partition, batch(&[value])).expect("an answer to Produce");
-        match error {
-            ErrorCode::NONE => return offset,
-            error => assert!(error.is_retriable() && Instant::now() < deadline, "{topic}: {error:?}"),
-        }
-    }
+    until_accepted(&format!("Produce to {topic}-{partition}"), || {
+        wire.produce(topic, partition, batch(&[value])).expect("an answer to Produce")
+    })
 }
 
 /// Fills partition 0 with [`DATA`] bytes.
@@ -200,16 +194,13 @@ fn delete_records(wire: &mut Wire, topic: &str, offset: i64, timeout_ms: i32) ->
     let partition = DeleteRecordsPartition::default().with_partition_index(0).with_offset(offset);
     let topic = DeleteRecordsTopic::default().with_name(name(topic)).with_partitions(vec![partition]);
     let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(timeout_ms);
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    let delete = || {
         let answer = wire.call(2, &request).expect("an answer to DeleteRecords");
         let answered = &answer.topics[0].partitions[0];
-        let error = ErrorCode(answered.error_code);
-        // A disk that is slow at this moment causes a retriable error.
-        if error != ErrorCode::KAFKA_STORAGE_ERROR || Instant::now() > deadline {
-            return (error, answered.low_watermark);
-        }
-    }
+        (ErrorCode(answered.error_code), answered.low_watermark)
+    };
+    // A disk that is slow at this moment causes a retriable error.
+    until_value("DeleteRecords", delete, |(error, _)| *error != ErrorCode::KAFKA_STORAGE_ERROR)
 }
 
 fn delete_records_waits_for_all_live_replicas(mode: Mode) {

@@ -14,7 +14,7 @@ use minikafka_tests::cluster::{Cluster, Mode, Role, create_topic, text};
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::{Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::Scrape;
-use minikafka_tests::wait::wait_for;
+use minikafka_tests::wait::{until_accepted, wait_for};
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::ErrorCode;
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -61,14 +61,9 @@ fn librdkafka(cluster: &Cluster) -> Program {
 
 /// Produces with acks=all like a client, and retries while the broker cannot accept the record. Returns the offset.
 fn produce_soon(wire: &mut Wire, topic: &str, value: &str) -> i64 {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        let (error, offset) = wire.produce(topic, 0, batch(&[value])).expect("an answer to Produce");
-        match error {
-            ErrorCode::NONE => return offset,
-            error => assert!(error.is_retriable() && Instant::now() < deadline, "{topic}: {error:?}"),
-        }
-    }
+    until_accepted(&format!("Produce to {topic}"), || {
+        wire.produce(topic, 0, batch(&[value])).expect("an answer to Produce")
+    })
 }
 
 fn high_watermark(wire: &mut Wire, topic: &str, partition: i32) -> i64 {
@@ -131,16 +126,12 @@ fn check_read(
 }
 
 fn coordinator(cluster: &Cluster, broker: usize, group: &str) -> usize {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    until_accepted(&format!("FindCoordinator of {group}"), || {
         let request =
             FindCoordinatorRequest::default().with_key_type(0).with_coordinator_keys(vec![text(group)]);
         let answer = cluster.wire(broker).call(4, &request).expect("an answer to FindCoordinator");
-        match ErrorCode(answer.coordinators[0].error_code) {
-            ErrorCode::NONE => return answer.coordinators[0].node_id.0 as usize,
-            error => assert!(error.is_retriable() && Instant::now() < deadline, "{group}: {error:?}"),
-        }
-    }
+        (ErrorCode(answer.coordinators[0].error_code), answer.coordinators[0].node_id.0 as usize)
+    })
 }
 
 /// Waits until a group member has received all `wanted` records, without a gap. `next` has the offset after the

@@ -5,6 +5,7 @@ use std::fs;
 
 use minikafka_tests::cluster::{Cluster, Mode, Role, create_topic};
 use minikafka_tests::node::{Target, WAIT_TIMEOUT};
+use minikafka_tests::wait::wait_for;
 use protocol::ErrorCode;
 
 const VOTERS: &str = "controller.quorum.voters";
@@ -77,14 +78,11 @@ fn a_node_exits_instead_of_following_the_leader_of_a_diverged_quorum() {
     let before = cluster.log_bytes(1, "__cluster_metadata", 0);
     start(&mut cluster, &[2, 3]);
     cluster.node_mut(1).spawn();
-    let began = std::time::Instant::now();
     let has_ended = |cluster: &Cluster, id: usize| {
         let says_why = |line: &str| line.contains("leads the quorum").then_some(());
         cluster.node(id).output().wait(0, WAIT_TIMEOUT / 1000, says_why).is_ok()
     };
-    while !(has_ended(&cluster, 1) || has_ended(&cluster, 2) || has_ended(&cluster, 3)) {
-        assert!(began.elapsed() < WAIT_TIMEOUT, "all nodes go on");
-    }
+    wait_for("a node exits", || (1..=3).any(|id| has_ended(&cluster, id)));
     assert!(cluster.log_bytes(1, "__cluster_metadata", 0).starts_with(&before));
 }
 

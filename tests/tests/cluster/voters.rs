@@ -9,6 +9,7 @@ use minikafka_tests::needs::Need;
 use minikafka_tests::node::ports::free_ports;
 use minikafka_tests::node::process::Strace;
 use minikafka_tests::node::{Target, WAIT_TIMEOUT};
+use minikafka_tests::wait::until_value;
 use protocol::messages::add_raft_voter_request::Listener;
 use protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest, UnregisterControllerRequest};
 use protocol::{ErrorCode, parse_base64_id};
@@ -199,11 +200,8 @@ fn the_recovery_point_is_lowered_before_the_metadata_log_is_truncated() {
     // The old leader continues to write records that no other node gets.
     let log = cluster.node(leader).data().join("__cluster_metadata-0/00000000000000000000.log");
     let size = || fs::metadata(&log).map_or(0, |file| file.len());
-    let (before, deadline) = (size(), Instant::now() + WAIT_TIMEOUT);
-    while size() < before + 500 {
-        assert!(Instant::now() < deadline, "the leader writes nothing");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    let before = size();
+    until_value("the leader's log grows", size, |size| *size >= before + 500);
     cluster.node_mut(leader).kill();
     // With the longest log it could be elected again, and nothing would be cut.
     cluster.node(leader).set("controller.quorum.election.timeout.ms", Some("60000"));

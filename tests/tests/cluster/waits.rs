@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use minikafka_tests::cluster::{Cluster, Quorum, Role, create_assigned, create_topic, text};
 use minikafka_tests::node::Target;
+use minikafka_tests::wait::{until_value, within};
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::ErrorCode;
 use protocol::messages::metadata_request::MetadataRequestTopic;
@@ -107,10 +108,9 @@ fn offset_fetch_responds_while_a_follower_hangs() {
     assert_eq!(fetched(&mut wire, "busy", true), (ErrorCode::NONE, offset));
     assert!(began.elapsed() < AT_ONCE, "a reader waited for {:?}", began.elapsed());
     cluster.node(follower).thaw();
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while fetched(&mut wire, "busy", true) != (ErrorCode::NONE, 7) {
-        assert!(Instant::now() < deadline, "the follower is back and the offset is not committed");
-    }
+    let fetch = || fetched(&mut wire, "busy", true);
+    within(Duration::from_secs(30))
+        .until_value("the offset is committed", fetch, |found| *found == (ErrorCode::NONE, 7));
 }
 
 /// Loading 60 MB of offsets takes longer than all other steps of a failover.
@@ -134,15 +134,10 @@ fn a_new_leader_accepts_writes_while_its_group_coordinator_is_still_loading() {
     assert_eq!(produced.0, ErrorCode::NONE);
     println!("writable {:?} after the leader was killed", killed.elapsed());
     assert_eq!(fetched(&mut wire, "g", true).0, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
-        match fetched(&mut wire, "g", true) {
-            (ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, _) => {
-                assert!(Instant::now() < deadline, "still loading")
-            }
-            found => return assert_eq!(found, (ErrorCode::NONE, 199)),
-        }
-    }
+    let fetch = || fetched(&mut wire, "g", true);
+    let found =
+        until_value("the group is loaded", fetch, |found| found.0 != ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+    assert_eq!(found, (ErrorCode::NONE, 199));
 }
 
 /// Creates the topic for the groups' offsets. Returns its leader, and the other broker, which follows.

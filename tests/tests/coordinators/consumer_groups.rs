@@ -4,12 +4,13 @@
 //! After each change, every partition has exactly one reader, and every record was read.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use minikafka_tests::clients::CLIENTS;
 use minikafka_tests::clients::program::{Event, Program};
 use minikafka_tests::cluster::{Cluster, Mode, Role, create_topic, text};
 use minikafka_tests::node::{Target, WAIT_TIMEOUT};
+use minikafka_tests::wait::{until_accepted, within};
 use minikafka_tests::wire::name;
 use protocol::ErrorCode;
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -72,16 +73,18 @@ impl Readers {
 
     /// Waits until the members share all partitions, and have read everything.
     fn settle(&mut self, what: &str) {
-        let deadline = Instant::now() + 2 * WAIT_TIMEOUT;
-        while !self.is_settled() {
-            let missing = self.written.difference(&self.read).count();
-            assert!(Instant::now() < deadline, "{what}: owners {:?}, {missing} records missing", self.owners);
+        within(2 * WAIT_TIMEOUT).until_ok(what, || {
+            if self.is_settled() {
+                return Ok(());
+            }
             for at in 0..self.programs.len() {
                 while let Ok(event) = self.programs[at].event(Duration::from_millis(50)) {
                     self.note(event);
                 }
             }
-        }
+            let missing = self.written.difference(&self.read).count();
+            Err(format!("owners {:?}, {missing} records missing", self.owners))
+        });
     }
 
     fn is_settled(&self) -> bool {
@@ -105,15 +108,11 @@ impl Readers {
 }
 
 fn coordinator(cluster: &Cluster, group: &str) -> usize {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
+    until_accepted(&format!("FindCoordinator of {group}"), || {
         let request = FindCoordinatorRequest::default().with_coordinator_keys(vec![text(group)]);
         let answer = cluster.wire(1).call(4, &request).expect("an answer to FindCoordinator");
-        match ErrorCode(answer.coordinators[0].error_code) {
-            ErrorCode::NONE => return answer.coordinators[0].node_id.0 as usize,
-            error => assert!(error.is_retriable() && Instant::now() < deadline, "{group}: {error:?}"),
-        }
-    }
+        (ErrorCode(answer.coordinators[0].error_code), answer.coordinators[0].node_id.0 as usize)
+    })
 }
 
 fn cluster() -> Cluster {

@@ -1,10 +1,9 @@
 //! Dead-letter queues of share groups (KIP-1191).
 
-use std::time::Instant;
-
 use client::{Acknowledge, Client, ShareConsumer};
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
+use minikafka_tests::wait::until_value;
 use minikafka_tests::wire::Wire;
 use protocol::ErrorCode;
 use protocol::batch::{BatchBuilder, batches};
@@ -75,12 +74,9 @@ async fn work(cluster: &Cluster, values: &[&str], deliveries: usize) {
 
 /// The value and the headers of each letter, once there are `count`.
 fn letters(cluster: &Cluster, count: usize) -> Vec<String> {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        assert!(Instant::now() < deadline, "the letters do not come");
-        let Some(leader) = cluster.wait_partition(2, QUEUE, 0, |view| view.leader.is_some()).leader else {
-            continue;
-        };
+    let read = || {
+        let leader =
+            cluster.wait_partition(2, QUEUE, 0, |view| view.leader.is_some()).leader.expect("waited for");
         let (_, _, bytes) = cluster.wire(leader).fetch(QUEUE, 0, 0, 1 << 20).expect("an answer to Fetch");
         let mut letters = Vec::new();
         for batch in batches(&bytes) {
@@ -91,10 +87,9 @@ fn letters(cluster: &Cluster, count: usize) -> Vec<String> {
                 letters.push(texts.map(String::from_utf8_lossy).collect::<Vec<_>>().join("|"));
             }
         }
-        if letters.len() >= count {
-            return letters;
-        }
-    }
+        letters
+    };
+    until_value(&format!("{count} dead-letter records arrive"), read, |letters| letters.len() >= count)
 }
 
 #[tokio::test(flavor = "multi_thread")]

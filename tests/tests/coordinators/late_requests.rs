@@ -6,11 +6,12 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, OnceLock};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use client::{Client, IsolationLevel, TopicPartition};
-use minikafka_tests::node::{LOOPBACK, Node, Target, WAIT_TIMEOUT, java};
+use minikafka_tests::node::{LOOPBACK, Node, Target, java};
 use minikafka_tests::setup;
+use minikafka_tests::wait::until_async;
 use minikafka_tests::wire::Wire;
 use protocol::versions::ApiKey;
 
@@ -76,14 +77,15 @@ async fn committed_after_a_late(first_end: &str) -> Vec<String> {
     let partition = TopicPartition::from((TOPIC, 0));
     consumer.assign([&partition]);
     consumer.seek(&partition, 0).expect("an assigned partition");
-    let (mut values, deadline) = (Vec::new(), Instant::now() + WAIT_TIMEOUT);
-    // Four records and two markers.
-    while consumer.position(&partition).is_none_or(|position| position < 6) {
-        assert!(Instant::now() < deadline, "a transaction hangs after {values:?}");
+    let mut values = Vec::new();
+    let poll = async || {
         let records = consumer.poll(Duration::from_millis(200)).await.expect("records");
         let each = records.into_iter().map(|record| record.value.unwrap_or_default());
         values.extend(each.map(|value| String::from_utf8_lossy(&value).into_owned()));
-    }
+        (consumer.position(&partition), values.clone())
+    };
+    // Four records and two markers.
+    until_async("both transactions end", poll, |(position, _)| *position >= Some(6)).await;
     values
 }
 

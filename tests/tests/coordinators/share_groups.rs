@@ -8,7 +8,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::ops::Range;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use client::{Client, NewTopic, Record};
 use minikafka_tests::cluster::{Cluster, Mode, Role, text};
@@ -17,6 +17,7 @@ use minikafka_tests::node::{Node, Target, java};
 use minikafka_tests::random::Random;
 use minikafka_tests::setup;
 use minikafka_tests::steered::Steered;
+use minikafka_tests::wait::within;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
 use protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -204,30 +205,26 @@ async fn every_record_is_processed(member: fn() -> Command, mut nodes: Nodes) {
     let portion = RECORDS / KILLS;
     for round in 0..KILLS {
         fill(&client, round * portion..(round + 1) * portion).await;
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        while processed.lock().expect("no panic").len() <= round * portion {
-            assert!(Instant::now() < deadline, "the members make no progress after {round} kills");
+        let seen = async || {
             members.iter_mut().for_each(Member::keep_alive);
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
+            processed.lock().expect("no panic").len()
+        };
+        let wait = within(WAIT_TIMEOUT).every(Duration::from_millis(2));
+        wait.until_async(&format!("progress after {round} kills"), seen, |seen| *seen > round * portion)
+            .await;
         match round % 2 {
             0 => nodes.kill_one(&mut random),
             _ => members[random.between(0, MEMBERS as u64) as usize].kill(),
         }
     }
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        let (seen, done) = (processed.lock().expect("no panic").len(), progress(&addresses));
-        if seen == RECORDS && done == Some((RECORDS as i64, 0)) {
-            return;
-        }
-        assert!(
-            Instant::now() < deadline,
-            "{seen} of {RECORDS} records were processed, {done:?} are finished"
-        );
+    let state = async || {
         members.iter_mut().for_each(Member::keep_alive);
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+        let seen = processed.lock().expect("no panic").len();
+        (seen, progress(&addresses))
+    };
+    let complete = (RECORDS, Some((RECORDS as i64, 0)));
+    let wait = within(WAIT_TIMEOUT).every(Duration::from_millis(100));
+    wait.until_async("all records are processed and finished", state, |state| *state == complete).await;
 }
 
 #[tokio::test]
@@ -303,10 +300,7 @@ fn heartbeat(wire: &mut Wire, member: &str, epoch: i32) -> bool {
 
 /// Opens a session for the first partition. Returns the ranges that the member gets.
 fn join_and_fetch(wire: &mut Wire, member: &str, topic_id: Uuid, min_bytes: i32) -> Vec<(i64, i64)> {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !heartbeat(wire, member, 0) {
-        assert!(Instant::now() < deadline, "{member} gets no partition");
-    }
+    within(WAIT_TIMEOUT).wait_for(&format!("{member} gets a partition"), || heartbeat(wire, member, 0));
     let request = ShareFetchRequest {
         group_id: Some(GROUP.to_owned()),
         member_id: Some(member.to_owned()),
@@ -363,10 +357,7 @@ fn a_waiting_fetch_of_a_disconnected_member_acquires_no_records() {
         topics: vec![FetchTopic { topic_id, partitions: vec![FetchPartition::default()] }],
         ..ShareFetchRequest::default()
     };
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !heartbeat(&mut wire, "stays", 0) {
-        assert!(Instant::now() < deadline, "the member gets no partition");
-    }
+    within(WAIT_TIMEOUT).wait_for("the member gets a partition", || heartbeat(&mut wire, "stays", 0));
     for number in 0..8 {
         let mut leaving = connect();
         leaving.send(1, &fetch(format!("leaves-{number}"), 60_000)).expect("the node reads");
@@ -426,8 +417,5 @@ fn deleted_records_do_not_count_as_lag() {
     let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
     wire.call(2, &request).expect("an answer");
     assert_eq!(join_and_fetch(&mut wire, "member", topic_id, 0), []);
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while progress(&addresses) != Some((10, 0)) {
-        assert!(Instant::now() < deadline, "{:?}", progress(&addresses));
-    }
+    within(WAIT_TIMEOUT).until_value("no lag", || progress(&addresses), |done| *done == Some((10, 0)));
 }

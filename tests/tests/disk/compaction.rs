@@ -1,11 +1,12 @@
 //! Compaction together with retention, offline replicas and crashes. It must keep making progress, and must never
 //! change the state that a consumer ends up with.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use minikafka_tests::cluster::{Cluster, Mode, Role, text};
 use minikafka_tests::in_both_modes;
 use minikafka_tests::node::{Target, WAIT_TIMEOUT};
+use minikafka_tests::wait::{until_ok, within};
 use minikafka_tests::wire::{name, produce_request};
 use protocol::ErrorCode;
 use protocol::batch::{BatchBuilder, batches};
@@ -79,19 +80,14 @@ fn stored(cluster: &Cluster, id: usize, topic: &str) -> Vec<i64> {
 
 /// Keeps the cleaner busy until each of these brokers has exactly the `wanted` offsets below `end`.
 fn write_until(cluster: &Cluster, brokers: &[usize], end: i64, wanted: &[i64]) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
     for id in brokers {
-        loop {
+        within(WAIT_TIMEOUT).every(LOOK_AGAIN).until_ok(&format!("broker {id} has {wanted:?}"), || {
             put(cluster, "t", "filler", Some("value"));
             let mut found = stored(cluster, *id, "t");
             let reaches_end = found.last().is_some_and(|last| *last >= end);
             found.retain(|offset| *offset < end);
-            if reaches_end && found == wanted {
-                break;
-            }
-            assert!(Instant::now() < deadline, "broker {id} has {found:?}, and not {wanted:?}");
-            std::thread::sleep(LOOK_AGAIN);
-        }
+            if reaches_end && found == wanted { Ok(()) } else { Err(format!("it has {found:?}")) }
+        });
     }
 }
 
@@ -99,11 +95,13 @@ fn write_until(cluster: &Cluster, brokers: &[usize], end: i64, wanted: &[i64]) {
 fn clean_several_times(cluster: &Cluster, id: usize) {
     for _ in 0..4 {
         let output = cluster.node(id).output();
-        let (from, deadline) = (output.len(), Instant::now() + WAIT_TIMEOUT);
-        while output.wait(from, LOOK_AGAIN, |line| line.contains("compacted a log").then_some(())).is_err() {
-            assert!(Instant::now() < deadline, "broker {id} does not compact:\n{}", output.tail());
-            put(cluster, "t", "filler", Some("value"));
-        }
+        let from = output.len();
+        until_ok(&format!("broker {id} compacts"), || {
+            let logged = output.wait(from, LOOK_AGAIN, |line| line.contains("compacted a log").then_some(()));
+            logged.inspect_err(|_| {
+                put(cluster, "t", "filler", Some("value"));
+            })
+        });
     }
 }
 
@@ -224,11 +222,11 @@ fn retention_does_not_starve_compaction() {
     cluster.create_assigned(1, "windows", &[&[1]]);
     cluster.create_assigned(1, "other", &[&[1]]);
     let (output, value) = (cluster.node(1).output(), "v".repeat(10_000));
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    let (mut from, mut cleanings) = (None, [0; 2]);
-    for key in 0.. {
+    let (mut from, mut key) = (None, 0);
+    within(WAIT_TIMEOUT).every(4 * LOOK_AGAIN).until_ok("both logs are compacted twice", || {
         // No key comes twice, so only retention makes this log shorter.
         put(&cluster, "windows", &key.to_string(), Some(&value));
+        key += 1;
         put(&cluster, "other", "key", Some("value"));
         if from.is_none() && cluster.wire(1).log_start("windows", 0).expect("an answer to ListOffsets") > 0 {
             from = Some(output.len());
@@ -236,11 +234,10 @@ fn retention_does_not_starve_compaction() {
         let lines = from.map_or_else(String::new, |from| output.text(from));
         let compacted =
             |log| lines.lines().filter(|line| line.contains("compacted a log") && line.contains(log)).count();
-        cleanings = ["windows-0", "other-0"].map(compacted);
-        if cleanings.iter().all(|count| *count >= 2) || Instant::now() > deadline {
-            break;
+        let cleanings = ["windows-0", "other-0"].map(compacted);
+        if cleanings.iter().all(|count| *count >= 2) {
+            return Ok(());
         }
-        std::thread::sleep(4 * LOOK_AGAIN);
-    }
-    assert!(cleanings.iter().all(|count| *count >= 2), "{cleanings:?}:\n{}", output.tail());
+        Err(format!("{cleanings:?}:\n{}", output.tail()))
+    });
 }

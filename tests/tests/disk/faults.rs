@@ -3,13 +3,13 @@
 //! the node exits.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use minikafka_tests::faults::{Injection, SmallDisk};
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::verify::ledger::{Ledger, Value};
+use minikafka_tests::wait::until_value;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
 use rustix::process::Resource;
@@ -105,16 +105,10 @@ impl Disks {
         assert_eq!(dirs.get(&of(&self.other)), Some(&ErrorCode::KAFKA_STORAGE_ERROR));
         assert_eq!(dirs.get(&of(&self.metadata)), Some(&ErrorCode::NONE));
         // The controller learns of it with the next heartbeat.
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            let (error, leader, offline) =
-                wire.partition(self.failing.topic, 0).expect("an answer to Metadata");
-            if (error, leader, offline.len()) == (ErrorCode::LEADER_NOT_AVAILABLE, -1, 1) {
-                break;
-            }
-            assert!(Instant::now() < deadline, "{error:?}, leader {leader}, offline {offline:?}");
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        let state = || wire.partition(self.failing.topic, 0).expect("an answer to Metadata");
+        until_value("the partition is offline", state, |(error, leader, offline)| {
+            (*error, *leader, offline.len()) == (ErrorCode::LEADER_NOT_AVAILABLE, -1, 1)
+        });
         assert_eq!(self.healthy.write(&mut wire, 10, 100), ErrorCode::NONE);
         self.healthy.ledger.verify(&mut wire, true);
         let said = |line: &str| line.contains(&of(&self.other)).then_some(());
@@ -246,11 +240,8 @@ fn running_out_of_file_descriptors_takes_no_directory_offline() {
 
     limit_files(&disks.node, None);
     assert_eq!(disks.failing.write(&mut wire, 10, 60_000), ErrorCode::NONE);
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while wire.produce("new", 0, batch(&["value"])).expect("an answer").0 != ErrorCode::NONE {
-        assert!(Instant::now() < deadline, "the log of the new topic is made");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    let write = || wire.produce("new", 0, batch(&["value"])).expect("an answer").0;
+    until_value("the log of the new topic is made", write, |error| *error == ErrorCode::NONE);
     disks.verify();
     let dirs = wire.log_dirs().expect("an answer to DescribeLogDirs");
     assert!(dirs.values().all(|error| *error == ErrorCode::NONE), "{dirs:?}");

@@ -3,11 +3,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::in_both_modes;
-use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
+use minikafka_tests::node::{Node, Target};
 use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::Wire;
 use protocol::ErrorCode;
@@ -97,18 +96,13 @@ fn harm_a_replica(mode: Mode, leads: bool, end: fn(&mut Node)) {
     }
     cluster.start_all();
     for ((topic, _), log) in HARMS.iter().zip(logs) {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
+        wait_for(&format!("the logs of {topic} are whole"), || {
             let view =
                 cluster.wait_partition(1, topic, 0, |view| view.isr == [2, 3] && view.leader.is_some());
             let served = view.leader.and_then(|leader| consume(&mut cluster.wire(leader), topic));
             assert!(served.iter().all(|offsets| offsets.len() == RECORDS as usize), "{topic}: {served:?}");
-            if served.is_some() && [2, 3].iter().all(|id| cluster.log_bytes(*id, topic, 0) == log) {
-                break;
-            }
-            assert!(Instant::now() < deadline, "{topic}: the logs are not whole");
-            std::thread::sleep(Duration::from_millis(10));
-        }
+            served.is_some() && [2, 3].iter().all(|id| cluster.log_bytes(*id, topic, 0) == log)
+        });
     }
     let said = cluster.node(2).output().text(0);
     assert!(said.contains("middle-0: refetching the records from offset 3"), "{said}");

@@ -15,7 +15,7 @@ use minikafka_tests::faults::{HangingDisk, Injection};
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::get;
-use minikafka_tests::wait::wait_for;
+use minikafka_tests::wait::{until_value, wait_for};
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -125,7 +125,8 @@ fn a_fetch_waits_for_a_slow_disk_instead_of_returning_nothing() {
 fn an_offset_commit_waits_for_a_slow_disk_before_it_fails() {
     let it = Disks::start(&[]);
     let coordinator = FindCoordinatorRequest::default().with_key(StrBytes::from_static_str("group-0"));
-    while it.wire().call(3, &coordinator).expect("an answer to FindCoordinator").error_code != 0 {}
+    let find = || it.wire().call(3, &coordinator).expect("an answer to FindCoordinator").error_code;
+    until_value("the group has a coordinator", find, |error| *error == 0);
     let commits = |wire: &mut Wire, n: usize| {
         let answer = wire.call(8, &commit(&format!("group-{}", n % CLIENTS), it.healthy));
         answer.expect("an answer to OffsetCommit").topics[0].partitions[0].error_code == 0
@@ -161,7 +162,8 @@ fn an_offset_commit_waits_for_a_slow_disk_before_it_fails() {
 fn a_hung_disk_does_not_delay_clients_of_partitions_on_other_disks() {
     let it = Disks::start(&[]);
     let coordinator = FindCoordinatorRequest::default().with_key(StrBytes::from_static_str("group-0"));
-    while it.wire().call(3, &coordinator).expect("an answer to FindCoordinator").error_code != 0 {}
+    let find = || it.wire().call(3, &coordinator).expect("an answer to FindCoordinator").error_code;
+    until_value("the group has a coordinator", find, |error| *error == 0);
     let partitions = it.spread("many", 2 * CLIENTS as i32);
     let stop = AtomicBool::new(false);
     let acknowledged = thread::scope(|scope| {
@@ -228,28 +230,20 @@ fn a_disk_that_hangs_beyond_the_timeout_goes_offline() {
     let mut it = Disks::start(&[("replica.lag.time.max.ms", "1000")]);
     let mut wire = it.wire();
     it.disk.hang();
-    let deadline = Instant::now() + WAIT_TIMEOUT;
     // One topic for each directory, because the broker does not know yet that one hangs.
     for topic in ["c", "d"] {
         assert_eq!(wire.create_topic(topic, 1).expect("an answer"), ErrorCode::NONE);
     }
-    loop {
-        let (_, leader, offline) = wire.partition(it.hanging, 0).expect("an answer to Metadata");
-        if (leader, offline.len()) == (-1, 1) {
-            break;
-        }
-        assert!(Instant::now() < deadline, "leader {leader}, offline {offline:?}");
-        sleep(Duration::from_millis(20));
-    }
+    let state = || wire.partition(it.hanging, 0).expect("an answer to Metadata");
+    until_value("the partition is offline", state, |(_, leader, offline)| {
+        (*leader, offline.len()) == (-1, 1)
+    });
     let mut write = |topic: &str| wire.produce(topic, 0, batch(&["value"])).expect("an answer to Produce").0;
     assert_eq!(write(it.hanging), ErrorCode::KAFKA_STORAGE_ERROR);
     assert_eq!(write(it.healthy), ErrorCode::NONE);
     // Both new topics are in the other directory.
     for topic in ["c", "d"] {
-        while write(topic) != ErrorCode::NONE {
-            assert!(Instant::now() < deadline, "{topic} cannot be written");
-            sleep(Duration::from_millis(20));
-        }
+        until_value(&format!("{topic} is writable"), || write(topic), |error| *error == ErrorCode::NONE);
     }
     it.disk.go_on();
     it.node.restart();
@@ -296,15 +290,10 @@ fn a_node_whose_disk_hangs_is_not_ready() {
     let port = free_port();
     let it = Disks::start(&[("metrics.listener", &format!("http://127.0.0.1:{port}"))]);
     let ready = |status: u16, word: &str| {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            let answer = get(&format!("127.0.0.1:{port}"), "/health/ready").expect("an answer");
-            if answer.status == status && answer.body.contains(word) {
-                break;
-            }
-            assert!(Instant::now() < deadline, "it never was {status} with {word}: {answer:?}");
-            sleep(Duration::from_millis(10));
-        }
+        let ask = || get(&format!("127.0.0.1:{port}"), "/health/ready").expect("an answer");
+        until_value(&format!("{status} with {word}"), ask, |answer| {
+            answer.status == status && answer.body.contains(word)
+        });
     };
     ready(200, "\"ready\"");
     it.disk.hang();

@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use minikafka_tests::cluster::{Cluster, Mode, Role, text};
 use minikafka_tests::in_both_modes;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
+use minikafka_tests::wait::until_value;
 use minikafka_tests::wire::{Wire, batch, name};
 use protocol::ErrorCode;
 use protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
@@ -106,17 +106,14 @@ fn committed(node: &Node) -> i64 {
     let topic = OffsetFetchRequestTopic::default().with_name(name("t")).with_partition_indexes(vec![0]);
     let request =
         OffsetFetchRequest::default().with_group_id(GroupId(text("g"))).with_topics(Some(vec![topic]));
-    let (mut wire, deadline) = (wire(node), Instant::now() + WAIT_TIMEOUT);
-    loop {
+    let mut wire = wire(node);
+    let fetch = || {
         wire.call(3, &FindCoordinatorRequest::default().with_key(text("g")))
             .expect("an answer to FindCoordinator");
-        let response = wire.call(7, &request).expect("an answer to OffsetFetch");
-        if response.error_code == 0 {
-            return response.topics[0].partitions[0].committed_offset;
-        }
-        assert!(Instant::now() < deadline, "{response:?}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+        wire.call(7, &request).expect("an answer to OffsetFetch")
+    };
+    let response = until_value("OffsetFetch", fetch, |response| response.error_code == 0);
+    response.topics[0].partitions[0].committed_offset
 }
 
 #[test]

@@ -14,6 +14,7 @@ use minikafka_tests::neighbour::Beside;
 use minikafka_tests::node::process::{data_kib, peak_kib, raise_open_files, reset_peak};
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::random::Random;
+use minikafka_tests::wait::within;
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::batch::{BatchBuilder, HEADER_SIZE};
 use protocol::compress::{Codec, compress};
@@ -210,10 +211,9 @@ fn waiting_fetches_are_completed_early_when_memory_is_short() {
     held.iter()
         .for_each(|stream| stream.set_read_timeout(Some(Duration::from_millis(10))).expect("a timeout"));
     let is_answered = |stream: &&TcpStream| stream.peek(&mut [0]).is_ok_and(|bytes| bytes > 0);
-    let deadline = Instant::now() + Duration::from_secs(25);
-    while held.iter().filter(is_answered).count() < 10 {
-        assert!(Instant::now() < deadline, "parked fetches are answered early, and not closed");
-    }
+    let answered = || held.iter().filter(is_answered).count();
+    let wait = within(Duration::from_secs(25));
+    wait.until_value("parked fetches are answered early, and not closed", answered, |count| *count >= 10);
     let (error, _) = wire.produce("many", 0, batch(&[vec![0; 900_000]])).expect("an answer");
     assert_eq!(error, ErrorCode::NONE);
 }

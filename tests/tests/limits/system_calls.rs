@@ -4,6 +4,7 @@
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::process::{Strace, tally};
 use minikafka_tests::node::{Node, Target};
+use minikafka_tests::wait::until_value;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
 
@@ -19,7 +20,8 @@ fn a_produce_needs_one_file_write_and_one_socket_write() {
     let records = batch(&[vec![b'x'; 16 << 10]]);
     let mut produce = |n: usize| {
         for _ in 0..n {
-            while wire.produce("hot", 0, records.clone()).expect("an answer").0 != ErrorCode::NONE {}
+            let write = || wire.produce("hot", 0, records.clone()).expect("an answer").0;
+            until_value("Produce", write, |error| *error == ErrorCode::NONE);
         }
     };
     produce(50);
@@ -51,7 +53,8 @@ fn a_fetch_sends_records_with_sendfile() {
     wire.create_topic("hot", 1).expect("an answer");
     for _ in 0..20 {
         let records = batch(&[vec![b'x'; 128 << 10]]);
-        while wire.produce("hot", 0, records.clone()).expect("an answer").0 != ErrorCode::NONE {}
+        let write = || wire.produce("hot", 0, records.clone()).expect("an answer").0;
+        until_value("Produce", write, |error| *error == ErrorCode::NONE);
     }
     let mut fetch = |n: usize| {
         for _ in 0..n {

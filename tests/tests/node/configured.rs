@@ -1,12 +1,13 @@
 //! Tests the effects of properties and dynamic configurations from the view of a client: listeners, log directories,
 //! automatic creation of topics, retention.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::ports::free_ports;
 use minikafka_tests::node::{Node, Target};
+use minikafka_tests::wait::within;
 use minikafka_tests::wire::{Wire, batch, name};
 use protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -186,10 +187,8 @@ fn retention_follows_the_dynamic_configuration() {
         }
         assert_eq!(log_start(&mut wire, topic), 0);
         assert_eq!(set_config(&mut wire, kind, resource, key, "1000000"), ErrorCode::NONE);
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        while log_start(&mut wire, topic) == 0 {
-            assert!(Instant::now() < deadline, "{topic}: nothing was removed");
-        }
+        within(WAIT_TIMEOUT)
+            .wait_for(&format!("retention shortens {topic}"), || log_start(&mut wire, topic) != 0);
     }
     assert_ne!(set_config(&mut wire, TOPIC, "own", "retention.ms", "soon"), ErrorCode::NONE);
 }

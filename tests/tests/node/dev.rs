@@ -4,11 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use minikafka_tests::http::exchange;
 use minikafka_tests::kafka_tools::run_ours;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::WAIT_TIMEOUT;
-use minikafka_tests::scrape::{Scrape, exchange};
+use minikafka_tests::scrape::Scrape;
 use minikafka_tests::steered::Steered;
+use minikafka_tests::wait::{until_value, within};
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
 use serde_json::Value;
@@ -64,11 +66,10 @@ fn data_is_kept_when_the_number_of_brokers_changes() {
             assert_eq!(wire.create_topic("kept", 1).expect("an answer"), ErrorCode::NONE);
         }
         // The first address belongs to node 1, which has the topic.
-        let deadline = Instant::now() + Duration::from_secs(10);
-        let mut produced = wire.produce("kept", 0, batch(&["value"])).expect("an answer");
-        while produced.0 != ErrorCode::NONE && Instant::now() < deadline {
-            produced = wire.produce("kept", 0, batch(&["value"])).expect("an answer");
-        }
+        let write = || wire.produce("kept", 0, batch(&["value"])).expect("an answer");
+        let wait = within(Duration::from_secs(10));
+        let produced = wait
+            .until_value(&format!("Produce with {options:?}"), write, |(error, _)| *error == ErrorCode::NONE);
         assert_eq!(produced, (ErrorCode::NONE, at as i64), "{options:?}");
         dev.stop();
     }
@@ -92,10 +93,8 @@ fn a_stopped_cluster_of_three_brokers_can_restart_with_one() {
         let dev = Steered::spawn(&["--data", &data, "--brokers", "1"], &[]);
         let mut wire = Wire::connect(&dev.wait_for_brokers()[0]).expect("it listens");
         for topic in &topics {
-            let began = Instant::now();
-            while wire.produce(topic, 0, batch(&["value"])).expect("an answer").0 != ErrorCode::NONE {
-                assert!(began.elapsed() < WAIT_TIMEOUT, "{topic} has no leader");
-            }
+            let write = || wire.produce(topic, 0, batch(&["value"])).expect("an answer").0;
+            until_value(&format!("{topic} has a leader"), write, |error| *error == ErrorCode::NONE);
         }
         dev.stop();
     }

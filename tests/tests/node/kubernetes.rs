@@ -4,7 +4,6 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use client::Client;
 use minikafka_tests::certificates::{Authority, shown};
@@ -12,7 +11,7 @@ use minikafka_tests::cluster::{Cluster, Mode, Quorum, Role};
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::get;
-use minikafka_tests::wait::wait_for;
+use minikafka_tests::wait::{until_ok, wait_for};
 use minikafka_tests::wire::{Wire, batch, produce_request};
 use minikafka_tests::{in_both_modes, setup};
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -31,11 +30,10 @@ fn run(dir: &Path, line: &str) -> Result<String, String> {
 }
 
 fn wait_for_status(address: &str, path: &str, status: u16) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !get(address, path).is_ok_and(|response| response.status == status) {
-        assert!(Instant::now() < deadline, "{path}: {:?}", get(address, path));
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    until_ok(&format!("{path} returns {status}"), || match get(address, path) {
+        Ok(response) if response.status == status => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
 }
 
 fn the_caught_up_probe_passes_only_when_the_broker_is_back_in_the_isr(mode: Mode) {
@@ -121,17 +119,13 @@ fn metadata_still_lists_one_broker_when_all_brokers_are_fenced() {
     }
     cluster.format();
     cluster.start_all();
-    let (mut wire, deadline) = (cluster.wire(2), Instant::now() + WAIT_TIMEOUT);
-    loop {
+    let mut wire = cluster.wire(2);
+    wait_for("the broker is fenced", || {
         let response = wire.call(12, &MetadataRequest::default()).unwrap();
         assert_eq!(response.brokers.len(), 1);
         // Only an unfenced broker is named as the controller.
-        if response.controller_id.0 == -1 {
-            return;
-        }
-        assert!(Instant::now() < deadline, "the broker was never fenced");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+        response.controller_id.0 == -1
+    });
 }
 
 async fn is_trusted(port: u16, authority: &Authority) -> bool {

@@ -9,13 +9,15 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use minikafka_tests::cluster::{Cluster, Quorum, Role};
 use minikafka_tests::compare::parity;
+use minikafka_tests::http::exchange;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::output::Output;
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::process::dying_with_the_test;
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT, is_ready};
-use minikafka_tests::scrape::{Scrape, exchange, get};
+use minikafka_tests::scrape::{Scrape, get};
 use minikafka_tests::setup;
+use minikafka_tests::wait::{until_accepted, until_ok, until_value};
 use minikafka_tests::wire::{Wire, batch, produce_request};
 use protocol::batch::BatchBuilder;
 use protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
@@ -44,18 +46,12 @@ fn observed(extra: &[(&str, &str)]) -> (Node, String) {
 
 /// Repeats a request until the answer is as expected.
 fn wait_for(address: &str, path: &str, status: u16, word: &str) -> Value {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        let answer = get(address, path);
-        match &answer {
-            Ok(answer) if answer.status == status && answer.body.contains(word) => {
-                assert_eq!(answer.headers["content-type"], "application/json");
-                return serde_json::from_str(&answer.body).expect("the body is JSON");
-            }
-            _ => assert!(Instant::now() < deadline, "{path} never was {status} with {word}: {answer:?}"),
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    let answer = until_ok(&format!("{path} returns {status} with {word}"), || match get(address, path) {
+        Ok(answer) if answer.status == status && answer.body.contains(word) => Ok(answer),
+        other => Err(format!("{other:?}")),
+    });
+    assert_eq!(answer.headers["content-type"], "application/json");
+    serde_json::from_str(&answer.body).expect("the body is JSON")
 }
 
 const REQUESTS: &str = "kafka_network_requestmetrics_requests_total";
@@ -167,14 +163,10 @@ fn names_of_apache_kafka() -> BTreeSet<String> {
 
 /// Repeats a request until its coordinator is ready.
 fn until_ready<T>(mut ask: impl FnMut() -> (i16, T)) -> T {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        match ask() {
-            (0, answer) => return answer,
-            (code, _) => assert!(ErrorCode(code).is_retriable() && Instant::now() < deadline, "error {code}"),
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    until_accepted("the request succeeds", || {
+        let (code, answer) = ask();
+        (ErrorCode(code), answer)
+    })
 }
 
 #[test]
@@ -335,10 +327,7 @@ fn a_waiting_fetch_is_counted_as_remote_time() {
         let name = "kafka_server_delayedoperationpurgatory_purgatorysize";
         Scrape::of(&address).value(name, &[("delayedOperation", "Fetch")])
     };
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while purgatory() != 1.0 {
-        assert!(Instant::now() < deadline, "the fetch never waits");
-    }
+    until_value("the fetch waits", purgatory, |waiting| *waiting == 1.0);
     let mut other = Wire::connect(&node.bootstrap()).expect("it listens");
     assert_eq!(other.produce("t", 0, batch(&["x"])).expect("an answer").0, ErrorCode::NONE);
     wire.receive::<FetchRequest>(12, waits).expect("an answer");

@@ -7,10 +7,11 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use minikafka_tests::node::ports::{free_port, free_ports};
 use minikafka_tests::setup;
+use minikafka_tests::wait::within;
 use rustix::process::{Pid, Signal, kill_process};
 
 const FAILED_STARTS: &str = include_str!("../../testdata/failed-starts-4.1.2.json");
@@ -89,14 +90,10 @@ impl Running {
 
     fn signal(&mut self, signal: Signal) -> Option<i32> {
         kill_process(Pid::from_raw(self.child.id() as i32).unwrap(), signal).unwrap();
-        let deadline = Instant::now() + Duration::from_secs(10);
-        loop {
-            if let Some(status) = self.child.try_wait().unwrap() {
-                return status.code();
-            }
-            assert!(Instant::now() < deadline, "still running after {signal:?}");
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        let status = || self.child.try_wait().unwrap();
+        within(Duration::from_secs(10))
+            .until_value(&format!("an exit after {signal:?}"), status, Option::is_some)?
+            .code()
     }
 }
 

@@ -13,6 +13,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::{Node, Target, java};
 use minikafka_tests::setup;
+use minikafka_tests::wait::until_value;
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::acl::{ANY, CLUSTER, Operation, PatternType, Permission, ResourceType, WILDCARD};
 use protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
@@ -148,15 +149,8 @@ fn prepare(admin: &mut Wire) -> Vec<([u8; 16], [u8; 16])> {
 }
 
 /// Asks until a coordinator is there.
-fn retry(mut ask: impl FnMut() -> i16) {
-    let deadline = std::time::Instant::now() + Duration::from_secs(30);
-    loop {
-        match ask() {
-            0 => return,
-            code => assert!(std::time::Instant::now() < deadline, "error {code} does not end"),
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
+fn retry(ask: impl FnMut() -> i16) {
+    until_value("the request succeeds", ask, |code| *code == 0);
 }
 
 fn hex(text: &str) -> Vec<u8> {

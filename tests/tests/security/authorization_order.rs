@@ -5,12 +5,13 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use minikafka_tests::certificates::{Authority, STORE_PASSWORD, shown};
 use minikafka_tests::cluster::{Cluster, Mode, Role, text};
+use minikafka_tests::node::Target;
 use minikafka_tests::node::ports::free_port;
-use minikafka_tests::node::{Target, WAIT_TIMEOUT};
+use minikafka_tests::wait::until_value;
 use minikafka_tests::wire::{Wire, name};
 use protocol::acl::{CLUSTER, Operation, PatternType, Permission, ResourceType, WILDCARD};
 use protocol::messages::create_acls_request::AclCreation;
@@ -75,10 +76,7 @@ fn guarded(mode: Mode, authority: &Authority) -> (Cluster, Wire, Wire) {
     let created = admin.call(3, &CreateAclsRequest::default().with_creations(acls)).expect("an answer");
     assert!(created.results.iter().all(|result| result.error_code == 0), "{created:?}");
     let mut stranger = Wire::connect_from(&cluster.node(1).bootstrap(), STRANGER).expect("a connection");
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while set_store(&mut stranger, &store)[0].0 != 31 {
-        assert!(Instant::now() < deadline, "the ACLs do not count");
-    }
+    until_value("the ACLs take effect", || set_store(&mut stranger, &store)[0].0, |code| *code == 31);
     (cluster, admin, stranger)
 }
 

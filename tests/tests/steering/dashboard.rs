@@ -4,8 +4,8 @@ mod standalone;
 
 use client::{Client, Record};
 use minikafka_tests::browser::Browser;
+use minikafka_tests::http::exchange;
 use minikafka_tests::schema_registry;
-use minikafka_tests::scrape::exchange;
 use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::Wire;
 use protocol::StrBytes;

@@ -2,11 +2,9 @@
 
 mod reading;
 
-use std::time::Instant;
-
 use client::Record;
-use minikafka_tests::node::WAIT_TIMEOUT;
 use minikafka_tests::steered::Steered;
+use minikafka_tests::wait::{in_time, until_value};
 use minikafka_tests::wire::{Wire, name};
 use protocol::ErrorCode;
 use protocol::internal_topics::offsets::Subtopology;
@@ -30,10 +28,9 @@ minikafka_tests::steered_in_both_modes!(
 
 /// A connection to the only broker, which coordinates groups.
 pub(crate) fn coordinator(kafka: &Steered) -> Wire {
-    let (mut wire, began) = (Wire::connect(kafka.address(1)).unwrap(), Instant::now());
-    while wire.call(1, &FindCoordinatorRequest::default().with_key("any".into())).unwrap().error_code != 0 {
-        assert!(began.elapsed() < WAIT_TIMEOUT);
-    }
+    let mut wire = Wire::connect(kafka.address(1)).unwrap();
+    let find = || wire.call(1, &FindCoordinatorRequest::default().with_key("any".into())).unwrap().error_code;
+    until_value("there is a coordinator", find, |error| *error == 0);
     wire
 }
 
@@ -53,7 +50,7 @@ fn an_expired_member_rejoins_and_rereads_uncommitted_records(mode: &[&str]) {
         let mut consumer = client(&kafka, &settings).consumer().unwrap();
         consumer.subscribe(["orders"]).unwrap();
         for _ in 0..3 {
-            consumer.recv().await.unwrap();
+            in_time("a record", consumer.recv()).await.unwrap();
         }
         let group = kafka.get("groups/billing");
         assert_eq!(
@@ -73,7 +70,11 @@ fn an_expired_member_rejoins_and_rereads_uncommitted_records(mode: &[&str]) {
         );
         let expired = kafka.post("groups/billing/expire", json!({"member": "app-1*"}));
         assert_eq!(expired["expired"], json!([group["members"][0]["member"]]));
-        assert_eq!(consumer.recv().await.unwrap().partition, 1, "what was not committed comes again");
+        assert_eq!(
+            in_time("a record", consumer.recv()).await.unwrap().partition,
+            1,
+            "what was not committed comes again"
+        );
         consumer.commit().await.unwrap();
         let after = kafka.get("groups/billing");
         assert_ne!(after["members"][0]["member"], group["members"][0]["member"]);
@@ -115,7 +116,7 @@ fn the_control_api_can_set_offsets_trigger_a_rebalance_and_delete_a_group(mode: 
     Runtime::new().unwrap().block_on(async {
         let mut consumer = client(&kafka, &settings).consumer().unwrap();
         consumer.subscribe(["orders"]).unwrap();
-        assert_eq!(consumer.recv().await.unwrap().offset, 2);
+        assert_eq!(in_time("a record", consumer.recv()).await.unwrap().offset, 2);
         assert_refused(
             &kafka,
             &[
@@ -124,9 +125,13 @@ fn the_control_api_can_set_offsets_trigger_a_rebalance_and_delete_a_group(mode: 
             ],
         );
         kafka.post("groups/billing/rebalance", Value::Null);
-        assert_eq!(consumer.recv().await.unwrap().offset, 2, "what was not committed comes again");
+        assert_eq!(
+            in_time("a record", consumer.recv()).await.unwrap().offset,
+            2,
+            "what was not committed comes again"
+        );
         kafka.put(path, json!({"offsets": [to(json!("earliest"))], "removeMembers": true}));
-        assert_eq!(consumer.recv().await.unwrap().offset, 0);
+        assert_eq!(in_time("a record", consumer.recv()).await.unwrap().offset, 0);
         consumer.close().await.unwrap();
     });
     assert_eq!(kafka.put(path, json!({"offsets": [to(json!("latest"))]}))["offsets"][0]["committed"], 3);
@@ -208,23 +213,23 @@ fn consumer_share_and_streams_groups_can_be_described_and_expired() {
     kafka.post("topics/orders/records", json!([{}, {}, {}]));
     let mut wire = coordinator(&kafka);
     for kind in ["consumer", "share", "streams"] {
-        let (path, began, mut epoch) = (format!("groups/{kind}"), Instant::now(), 0);
-        let group = loop {
+        let (path, mut epoch) = (format!("groups/{kind}"), 0);
+        let describe = || {
             let answer = beat(&mut wire, kind, epoch);
-            assert!(answer.0 == 0 && began.elapsed() < WAIT_TIMEOUT, "{kind}: {answer:?}");
+            assert_eq!(answer.0, 0, "{kind}: {answer:?}");
             epoch = answer.1;
-            let group = kafka.get(&path);
-            if group["members"][0]["assignment"] == json!({"orders": [0, 1]}) {
-                break group;
-            }
+            kafka.get(&path)
         };
+        let group = until_value(&format!("the {kind} member has both partitions"), describe, |group| {
+            group["members"][0]["assignment"] == json!({"orders": [0, 1]})
+        });
         assert_eq!((&group["kind"], &group["lag"]), (&json!(kind), &json!(3)));
         kafka.post(&format!("{path}/rebalance"), json!({}));
         let before = epoch;
-        while epoch == before {
-            epoch = beat(&mut wire, kind, epoch).1;
-            assert!(epoch >= before && began.elapsed() < WAIT_TIMEOUT, "{kind}");
-        }
+        let heartbeat = || beat(&mut wire, kind, before).1;
+        epoch =
+            until_value(&format!("the {kind} member has a new epoch"), heartbeat, |epoch| *epoch != before);
+        assert!(epoch > before, "{kind}");
         assert_eq!(kafka.post(&format!("{path}/expire"), json!({})), json!({"expired": ["one"]}));
         assert_eq!(kafka.get(&path)["state"], "Empty");
         assert_eq!(beat(&mut wire, kind, epoch).0, ErrorCode::UNKNOWN_MEMBER_ID.code());
@@ -247,7 +252,8 @@ async fn acknowledgements_reduce_the_lag_of_a_share_group() {
     let kafka = Steered::start(&["--override", beats[0], "--override", beats[1]]);
     kafka.put("topics/orders", json!({"partitions": 1}));
     let mut consumer = client(&kafka, &[("group.id", "workers")]).share_consumer(["orders"]).unwrap();
-    let received = tokio::spawn(async move { (consumer.recv().await.unwrap(), consumer) });
+    let received =
+        tokio::spawn(async move { (in_time("a record", consumer.recv()).await.unwrap(), consumer) });
     wait_for(&kafka, json!([{"group": "workers", "reading": true}]));
     kafka.post("expect", json!({"that": [{"group": "workers", "committed": 0}]}));
     kafka.post("topics/orders/records", json!([{"value": "7"}]));

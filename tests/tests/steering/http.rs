@@ -2,12 +2,13 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use minikafka_tests::faults::network::{self, Network};
+use minikafka_tests::http::exchange;
 use minikafka_tests::needs::Need;
-use minikafka_tests::scrape::exchange;
 use minikafka_tests::steered::{Steered, call};
+use minikafka_tests::wait::within;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::messages::ApiVersionsRequest;
 use serde_json::{Value, json};
@@ -35,10 +36,9 @@ fn status(stream: &mut TcpStream) -> String {
 }
 
 fn wait_for_status(kafka: &Steered, (method, path, body): (&str, &str, Value), wanted: u16) {
-    let began = Instant::now();
-    while call(kafka.address(1), method, path, &body).is_none_or(|(status, _)| status != wanted) {
-        assert!(began.elapsed() < WAIT_TIMEOUT, "{method} {path} never gets {wanted}");
-    }
+    let status = || call(kafka.address(1), method, path, &body).map(|(status, _)| status);
+    within(WAIT_TIMEOUT)
+        .until_value(&format!("{method} {path} returns {wanted}"), status, |status| *status == Some(wanted));
 }
 
 #[test]

@@ -5,8 +5,8 @@ mod together;
 use std::net::TcpStream;
 use std::time::Duration;
 
+use minikafka_tests::http::exchange;
 use minikafka_tests::node::WAIT_TIMEOUT;
-use minikafka_tests::scrape::exchange;
 use minikafka_tests::steered::{Steered, call};
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;

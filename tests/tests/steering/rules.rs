@@ -9,8 +9,8 @@ mod precision;
 use std::time::{Duration, Instant};
 
 use client::{Client, Record};
-use minikafka_tests::node::WAIT_TIMEOUT;
 use minikafka_tests::steered::Steered;
+use minikafka_tests::wait::until_value;
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::ErrorCode;
 use protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
@@ -50,15 +50,7 @@ pub(crate) fn create(kafka: &Steered, topic: &str, replicas: i32) {
 
 /// Asks until the answer is as wanted.
 pub(crate) fn until(kafka: &Steered, path: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        let answer = kafka.get(path);
-        if is_wanted(&answer) {
-            return answer;
-        }
-        assert!(Instant::now() < deadline, "{path}: {answer}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
+    until_value(path, || kafka.get(path), is_wanted)
 }
 
 /// Returns the id.

@@ -10,9 +10,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{Client, Record};
+use minikafka_tests::node::WAIT_TIMEOUT;
 use minikafka_tests::node::process::dying_with_the_test;
 use minikafka_tests::setup;
 use minikafka_tests::steered::Steered;
+use minikafka_tests::wait::within;
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::batch::BatchBuilder;
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -278,7 +280,12 @@ fn a_cluster_reset_removes_group_members_and_rejects_their_offset_commits(mode: 
     std::thread::scope(|scope| {
         let reset = scope.spawn(|| kafka.post("reset", json!({"to": "warm"})));
         // A heartbeat that meets the old node while it resigns finds no coordinator.
-        while [ErrorCode::NONE, ErrorCode::NOT_COORDINATOR].contains(&heartbeat(&mut wire, &member)) {}
+        let is_reset = |error: &ErrorCode| ![ErrorCode::NONE, ErrorCode::NOT_COORDINATOR].contains(error);
+        within(WAIT_TIMEOUT).every(Duration::ZERO).until_value(
+            "the member is removed",
+            || heartbeat(&mut wire, &member),
+            is_reset,
+        );
         assert_eq!(commit(&mut wire, &member, 2), ErrorCode::UNKNOWN_MEMBER_ID);
         for wire in [&mut wire, &mut self::wire(&kafka, 1)] {
             assert_eq!(commit(wire, &nobody, 2), ErrorCode::UNKNOWN_MEMBER_ID, "as aiokafka sends it");

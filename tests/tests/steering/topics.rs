@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use client::{Client, Producer, Record};
 use minikafka_tests::steered::Steered;
+use minikafka_tests::wait::in_time;
 use minikafka_tests::wire::Wire;
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
@@ -147,7 +148,10 @@ fn a_client_reads_the_records_that_the_control_api_wrote(mode: &[&str]) {
         let mut consumer = client(&kafka, &[]).consumer().unwrap();
         consumer.assign([("orders", 10)]);
         consumer.seek(("orders", 10), 0).unwrap();
-        let (first, second) = (consumer.recv().await.unwrap(), consumer.recv().await.unwrap());
+        let (first, second) = (
+            in_time("a record", consumer.recv()).await.unwrap(),
+            in_time("a record", consumer.recv()).await.unwrap(),
+        );
         assert_eq!((first.value.as_deref(), first.timestamp), (Some("12 €".as_bytes()), 1_700_000_000_000));
         assert_eq!(first.headers().last().unwrap().value, Some(&[0xff][..]));
         assert_eq!((second.key.as_deref(), second.value.as_deref()), (Some(&[0xff, 0][..]), None));

@@ -1,10 +1,9 @@
 //! Runs Apache Kafka's command-line tools on a node. The commands have the options of daily use,
 //! with their expected results.
 
-use std::time::{Duration, Instant};
-
 use minikafka_tests::kafka_tools::Tools;
 use minikafka_tests::node::{Node, Target};
+use minikafka_tests::wait::until_ok;
 
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 const CONFIGS: &str = "kafka.admin.ConfigCommand";
@@ -36,14 +35,10 @@ impl Bench {
     /// Like [`Bench::run`], repeated until the text has these parts, because a broker learns of a
     /// change a moment later.
     fn until(&mut self, class: &str, words: &str, parts: &[&str]) {
-        let deadline = Instant::now() + Duration::from_secs(20);
-        loop {
+        until_ok(&format!("{class} {words} prints {parts:?}"), || {
             let text = self.run(class, words);
-            if parts.iter().all(|p| text.contains(p)) {
-                return;
-            }
-            assert!(Instant::now() < deadline, "{parts:?} do not come in:\n{text}");
-        }
+            if parts.iter().all(|p| text.contains(p)) { Ok(()) } else { Err(text) }
+        });
     }
 
     fn feed(&mut self, class: &str, words: &str, input: &str) -> String {

@@ -3,11 +3,12 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use minikafka_tests::cluster::{Cluster, Quorum, Role};
 use minikafka_tests::kafka_tools::{Tools, run_alone};
 use minikafka_tests::node::{CLUSTER_ID, Target, WAIT_TIMEOUT};
+use minikafka_tests::wait::until_ok;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -55,14 +56,10 @@ impl Bench {
 
     /// Like [`Bench::run`], repeated until the text is as expected. Returns the text.
     fn until(&mut self, class: &str, words: &str, is_so: impl Fn(&str) -> bool) -> String {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
+        until_ok(&format!("{class} {words}"), || {
             let text = self.run(class, words);
-            if is_so(&text) {
-                return text;
-            }
-            assert!(Instant::now() < deadline, "{class} {words} goes on to print:\n{text}");
-        }
+            if is_so(&text) { Ok(text) } else { Err(text) }
+        })
     }
 
     /// Writes a JSON file for a tool.

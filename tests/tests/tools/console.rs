@@ -5,7 +5,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use minikafka_tests::node::{Node, Target};
+use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::setup;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -85,7 +85,7 @@ fn console_producer_limits_buffered_input_while_the_broker_is_down() {
         let line = "x".repeat(100_000) + "\n";
         (0..200).try_for_each(|_| input.write_all(line.as_bytes()).ok().and_then(|()| taken.send(()).ok()))
     });
-    lines.recv().expect("the tool reads");
+    lines.recv_timeout(WAIT_TIMEOUT).expect("the tool reads");
     let ahead = std::iter::from_fn(|| lines.recv_timeout(Duration::from_millis(500)).ok()).count();
     interrupt(producer);
     assert!(ahead < 10, "{ahead} lines");

@@ -1,10 +1,9 @@
 //! The options of Apache Kafka 2 and 3 that scripts still have.
 
-use std::time::{Duration, Instant};
-
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::kafka_tools::{Ran, run_ours};
 use minikafka_tests::node::{Node, Target};
+use minikafka_tests::wait::until_value;
 use minikafka_tests::zookeeper::ZooKeeper;
 
 fn run(line: &str) -> Ran {
@@ -21,14 +20,7 @@ fn prints(line: &str, code: i64, text: &str) {
 /// Brokers hear of a change in ZooKeeper a moment later.
 #[track_caller]
 fn soon(line: &str, is_so: impl Fn(&Ran) -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    loop {
-        let ran = run(line);
-        if is_so(&ran) {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{line}: {ran:?}");
-    }
+    until_value(line, || run(line), is_so);
 }
 
 /// The value of a key in the file of the first node.

@@ -11,7 +11,7 @@ use minikafka_tests::kafka_tools::run_ours;
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::{CLUSTER_ID, Node, Target};
 use minikafka_tests::setup;
-use minikafka_tests::wait::wait_for;
+use minikafka_tests::wait::{wait_for, within};
 use minikafka_tests::wire::Wire;
 use protocol::ErrorCode;
 use tempfile::TempDir;
@@ -129,10 +129,12 @@ fn to_kraft_mode(broker: &mut Node) {
 /// Waits until the metadata is copied. On a busy machine, the registration of one of Kafka's controllers can time out,
 /// and Kafka never repeats it. Only a restart helps then.
 fn wait_for_copy(cluster: &Cluster, controllers: &mut [Node]) {
-    let (mut znodes, deadline) = (cluster.znodes(), std::time::Instant::now() + COPY_TIMEOUT);
+    let mut znodes = cluster.znodes();
     let mut checked = vec![0; controllers.len()];
-    while znodes.json("/migration").is_none_or(|state| state["kraft_metadata_offset"].as_i64() < Some(0)) {
-        assert!(std::time::Instant::now() < deadline, "{}", controllers[0].output().tail());
+    within(COPY_TIMEOUT).until_ok("the metadata is copied", || {
+        if znodes.json("/migration").is_some_and(|state| state["kraft_metadata_offset"].as_i64() >= Some(0)) {
+            return Ok(());
+        }
         for (node, from) in controllers.iter_mut().zip(&mut checked) {
             let timed_out = |line: &str| {
                 line.contains("RegistrationResponseHandler: channel manager timed out").then_some(())
@@ -142,7 +144,8 @@ fn wait_for_copy(cluster: &Cluster, controllers: &mut [Node]) {
                 node.restart();
             }
         }
-    }
+        Err(controllers[0].output().tail())
+    });
 }
 
 fn create_topic(cluster: &Cluster, topic: &str) {

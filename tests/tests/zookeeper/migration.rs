@@ -12,6 +12,7 @@ use minikafka_tests::load::Committer;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::{CLUSTER_ID, Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::setup;
+use minikafka_tests::wait::{until_accepted, wait_for};
 use minikafka_tests::wire::{Wire, batch, name};
 use minikafka_tests::zookeeper::ZooKeeper;
 use minikafka_tests::zookeeper::broker::ZooKeeperBroker;
@@ -76,20 +77,20 @@ impl View {
 fn committed(wire: &mut Wire, n: usize) -> i64 {
     let request = OffsetFetchRequest::default()
         .with_groups(vec![OffsetFetchRequestGroup::default().with_group_id(group(n)).with_topics(None)]);
-    loop {
+    let answer = until_accepted("OffsetFetch", || {
         let answer = wire.call(8, &request).expect("an answer to OffsetFetch");
-        match ErrorCode(answer.groups[0].error_code) {
-            ErrorCode::NONE => return answer.groups[0].topics[0].partitions[0].committed_offset,
-            error => assert!(error.is_retriable(), "OffsetFetch: {error:?}"),
-        }
-    }
+        (ErrorCode(answer.groups[0].error_code), answer)
+    });
+    answer.groups[0].topics[0].partitions[0].committed_offset
 }
 
 /// Creates topics with records, and groups with committed offsets.
 fn fill(address: &str) {
     let mut wire = Wire::connect(address).expect("the broker listens");
     // Apache Kafka hears of its own registration soon after it is ready.
-    while wire.call(12, &MetadataRequest::default()).expect("an answer to Metadata").brokers.is_empty() {}
+    wait_for("the broker is listed", || {
+        !wire.call(12, &MetadataRequest::default()).expect("an answer to Metadata").brokers.is_empty()
+    });
     let topics = (0..TOPICS).map(|n| {
         CreatableTopic::default().with_name(name(&topic(n))).with_num_partitions(2).with_replication_factor(1)
     });
@@ -117,13 +118,10 @@ fn fill(address: &str) {
             .with_group_id(group(n))
             .with_generation_id_or_member_epoch(-1)
             .with_topics(vec![topic]);
-        loop {
+        until_accepted("OffsetCommit", || {
             let answer = wire.call(8, &request).expect("an answer to OffsetCommit");
-            match ErrorCode(answer.topics[0].partitions[0].error_code) {
-                ErrorCode::NONE => break,
-                error => assert!(error.is_retriable(), "OffsetCommit: {error:?}"),
-            }
-        }
+            (ErrorCode(answer.topics[0].partitions[0].error_code), ())
+        });
     }
 }
 

@@ -4,12 +4,13 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use minikafka_tests::cluster::{Cluster, Mode, Role, create_topic};
 use minikafka_tests::faults::relay::Relay;
 use minikafka_tests::kafka_tools::run_ours;
 use minikafka_tests::node::Target;
+use minikafka_tests::wait::within;
 use minikafka_tests::wire::{Wire, batch};
 use minikafka_tests::zookeeper::Ensemble;
 use protocol::ErrorCode;
@@ -36,13 +37,9 @@ fn prepared(ensemble: Ensemble) -> Cluster {
     Cluster::prepared(&[Target::from_env(); 3], &[Role::Combined; 3], Mode::ZooKeeper(ensemble), &extra)
 }
 
-fn wait_soon(what: &str, mut is_so: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !is_so() {
-        assert!(began.elapsed() < SOON, "{what}: not in {SOON:?}");
-        thread::sleep(Duration::from_millis(5));
-    }
-    println!("{what} after {:?}", began.elapsed());
+fn wait_soon(what: &str, is_so: impl FnMut() -> bool) {
+    let took = within(SOON).wait_for(what, is_so);
+    println!("{what} after {took:?}");
 }
 
 /// Whether a topic is created at once. Without ZooKeeper there is an error, or no answer.

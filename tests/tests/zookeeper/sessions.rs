@@ -9,6 +9,7 @@ use minikafka_tests::faults::relay::Relay;
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::{LOOPBACK, Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::{self, Scrape};
+use minikafka_tests::wait::until_value;
 use protocol::ErrorCode;
 
 const SHORT_SESSION: (&str, &str) = ("broker.session.timeout.ms", "2000");
@@ -33,15 +34,8 @@ pub(crate) fn wait_for_line(node: &Node, text: &str) {
 
 /// Waits for a status of `/health/ready`, and returns the body.
 fn wait_for_health(address: &str, status: u16) -> String {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        let answer = scrape::get(address, "/health/ready").expect("the node answers");
-        if answer.status == status {
-            return answer.body;
-        }
-        assert!(Instant::now() < deadline, "{answer:?}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    let ask = || scrape::get(address, "/health/ready").expect("the node answers");
+    until_value(&format!("/health/ready returns {status}"), ask, |answer| answer.status == status).body
 }
 
 #[test]

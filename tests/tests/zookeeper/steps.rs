@@ -12,6 +12,7 @@ use minikafka_tests::cluster::{Cluster, Mode, Role, text};
 use minikafka_tests::kafka_tools::Tools;
 use minikafka_tests::node::Target;
 use minikafka_tests::setup;
+use minikafka_tests::wait::within;
 use minikafka_tests::wire::{batch, name};
 use minikafka_tests::znodes::Znodes;
 use protocol::ErrorCode;
@@ -241,8 +242,7 @@ impl Bench {
     /// Ends a step: waits until every znode is as Apache Kafka left it. Returns the paths that the step has changed.
     fn after(&mut self, step: &str) -> Vec<String> {
         let put = self.golden.next(step);
-        let deadline = Instant::now() + LIMIT;
-        loop {
+        within(LIMIT).every(Duration::from_millis(20)).until_ok(&format!("the znodes after {step}"), || {
             let (mut expected, mut found) = (self.golden.tree.clone(), self.tree());
             if Target::from_env() == Target::Ours {
                 forgive(step, &mut expected, &mut found);
@@ -250,13 +250,10 @@ impl Bench {
             sort_notifications(&mut expected);
             sort_notifications(&mut found);
             let differences = differences(&expected, &found);
-            if differences.is_empty() {
-                println!("{step} after {:?}", self.started.elapsed());
-                return put;
-            }
-            assert!(Instant::now() < deadline, "after {step}:\n{}", differences.join("\n"));
-            std::thread::sleep(Duration::from_millis(20));
-        }
+            if differences.is_empty() { Ok(()) } else { Err(differences.join("\n")) }
+        });
+        println!("{step} after {:?}", self.started.elapsed());
+        put
     }
 
     fn tree(&mut self) -> Tree {
@@ -441,10 +438,8 @@ fn many_topics(b: &mut Bench) {
     // Two brokers take a block of ids each.
     for broker in [1, 2] {
         let mut wire = b.cluster.wire(broker);
-        let deadline = Instant::now() + LIMIT;
-        while wire.init_producer_id().expect("an answer to InitProducerId").error_code != 0 {
-            assert!(Instant::now() < deadline, "{broker} has no ids");
-        }
+        let init = || wire.init_producer_id().expect("an answer to InitProducerId").error_code;
+        within(LIMIT).until_value(&format!("{broker} has producer ids"), init, |error| *error == 0);
     }
     b.after("17-producer-id");
 }

@@ -1,10 +1,8 @@
 //! Tools from before Kafka 2.8 drop `topic_id` from a topic's znode when they add partitions. The topic keeps its records.
 
-use std::time::Instant;
-
 use minikafka_tests::cluster::{Cluster, text};
 use minikafka_tests::kafka_tools::run_ours;
-use minikafka_tests::node::WAIT_TIMEOUT;
+use minikafka_tests::wait::until_value;
 use minikafka_tests::wire::{batch, name};
 use protocol::ErrorCode;
 use protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
@@ -121,12 +119,8 @@ fn committed_offset(cluster: &Cluster) -> i64 {
     let topic = OffsetFetchRequestTopic::default().with_name(name("t")).with_partition_indexes(vec![0]);
     let request =
         OffsetFetchRequest::default().with_group_id(GroupId(text("g"))).with_topics(Some(vec![topic]));
-    let (mut wire, deadline) = (cluster.wire(1), Instant::now() + WAIT_TIMEOUT);
-    loop {
-        let response = wire.call(5, &request).expect("an answer");
-        if response.error_code == 0 {
-            return response.topics[0].partitions[0].committed_offset;
-        }
-        assert!(Instant::now() < deadline, "{response:?}");
-    }
+    let mut wire = cluster.wire(1);
+    let fetch = || wire.call(5, &request).expect("an answer");
+    let response = until_value("OffsetFetch", fetch, |response| response.error_code == 0);
+    response.topics[0].partitions[0].committed_offset
 }

@@ -10,7 +10,8 @@ use protocol::request::{RequestHeader, parse_response_header};
 use protocol::{Decodable, Encodable, Request, StrBytes};
 
 use super::normal::Normal;
-use crate::node::Node;
+use crate::node::{Node, WAIT_TIMEOUT};
+use crate::wait::within;
 
 /// The longest wait for an answer.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -108,16 +109,14 @@ impl ParitySession {
         R: Request + Encodable,
         R::Response: Decodable + Debug,
     {
-        for _ in 0..400 {
+        let wait = within(WAIT_TIMEOUT).every(Duration::from_millis(20));
+        wait.until_ok(&format!("{} v{version} gets the needed response", api::<R>()), || {
             self.send(0, version, request);
-            if let Ok(answer) = self.read::<R>(0, version)
-                && good(&answer)
-            {
-                return answer;
+            match self.read::<R>(0, version) {
+                Ok(answer) if good(&answer) => Ok(answer),
+                other => Err(format!("{other:?}")),
             }
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        panic!("{} v{version} is never answered as needed", api::<R>());
+        })
     }
 
     /// Sends a request. [`ParitySession::receive`] reads its answer.

@@ -1,5 +1,6 @@
 //! The rule that removes the sender of a request from its group.
 
+use minikafka_tests::wait::in_time;
 use protocol::ErrorCode;
 use serde_json::json;
 
@@ -24,10 +25,10 @@ async fn a_member_removed_by_a_rule_before_its_offset_commit_consumes_the_record
     ];
     let mut consumer = client(&kafka, &settings).consumer().unwrap();
     consumer.subscribe(["orders"]).unwrap();
-    consumer.recv().await.unwrap();
+    in_time("a record", consumer.recv()).await.unwrap();
     consumer.commit().await.unwrap_err();
     assert_eq!(requests(&kafka, &format!("rule={rule}"))[0]["error"], "UNKNOWN_MEMBER_ID");
-    assert_eq!(consumer.recv().await.unwrap().offset, 0);
+    assert_eq!(in_time("a record", consumer.recv()).await.unwrap().offset, 0);
     consumer.commit().await.unwrap();
 }
 
@@ -55,7 +56,7 @@ async fn a_rule_can_remove_a_share_group_member_whose_coordinator_is_another_bro
     let beats = ["group.share.min.heartbeat.interval.ms=50", "group.share.heartbeat.interval.ms=50"];
     let kafka = with_orders(&["--override", beats[0], "--override", beats[1]], 3);
     let mut consumer = client(&kafka, &[("group.id", "workers")]).share_consumer(["orders"]).unwrap();
-    let received = tokio::spawn(async move { consumer.recv().await.unwrap() });
+    let received = tokio::spawn(async move { in_time("a record", consumer.recv()).await.unwrap() });
     let fetches = json!({"api": "ShareFetch", "partition": 1});
     wait_for(&kafka, json!([{"requests": fetches, "count": {"atLeast": 2}}]));
     kafka.put("groups/workers", json!({"coordinator": 2}));
