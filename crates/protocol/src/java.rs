@@ -1,4 +1,4 @@
-//! Java's hash codes, and the order in which its `HashMap` and `HashSet` return their elements.
+//! Java's number format and hash codes, and the order in which its `HashMap` and `HashSet` return their elements.
 //!
 //! A hash table has a power of two of buckets, at least 16, and is at most three quarters full. The elements come out
 //! by bucket. Within a bucket, they come out as they went in.
@@ -16,6 +16,22 @@ pub fn grown_to(count: usize) -> usize {
 /// The number of buckets of a `HashSet` that is a copy of a collection of `count` elements.
 pub fn copied(count: usize) -> usize {
     (count * 4 / 3 + 1).max(LEAST).next_power_of_two()
+}
+
+/// `Double.toString`: always with a fraction, and in scientific notation below 10^-3 and from 10^7.
+pub fn double(value: f64) -> String {
+    if value == 0.0 || (1e-3..1e7).contains(&value.abs()) {
+        return format!("{value:?}");
+    }
+    if value.is_infinite() {
+        return if value > 0.0 { "Infinity" } else { "-Infinity" }.to_owned();
+    }
+
+    let text = format!("{value:E}");
+    match text.split_once('E') {
+        Some((digits, exponent)) if !digits.contains('.') => format!("{digits}.0E{exponent}"),
+        _ => text,
+    }
 }
 
 /// `String.hashCode`.

@@ -1,20 +1,6 @@
 //! Numbers as Java prints them.
 
-/// `Double.toString`.
-pub(crate) fn double(number: f64) -> String {
-    if number == 0.0 || (1e-3..1e7).contains(&number.abs()) || !number.is_finite() {
-        return match number {
-            _ if number.is_nan() => "NaN".to_owned(),
-            _ if number.is_infinite() => if number > 0.0 { "Infinity" } else { "-Infinity" }.to_owned(),
-            _ => format!("{number:?}"),
-        };
-    }
-    let text = format!("{number:E}");
-    match text.split_once('E') {
-        Some((digits, exponent)) if !digits.contains('.') => format!("{digits}.0E{exponent}"),
-        _ => text,
-    }
-}
+pub(crate) use protocol::java::double;
 
 /// `Float.toString`. The way through a text keeps its few digits.
 pub(crate) fn float(number: f32) -> String {

@@ -8,29 +8,13 @@ pub fn quota_text(key: &str, value: f64) -> String {
         "producer_byte_rate" | "consumer_byte_rate" | "connection_creation_rate" => {
             (value.round() as i64).to_string()
         }
-        _ => java_double(value),
+        _ => protocol::java::double(value),
     }
 }
 
 /// The value of a quota; `None` if the text is not a number.
 pub fn parse_quota(text: &str) -> Option<f64> {
     text.parse().ok()
-}
-
-/// The number as in Java's `Double.toString`: with a fraction, and with an exponent below 10^-3 and from 10^7
-/// on.
-fn java_double(value: f64) -> String {
-    if value == 0.0 || (1e-3..1e7).contains(&value.abs()) {
-        return format!("{value:?}");
-    }
-    if value.is_infinite() {
-        return if value > 0.0 { "Infinity" } else { "-Infinity" }.to_owned();
-    }
-    let text = format!("{value:E}");
-    match text.split_once('E') {
-        Some((digits, exponent)) if !digits.contains('.') => format!("{digits}.0E{exponent}"),
-        _ => text,
-    }
 }
 
 #[cfg(test)]
