@@ -121,8 +121,9 @@ pub enum ClientError {
         /// Key of the API.
         key: i16,
     },
-    /// The response does not match the version of the API. The connection is closed.
-    #[error("unreadable response to API {key}: {reason}")]
+    /// The request cannot be encoded in the peer's version of the API, or the response cannot be decoded. A
+    /// bad response closes the connection.
+    #[error("invalid request or response for API {key}: {reason}")]
     Malformed {
         /// Key of the API.
         key: i16,
