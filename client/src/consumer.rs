@@ -420,6 +420,9 @@ impl Consumer {
     /// missing offset with `auto.offset.reset=none`. [`Error::Unreadable`] repeats until you seek past the
     /// damaged records.
     ///
+    /// Unreachable brokers and missing topics are retried indefinitely, without an error. To check both at
+    /// startup, call [`Client::topic`].
+    ///
     /// The consumer remains usable, unless the error ended its group membership. In that case, later calls
     /// return [`Error::Closed`].
     pub async fn recv(&mut self) -> Result<Received> {
@@ -753,7 +756,8 @@ impl Consumer {
     fn handle_group_event(&mut self, event: GroupEvent) {
         match event {
             // The subscription has ended in the meantime.
-            GroupEvent::Assign(..) if !self.is_subscribed => {}
+            GroupEvent::Assign(..) | GroupEvent::Credentials(_) if !self.is_subscribed => {}
+            GroupEvent::Credentials(credentials) => self.credentials = credentials,
             GroupEvent::Assign(partitions, credentials) => {
                 self.credentials = credentials;
                 self.apply_assignment(partitions);

@@ -45,7 +45,8 @@ impl Consumer {
     /// # Errors
     ///
     /// Fails if the coordinator rejects the commit or does not respond in time. If a rebalance has moved the
-    /// partitions, their new owner reads the uncommitted records again.
+    /// partitions, their new owner reads the uncommitted records again. The consumer remains usable, so you can
+    /// log the error and keep polling.
     pub async fn commit(&mut self) -> Result<()> {
         let offsets = self.uncommitted();
         self.commit_now(offsets).await

@@ -42,6 +42,8 @@ pub(super) enum Command {
 /// A message from the group task to the consumer.
 #[derive(Debug)]
 pub(super) enum GroupEvent {
+    /// The member has a new generation or epoch, and still owns its partitions.
+    Credentials(Credentials),
     /// Partitions are revoked or lost. The credentials are for their final commit.
     Release(BTreeSet<TopicPartition>, Release, Credentials),
     Assign(BTreeSet<TopicPartition>, Credentials),
@@ -187,6 +189,15 @@ impl ConsumerChannel {
     fn tell(&self, event: GroupEvent) {
         // Without a consumer, the task is about to be cancelled.
         let _ = self.outbox.send(event);
+    }
+
+    /// Asks the consumer to give up partitions.
+    fn release(&self, partitions: BTreeSet<TopicPartition>, release: Release, credentials: Credentials) {
+        // A commit that waits for the new generation must be able to retry before its partitions are revoked.
+        if release == Release::InOrder {
+            self.tell(GroupEvent::Credentials(credentials.clone()));
+        }
+        self.tell(GroupEvent::Release(partitions, release, credentials));
     }
 
     /// Publishes the member's credentials, and returns the time of the last poll.

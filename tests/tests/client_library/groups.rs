@@ -106,6 +106,30 @@ async fn commits_succeed_while_the_member_epoch_changes() {
 }
 
 #[tokio::test]
+async fn commit_succeeds_for_partitions_that_a_cooperative_rebalance_is_about_to_revoke() {
+    let (node, client) = node();
+    create(&client, "orders", 4).await;
+    send(&client, "orders", 0..100).await;
+    let builder = builder(&node, GroupProtocol::Classic, "billing").enable_auto_commit(false);
+    let mut first = member(builder.clone(), "orders");
+    read(&mut first, 100).await;
+
+    // The first member rejoins in the background, while its application is still processing the records.
+    let mut second = member(builder, "orders");
+    let generation = async || {
+        assert!(second.poll(Duration::from_millis(20)).await.unwrap().is_empty());
+        second.credentials().generation
+    };
+    let before = first.credentials().generation;
+    until_async("the group has a new generation", generation, |generation| *generation > before).await;
+
+    first.commit().await.unwrap();
+    let committed = client.admin().committed("billing", None).await.unwrap();
+    assert_eq!(committed.values().map(|committed| committed.offset).sum::<i64>(), 100);
+    assert_eq!(settle(&mut [&mut first, &mut second], 4).await, [2, 2]);
+}
+
+#[tokio::test]
 async fn a_static_member_gets_its_partitions_back_after_a_restart() {
     let (node, client) = node();
     for protocol in PROTOCOLS {

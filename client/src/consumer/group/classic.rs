@@ -98,7 +98,7 @@ impl Task {
             }
             Step::Release(partitions, release) => {
                 let credentials = self.membership.credentials.clone();
-                self.channel.tell(GroupEvent::Release(partitions, release, credentials));
+                self.channel.release(partitions, release, credentials);
             }
             Step::Assign(partitions) => {
                 self.channel.tell(GroupEvent::Assign(partitions, self.membership.credentials.clone()));

@@ -84,7 +84,7 @@ impl Task {
                 }
                 EpochStep::Release(partitions, release) => {
                     let credentials = self.membership.credentials();
-                    self.channel.tell(GroupEvent::Release(partitions, release, credentials));
+                    self.channel.release(partitions, release, credentials);
                 }
                 EpochStep::Assign(partitions) => {
                     self.channel.tell(GroupEvent::Assign(partitions, self.membership.credentials()));
