@@ -1,5 +1,8 @@
 //! Configurations of topics, brokers and other resources.
 
+use std::collections::HashMap;
+
+use protocol::ErrorCode;
 use protocol::messages::describe_configs_request::DescribeConfigsResource;
 use protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -9,7 +12,7 @@ use protocol::messages::{
 
 use super::{Admin, Each};
 use crate::client::accepted;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::target::Target;
 use crate::text::text;
 
@@ -175,10 +178,18 @@ impl Admin {
                 DescribeConfigsRequest::default().with_resources(asked.collect()).with_include_synonyms(true);
             let answer = self.client.send(target, &request).await?;
 
-            for ((resource, ()), found) in resources.into_iter().zip(answer.body.results) {
-                let message = found.error_message.as_deref();
-                let result = accepted("DescribeConfigs", &answer.node, found.error_code, message);
-                each.push((resource.clone(), result.map(|()| found.configs.iter().map(entry).collect())));
+            // Results are not in the order of the request: unauthorized resources come last.
+            let results = answer.body.results.iter();
+            let results = results
+                .map(|found| ((found.resource_type, found.resource_name.to_string()), found))
+                .collect();
+            for (resource, ()) in resources {
+                let entries = result_for(resource, &results).and_then(|found| {
+                    let message = found.error_message.as_deref();
+                    accepted("DescribeConfigs", &answer.node, found.error_code, message)?;
+                    Ok(found.configs.iter().map(entry).collect())
+                });
+                each.push((resource.clone(), entries));
             }
         }
         Ok(each.into_iter().collect())
@@ -218,9 +229,15 @@ impl Admin {
             let request = IncrementalAlterConfigsRequest::default().with_resources(changed.collect());
             let answer = self.client.send(target, &request).await?;
 
-            for ((resource, _), result) in resources.into_iter().zip(answer.body.responses) {
-                let message = result.error_message.as_deref();
-                let result = accepted("IncrementalAlterConfigs", &answer.node, result.error_code, message);
+            let results = answer.body.responses.iter();
+            let results = results
+                .map(|found| ((found.resource_type, found.resource_name.to_string()), found))
+                .collect();
+            for (resource, _) in resources {
+                let result = result_for(resource, &results).and_then(|found| {
+                    let message = found.error_message.as_deref();
+                    accepted("IncrementalAlterConfigs", &answer.node, found.error_code, message)
+                });
                 each.push((resource.clone(), result));
             }
         }
@@ -243,6 +260,16 @@ fn by_target<'a, T>(
         }
     }
     targets
+}
+
+/// Looks up a resource's result by its type and name.
+fn result_for<'a, T>(resource: &Resource, results: &HashMap<(i8, String), &'a T>) -> Result<&'a T> {
+    results.get(&resource.in_message()).copied().ok_or_else(|| {
+        Error::missing(
+            ErrorCode::UNKNOWN_SERVER_ERROR,
+            format!("the response has no result for {resource:?}"),
+        )
+    })
 }
 
 fn alterable((name, change): &(String, Alteration)) -> AlterableConfig {

@@ -92,7 +92,8 @@ impl Admin {
 
         let mut starts = BTreeMap::new();
         for topic in &found.topics {
-            for partition in &topic.partitions {
+            // A partition with an error has no valid offset. The Java client leaves it out too.
+            for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
                 let start = ShareStart {
                     offset: partition.start_offset,
                     leader_epoch: partition.leader_epoch,

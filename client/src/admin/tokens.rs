@@ -24,7 +24,7 @@ pub struct DelegationToken {
     pub hmac: Bytes,
     /// The principal that the token authenticates as.
     pub owner: Principal,
-    /// The principal that requested the token.
+    /// The principal that requested the token. Brokers before Kafka 3.3 leave it empty.
     pub requester: Principal,
     /// Who can renew it, besides the owner.
     pub renewers: Vec<Principal>,
@@ -54,7 +54,8 @@ impl Admin {
     ///
     /// # Errors
     ///
-    /// Delegation tokens are disabled, or token requests are not allowed on this connection.
+    /// Delegation tokens are disabled, or token requests are not allowed on this connection. Setting
+    /// `owner` fails on brokers before Kafka 3.3.
     pub async fn create_delegation_token(
         &self,
         owner: Option<&Principal>,
@@ -71,10 +72,14 @@ impl Admin {
                 .with_renewers(all.clone().collect())
                 .with_max_lifetime_ms(lifetime_ms.unwrap_or(-1));
             match owner {
-                Some(owner) if version >= 3 => request
+                // Versions before 3 have no owner, so they refuse to encode this request.
+                Some(owner) => request
                     .with_owner_principal_type(Some(text(&owner.kind)))
                     .with_owner_principal_name(Some(text(&owner.name))),
-                _ => request.with_owner_principal_type(None).with_owner_principal_name(None),
+                None if version >= 3 => {
+                    request.with_owner_principal_type(None).with_owner_principal_name(None)
+                }
+                None => request,
             }
         };
 

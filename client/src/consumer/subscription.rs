@@ -35,7 +35,8 @@ pub(super) struct Pattern {
 impl Pattern {
     /// Reads a regular expression. Its syntax is that of RE2, which brokers use too.
     pub(super) fn new(text: &str) -> Result<Self, ConfigError> {
-        let whole = Regex::new(&format!("^(?:{text})$"));
+        // The text is checked alone first, because `a)|(b` would be valid inside the group.
+        let whole = Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$")));
         let whole = whole
             .map_err(|error| ConfigError::Pattern { text: text.to_owned(), reason: error.to_string() })?;
         Ok(Self { text: text.to_owned(), whole })
@@ -71,5 +72,10 @@ mod tests {
         assert!(!pattern.matches("orders-old") && !pattern.matches("my-payments-eu"));
         let error = Pattern::new("orders(").unwrap_err().to_string();
         assert!(error.starts_with("the pattern orders( is not valid"), "{error}");
+    }
+
+    #[test]
+    fn pattern_with_unbalanced_parentheses_is_rejected() {
+        assert!(Pattern::new("a)|(b").is_err());
     }
 }

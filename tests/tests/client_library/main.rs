@@ -4,6 +4,7 @@
 mod acknowledgements;
 mod admin;
 mod bootstrap;
+mod configs_and_tokens;
 mod consumer;
 mod fetching;
 mod groups;
