@@ -33,6 +33,10 @@ const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A client for one cluster. Clones share their connections and metadata cache.
 ///
+/// All producers and consumers of a client use its configuration, so two transactional producers of one
+/// client fence each other. For another `group.id` or `transactional.id`, clone the [`ClientBuilder`] and
+/// build another client.
+///
 /// ```no_run
 /// # async fn example() -> minikafka_client::Result<()> {
 /// use minikafka_client::Client;

@@ -307,7 +307,7 @@ macro_rules! keys {
 
         impl ClientBuilder {
             $(
-                #[doc = concat!("`", $key, "`: ", $about)]
+                #[doc = concat!("`", $key, "`: ", $about, "\n\nDefault: `", stringify!($default), "`.")]
                 #[must_use]
                 pub fn $name(mut self, value: impl Into<$type>) -> Self {
                     self.config.$name = value.into();
@@ -428,13 +428,13 @@ keys! {
     // These have no field: see `later_keys.rs`.
     =>
     "retries", retries: u32,
-        "how many times to retry a batch, or an admin request that got no response.";
+        "how many times to retry a batch, or an admin request that got no response. By default, only the timeout limits this.";
     "partitioner.ignore.keys", partitioner_ignore_keys: bool,
-        "whether the default partitioner ignores record keys.";
+        "whether the default partitioner ignores record keys. The default is false.";
     "allow.auto.create.topics", allow_auto_create_topics: bool,
-        "whether the brokers may create a topic that a consumer names. In Java, the default is true.";
+        "whether the brokers may create a topic that a consumer names. The default is false, but true in Java.";
     "exclude.internal.topics", exclude_internal_topics: bool,
-        "whether pattern subscriptions exclude internal topics. Only with `group.protocol=classic`.";
+        "whether pattern subscriptions exclude internal topics, as they do by default. Only with `group.protocol=classic`.";
 }
 
 impl Config {

@@ -46,7 +46,8 @@
 //!
 //! **For exactly-once processing**, set a `transactional.id`, disable auto-commit, and add the consumer's
 //! offsets to each transaction with [`Producer::send_offsets`]. Consumers need
-//! `isolation.level=read_committed` to skip aborted records.
+//! `isolation.level=read_committed` to skip aborted records. After [`Producer::abort`], seek the consumer back,
+//! or the next commit skips the input of the aborted transaction.
 //!
 //! # Cancellation
 //!
@@ -64,7 +65,9 @@
 //!
 //! Use the typed methods of [`ClientBuilder`], or pass Kafka's property names to [`ClientBuilder::set`].
 //! [`Config::KEYS`] lists the properties, and [`Config::set_all`] applies the entries of a Java properties
-//! file. Defaults follow the Java client, except that `allow.auto.create.topics` is `false`.
+//! file. Defaults follow the Java client, except that `allow.auto.create.topics` is `false`. That property
+//! affects only consumers: a producer creates a missing topic if the broker allows it. Literals for unsigned
+//! properties need a suffix, as in `100_usize`.
 //!
 //! ```
 //! use std::time::Duration;
@@ -74,6 +77,7 @@
 //! let client = Client::builder()
 //!     .bootstrap_servers("kafka-1:9092,kafka-2:9092")
 //!     .linger(Duration::from_millis(20))
+//!     .max_poll_records(100_usize)
 //!     .set("compression.type", "zstd")?
 //!     .client_rack("eu-west-1a")
 //!     .build()?;
@@ -82,7 +86,11 @@
 //!
 //! With `client.rack`, a [`Consumer`] fetches from a replica in its own rack if there is one, and falls back
 //! to the leader if that replica fails. The brokers must set `broker.rack` and
-//! `replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector`.
+//! `replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector`. The client does not
+//! report which replica served a record.
+//!
+//! The client logs through `tracing`. Install a subscriber to see connection problems and failed
+//! auto-commits.
 //!
 //! # TLS and SCRAM
 //!

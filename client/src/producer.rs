@@ -43,11 +43,25 @@ use crate::retry::random;
 const MAX_IDEMPOTENT_IN_FLIGHT: usize = 5;
 
 /// A record to send. It borrows its topic, key, value and headers, which [`Producer::send`] copies.
+/// Bind a computed value to a variable, and pass it by reference:
 ///
 /// ```
 /// use minikafka_client::Record;
 ///
-/// let record = Record::to("orders").key("customer-7").value(r#"{"total": 12}"#);
+/// let total = format!("{} EUR", 3 * 4);
+/// let record = Record::to("orders").key("customer-7").value(&total);
+/// ```
+///
+/// To forward a key or value that may be null, set it only if it exists:
+///
+/// ```
+/// # fn example(received: &minikafka_client::Received) -> minikafka_client::Record<'_> {
+/// let mut record = minikafka_client::Record::to("invoices");
+/// if let Some(key) = &received.key {
+///     record = record.key(key);
+/// }
+/// # record
+/// # }
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Record<'a> {
@@ -82,7 +96,8 @@ impl<'a> Record<'a> {
     ///
     /// ```
     /// # use minikafka_client::Record;
-    /// let record = Record::to("orders").value("12 EUR").headers(&[(b"shop", Some(b"berlin"))]);
+    /// let headers = [("shop".as_bytes(), Some("berlin".as_bytes()))];
+    /// let record = Record::to("orders").value("12 EUR").headers(&headers);
     /// ```
     #[must_use]
     pub fn headers(mut self, headers: &'a [(&'a [u8], Option<&'a [u8]>)]) -> Self {
@@ -163,7 +178,8 @@ fn rules(config: &Config) -> Result<Rules> {
     let is_idempotent = config.enable_idempotence && config.acks == Acks::All && config.later().retries > 0;
     let max_in_flight = config.max_in_flight_requests_per_connection;
     if max_in_flight == 0 || (is_idempotent && max_in_flight > MAX_IDEMPOTENT_IN_FLIGHT) {
-        let reason = format!("must be between 1 and {MAX_IDEMPOTENT_IN_FLIGHT} with enable.idempotence");
+        let reason =
+            format!("must be at least 1, and at most {MAX_IDEMPOTENT_IN_FLIGHT} with enable.idempotence");
         let key = "max.in.flight.requests.per.connection";
         return Err(ConfigError::Value { key, value: max_in_flight.to_string(), reason }.into());
     }
@@ -222,7 +238,7 @@ impl Producer {
     ///   if the transaction has failed.
     ///
     /// It also fails if the topic's metadata cannot be fetched within `max.block.ms`, or if the producer has
-    /// been fenced.
+    /// been fenced. The waits for memory and for metadata can each take `max.block.ms`.
     pub async fn send(&self, record: Record<'_>) -> Result<Delivery> {
         let size = memory_of(&record.data);
         let permit = match self.shared.memory.try_acquire_many(self.check_size(size)?) {

@@ -20,7 +20,7 @@ use crate::partition::TopicPartition;
 /// A consumed record, as returned by [`Consumer::recv`](crate::Consumer::recv).
 #[derive(Clone, PartialEq, Eq)]
 pub struct Received {
-    /// The topic.
+    /// The topic. Where a method expects a topic partition, pass `(&*record.topic, record.partition)`.
     pub topic: Arc<str>,
     /// The partition.
     pub partition: i32,

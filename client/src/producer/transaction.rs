@@ -339,7 +339,8 @@ impl Producer {
     }
 
     /// Flushes the buffered records and commits the transaction, including its offsets. Its records become
-    /// visible to `read_committed` consumers.
+    /// visible to `read_committed` consumers. You can drop each record's `Delivery` instead of awaiting it,
+    /// because the commit fails if any record does.
     ///
     /// # Cancellation safety
     ///
@@ -347,7 +348,8 @@ impl Producer {
     ///
     /// # Errors
     ///
-    /// - [`Error::MustAbort`] if part of the transaction has failed. Call [`Producer::abort`].
+    /// - [`Error::MustAbort`] if part of the transaction has failed. Call [`Producer::abort`]. If that fails
+    ///   with `PRODUCER_FENCED`, a newer producer has taken over, and this one cannot be used again.
     /// - [`Error::TimedOut`] if the coordinator does not respond in time. The outcome is unknown, so call
     ///   `commit` again. Switching to an abort is not allowed.
     /// - [`Error::Transaction`] if no transaction is open, or an abort has started.
@@ -358,6 +360,10 @@ impl Producer {
 
     /// Aborts the transaction. Unsent records fail, its offsets are discarded, and `read_committed` consumers
     /// skip the records that were already written.
+    ///
+    /// **Aborting does not rewind the consumer.** Before you poll again, call
+    /// [`Consumer::seek`](crate::Consumer::seek) for each partition that is still assigned, with the first
+    /// offset that the transaction consumed. Otherwise the next commit skips those records.
     ///
     /// ```no_run
     /// # async fn example(producer: minikafka_client::Producer) -> minikafka_client::Result<()> {
