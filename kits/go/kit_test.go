@@ -21,7 +21,7 @@ func TestAWrongProgramGivesOneMessage(t *testing.T) {
 		"on the PATH, or set MINIKAFKA_BIN to its path":    "",
 		"did not start (exit status 1):\n  no room\\x1b":   `printf 'no room\033\n' >&2; exit 1`,
 		"is too old; this kit needs 0.1.0":                 `echo "error: unexpected argument '--steer' found" >&2; exit 2`,
-		`has version "9.9.9"; this kit needs 0.1.0`:        `echo '{"version":"9.9.9"}'; cat`,
+		"reports no version; this kit needs 0.1.0":         `echo '{}'; cat`,
 		"did not start (exit status 3):\n  KAFKA_X is not": `echo "KAFKA_X is ${KAFKA_X:-not} set" >&2; exit 3`,
 	} {
 		file := filepath.Join(t.TempDir(), "minikafka")
@@ -33,6 +33,17 @@ func TestAWrongProgramGivesOneMessage(t *testing.T) {
 		_, err := minikafka.Launch()
 		wantError(t, err, says)
 	}
+}
+
+func TestABinaryOfALaterVersionIsAccepted(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "minikafka")
+	script := `echo '{"version":"9.9.9","bootstrap":"127.0.0.1:1"}'; cat`
+	wantError(t, os.WriteFile(file, []byte("#!/bin/sh\n"+script), 0o700), "")
+	t.Setenv("MINIKAFKA_BIN", file)
+
+	handle, err := minikafka.Launch()
+	wantError(t, err, "")
+	wantError(t, handle.Close(), "")
 }
 
 func TestBrokersAdvertiseTheirHost(t *testing.T) {

@@ -26,7 +26,7 @@ import (
 	"testing"
 )
 
-// Version is the version of this kit. The minikafka binary must have the same version.
+// Version is the version of this kit. It also works with the binaries of later releases.
 const Version = "0.1.0"
 
 // A Handle is a running cluster that is not tied to a test. It is safe for concurrent use.
@@ -171,8 +171,9 @@ type greeting struct {
 }
 
 func (g greeting) handle(source string) (*Handle, error) {
-	if g.Version != Version {
-		return nil, fmt.Errorf("minikafka: %s has version %q; this kit needs %s", source, g.Version, Version)
+	// Later releases keep the control API, so any version is accepted.
+	if g.Version == "" {
+		return nil, fmt.Errorf("minikafka: %s reports no version; this kit needs %s or later", source, Version)
 	}
 	h := &Handle{Bootstrap: strings.Split(g.Bootstrap, ","), URL: g.URL, Client: g.Client, Admin: g.Admin}
 	h.hosts = append([]string{strings.TrimPrefix(g.URL, "http://")}, h.Bootstrap...)

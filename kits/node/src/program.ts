@@ -17,8 +17,9 @@ const SINGLE_NODE = { brokers: 1, host: 'localhost', properties: { 'offsets.topi
 /** What the ready line and `GET /v1/cluster` have in common. */
 export interface Ready { version?: string; bootstrap: string; client: Settings; admin: Settings }
 
+/** Later releases keep the control API, so any version is accepted. */
 export function checkVersion(what: string, { version }: Ready, advice = ''): void {
-  if (version !== VERSION) throw new MiniKafkaError(`${what} has version ${version ?? 'unknown'}; this kit needs ${VERSION}. ${advice}`.trim())
+  if (!version) throw new MiniKafkaError(`${what} reports no version; this kit needs ${VERSION} or later. ${advice}`.trim())
 }
 
 function find(): string {
@@ -93,7 +94,7 @@ export class Program {
     } catch {
       // The exit and the log say more than the parser does.
     }
-    if (ready?.version === VERSION) {
+    if (ready?.version) {
       // A cluster that nobody stops must not keep the runner alive.
       for (const handle of [this.#child, stdout, this.#child.stdin as Socket]) handle?.unref()
       return ready

@@ -34,7 +34,7 @@ for (const [name, text, message] of [
   ['is missing', undefined, /was not found\. Install the file minikafka-.*tgz, or set MINIKAFKA_BIN/],
   ['fails', 'printf "no \\033space\\n" >&2; exit 1', /did not start \(exit: 1\).*\nno \\u001bspace$/],
   ['is too old', `echo "error: unexpected argument '--steer' found" >&2; exit 2`, /too old for this kit: it does not support --steer/],
-  ['has another version', `echo '{"version":"0.0.9"}'; cat`, /has version 0\.0\.9; this kit needs 0\.1\.0/],
+  ['has no version', `echo '{}'; cat`, /reports no version; this kit needs 0\.1\.0/],
 ]) {
   test(`a program that ${name} gives one message`, async (t) => {
     setEnv(t, 'MINIKAFKA_BIN', text ? script(t, text) : join(folder(t), 'none'))
@@ -107,6 +107,11 @@ test("the application's variables and proxy do not reach the cluster", async (t)
   setEnv(t, 'MINIKAFKA_BIN', script(t, `[ -z "$KAFKA_NUM_PARTITIONS" ] && exec '${PROGRAM}' "$@"`))
   const kafka = await start(t, { brokers: 1 })
   assert.equal((await kafka.topic('orders')).partitions.length, 1)
+})
+
+test('a binary of a later version is accepted', async (t) => {
+  setEnv(t, 'MINIKAFKA_BIN', script(t, `echo '{"version":"9.9.9","bootstrap":"127.0.0.1:1"}'; cat`))
+  assert.equal((await start(t)).bootstrap, '127.0.0.1:1')
 })
 
 test('a POST that was sent is not repeated', async (t) => {

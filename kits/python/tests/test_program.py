@@ -54,7 +54,7 @@ def assert_nothing_is_left(program, tmp_path):
     [
         ("echo 'the disk is full' >&2; exit 1", "did not start. Its log ends with:\nthe disk is full"),
         ("echo \"error: unexpected argument '--ready-json' found\" >&2; exit 2", "is too old"),
-        ("""echo '{"version":"9.9.9"}'; cat""", "has version 9.9.9. This kit needs minikafka"),
+        ("""echo '{"bootstrap":""}'; cat""", "reports no version. This kit needs minikafka"),
         ("echo 7; cat", "did not start"),
         ('echo "[$KAFKA_HEAP_OPTS] [$OTHER]" >&2', r"\[\] \[kept\]"),
     ],
@@ -65,6 +65,13 @@ def test_a_start_that_fails_has_one_message(program, monkeypatch, script, says):
     program(script)
     with pytest.raises(Error, match=says):
         Cluster().start()
+
+
+def test_a_binary_of_a_later_version_is_accepted(program):
+    ready = '{"version":"9.9.9","bootstrap":"127.0.0.1:1","url":"http://127.0.0.1:1","client":{},"admin":{}}'
+    program(f"echo '{ready}'; cat")
+    with Cluster() as kafka:
+        assert kafka.bootstrap == "127.0.0.1:1"
 
 
 def test_a_missing_program(monkeypatch, tmp_path):

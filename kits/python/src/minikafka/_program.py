@@ -47,8 +47,9 @@ def _end_all() -> None:
 
 
 def check_version(who: str, answer: dict[str, Any]) -> None:
-    if answer.get("version") != VERSION:
-        raise Error(f"{who} has version {answer.get('version', 'unknown')}. {_ADVICE}")
+    """Later releases keep the control API, so any version is accepted."""
+    if not answer.get("version"):
+        raise Error(f"{who} reports no version. {_ADVICE}")
 
 
 @cache

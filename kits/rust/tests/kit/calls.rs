@@ -107,17 +107,33 @@ async fn dropping_an_attached_handle_deletes_only_its_own_rules() -> Result<()> 
     Ok(())
 }
 
-#[tokio::test]
-async fn attach_rejects_a_cluster_of_another_version_and_a_malformed_url() {
+/// The URL of a server that responds to one request with this body.
+fn server_with(body: &'static str) -> String {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = server.local_addr().unwrap();
     thread::spawn(move || {
         let (mut stream, _) = server.accept().unwrap();
         BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
-        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 19\r\n\r\n{\"version\":\"0.0.1\"}").unwrap();
+        write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
     });
-    let other = Cluster::attach(&format!("http://{address}")).await.unwrap_err().to_string();
-    assert!(other.contains("0.0.1") && other.contains(env!("CARGO_PKG_VERSION")), "{other}");
-    let wrong = Cluster::attach(&address.to_string()).await.unwrap_err().to_string();
+    format!("http://{address}")
+}
+
+#[tokio::test]
+async fn attach_accepts_a_cluster_of_a_later_version() {
+    let url = server_with(
+        r#"{"version": "9.9.9", "bootstrap": "127.0.0.1:1",
+            "client": {"securityProtocol": "PLAINTEXT", "java": {}, "librdkafka": {}},
+            "admin": {"securityProtocol": "PLAINTEXT", "java": {}, "librdkafka": {}}}"#,
+    );
+    assert_eq!(Cluster::attach(&url).await.unwrap().bootstrap(), "127.0.0.1:1");
+}
+
+#[tokio::test]
+async fn attach_rejects_a_server_without_a_version_and_a_malformed_url() {
+    let other = Cluster::attach(&server_with("{}")).await.unwrap_err().to_string();
+    assert!(other.contains("reports no version"), "{other}");
+
+    let wrong = Cluster::attach("127.0.0.1:1").await.unwrap_err().to_string();
     assert!(wrong.contains("http://HOST:PORT"), "{wrong}");
 }

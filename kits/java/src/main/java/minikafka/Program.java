@@ -50,10 +50,10 @@ final class Program {
         .map(folder -> Path.of(folder, name).toAbsolutePath()).filter(Program::canRun).findFirst();
   }
 
+  /** Later releases keep the control API, so any version is accepted. */
   static void checkVersion(Object where, Json cluster) {
-    String version = cluster.get("version").text();
-    if (VERSION.equals(version)) return;
-    throw new MiniKafkaException(where + " is " + (version == null ? "an older minikafka" : "minikafka " + version) + "; this kit needs " + VERSION);
+    if (cluster.get("version").text() != null) return;
+    throw new MiniKafkaException(where + " reports no version; this kit needs minikafka " + VERSION + " or later");
   }
 
   private static boolean canRun(Path file) { return Files.isRegularFile(file) && Files.isExecutable(file); }

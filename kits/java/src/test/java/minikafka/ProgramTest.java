@@ -1,6 +1,7 @@
 package minikafka;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
@@ -37,8 +38,12 @@ class ProgramTest {
     Support.assertHas("is too old", startError(script("echo \"error: unexpected argument '--ready-json' found\" >&2; exit 2")));
   }
 
-  @Test void oneOfAnotherVersion() throws IOException {
-    Support.assertHas("is minikafka 9.9.9; this kit needs 0.1.0", startError(script("echo '{\"version\":\"9.9.9\"}'; cat")));
+  @Test void oneWithoutAVersion() throws IOException {
+    Support.assertHas("reports no version; this kit needs minikafka 0.1.0", startError(script("echo '{}'; cat")));
+  }
+
+  @Test void aLaterVersionIsAccepted() {
+    assertDoesNotThrow(() -> Program.checkVersion("minikafka", Json.parse("{\"version\":\"9.9.9\"}")));
   }
 
   @Test void thePackagedProgramIsCopiedOnceIntoAPrivateFolder() throws Exception {
