@@ -31,11 +31,15 @@ impl Results {
             line.split(':').nth(1).unwrap_or_default().trim().to_owned()
         };
         let processors = std::thread::available_parallelism()?;
+        let day = date.rsplit_once('-').map_or("", |(day, _time)| day);
+        let kibibytes = first("/proc/meminfo", "MemTotal").trim_end_matches(" kB").parse::<f64>();
+        let memory =
+            kibibytes.map_or("unknown".to_owned(), |size| format!("{:.1} GiB", size / 1024.0 / 1024.0));
         let machine = vec![
             format!("run: {words}"),
-            format!("date: {date} UTC, commit {commit}"),
+            format!("date: {day}, commit {commit}"),
             format!("machine: {processors} x {}", first("/proc/cpuinfo", "model name")),
-            format!("memory: {}; kernel {}", first("/proc/meminfo", "MemTotal"), says("uname", &["-r"])),
+            format!("memory: {memory}; kernel {}", says("uname", &["-r"])),
         ];
         Ok(Results { stem, machine, rows: Vec::new() })
     }

@@ -22,12 +22,20 @@ const PEAK_MEMORY: Figure = (
     "peak MiB",
 );
 
-/// The README's rows about startup and memory. Each is updated together with the table that has the same cell and column.
+/// The README's rows. Each is updated together with the table that has the same cell and column.
 pub(super) const HEADLINES: &[Figure] = &[
     ("Process start to first acknowledged record, ms", "startup", "record ms"),
     ("Idle memory (heap and stacks), MiB", "idle-0p-1c", "anon MiB"),
     ("Idle resident set, including mapped code, MiB", "idle-0p-1c", "RSS MiB"),
     PEAK_MEMORY,
+    ("`kafka-producer-perf-test`, 1 KiB records/s", ONE_PARTITION, PRODUCED.name),
+    ("`kafka-consumer-perf-test`, 1 KiB records/s", ONE_PARTITION, CONSUMED.name),
+    ("CPU time to produce 256 KiB of JSON with lz4, µs", "produce-256KiB-lz4-1c-1p-5k", "cpu us/req"),
+    (
+        "The same, recompressed to zstd (the smallest lead in CPU time), µs",
+        "recompress-256KiB-lz4-1c-1p-5k",
+        "cpu us/req",
+    ),
 ];
 
 pub(super) const TABLES: &[Table] = &[
@@ -102,7 +110,12 @@ pub(super) const TABLES: &[Table] = &[
     },
     Table {
         heading: "Latency beside heavy work",
-        runs: &["beside --vs kafka --rounds 3 --jvm-warm 15"],
+        runs: &[
+            "beside --only compaction-1M --only new-replica --only recompress --only produce --vs kafka --rounds 3 \
+             --jvm-warm 15",
+            // This read takes only a second, so one stall of the machine can decide a round.
+            "beside --only backlog --vs kafka --rounds 15 --jvm-warm 15",
+        ],
         sides: &[Ours, Kafka],
         rows: &[
             ("During compaction, µs", "beside-compaction-1M", "p99 us"),
