@@ -1,4 +1,6 @@
 //! A fixed set of seeds. It is small, because a cluster is slow in a debug build. `cargo xtask sim` runs many more.
+//!
+//! `cargo test` runs one cluster seed, and `cargo xtask test` adds the ignored tests.
 
 use std::process::Command;
 
@@ -25,13 +27,15 @@ fn raft_quorums_keep_every_invariant() {
 }
 
 #[test]
-#[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), ignore = "needs Linux")]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[ignore = "needs more CPU time than a first test run should take"]
 fn zookeeper_mode_cluster_keeps_every_invariant() {
     assert_no_violation("--only zookeeper --seed 2 --quiet");
 }
 
 #[test]
-#[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), ignore = "needs Linux")]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[ignore = "needs more CPU time than a first test run should take"]
 fn first_start_survives_a_crash_at_every_file_operation() {
     assert_no_violation("--only first-start --threads 1");
 }
@@ -47,10 +51,8 @@ fn kraft_cluster_keeps_every_invariant_and_its_replay_is_exact() {
 }
 
 #[test]
-#[cfg_attr(
-    not(all(target_os = "linux", target_env = "gnu", debug_assertions)),
-    ignore = "needs Linux and a debug build"
-)]
+#[cfg(all(target_os = "linux", target_env = "gnu", debug_assertions))]
+#[ignore = "needs more CPU time than a first test run should take"]
 fn planted_bug_is_reported_with_a_smaller_plan_its_evidence_and_a_command_that_replays_it() {
     let report = simulate("--only cluster --bug ack-at-append --first 2 --seeds 50 --threads 1 --shrink 3")
         .unwrap_err();
