@@ -30,7 +30,7 @@ const SCHEMA_REGISTRY_HELP: &str = "Properties can also be set in the environmen
 /// A small Kafka cluster that works with the clients and tools of Apache Kafka
 #[derive(Debug, Parser)]
 #[command(name = "minikafka", version, args_conflicts_with_subcommands = true)]
-#[command(after_help = help::overview())]
+#[command(before_help = format!("minikafka release {}", protocol::RELEASE), after_help = help::overview())]
 pub(crate) struct Cli {
     /// The command; `dev` if there is none.
     #[command(subcommand)]

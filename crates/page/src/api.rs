@@ -32,12 +32,14 @@ pub const BODY_BYTES: usize = 2 * 1024 * 1024;
 /// Bounds the memory, however many pages are open.
 static TURNS: Semaphore = Semaphore::const_new(8);
 
-/// What a visitor may do.
+/// What the dashboard shows, and what a visitor may do.
 #[derive(Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct About {
     /// What to call the cluster.
     pub name: String,
+    /// The release of minikafka that serves the dashboard.
+    pub release: &'static str,
     /// Whether this is the dashboard of `dev`.
     pub is_dev: bool,
     /// Why the visitor cannot use the control API of `dev`.

@@ -1,7 +1,8 @@
 // Calls the cluster. `read` and `change` work with every cluster. `look` and `order` are for the control API of `dev`.
 
 /**
- * @typedef {{name: string, isDev: boolean, refusal: string | null, readOnly: string | null, hasRegistry: boolean}} About
+ * @typedef {{name: string, release: string, isDev: boolean, refusal: string | null, readOnly: string | null,
+ *   hasRegistry: boolean}} About
  * @typedef {{clients: string, nodes: string, to: Record<string, string>}} Link
  * @typedef {{id: number, state: string, address: string | null, rack: string | null, failure?: string}} ClusterNode
  * @typedef {{mode?: string, bootstrap: string, controller: number | null, nodes: ClusterNode[]}} Cluster

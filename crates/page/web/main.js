@@ -98,6 +98,7 @@ function draw() {
   update(byId("notices"), notices());
   if (!about) return;
 
+  update(byId("release"), about.release);
   update(byId("health"), !state.failures.has(CLUSTER) && healthTag());
   update(byId("about"), cluster && `${cluster.mode === "kraft" ? "KRaft" : "ZooKeeper"} mode · `, make("code", {}, about.name),
     about.readOnly && make("span", { title: about.readOnly }, " · read-only"));

@@ -43,3 +43,8 @@ pub use kafka_protocol::messages as upstream;
 pub use kafka_protocol::protocol::buf::ByteBuf;
 /// The traits of [`messages`], and their string type. It is UTF-8 that shares the memory of the frame.
 pub use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, StrBytes};
+
+/// The name of this release of minikafka, which is also the first heading in `CHANGELOG.md`.
+///
+/// The package version cannot tell releases apart: it stays 0.1.0, because released test kits accept no other.
+pub const RELEASE: &str = "2027.1";

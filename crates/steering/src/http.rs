@@ -227,6 +227,7 @@ async fn ask_page(
 
     let about = page::api::About {
         name: cluster.bootstrap(),
+        release: protocol::RELEASE,
         is_dev: true,
         has_registry: refusal.is_none(),
         refusal,

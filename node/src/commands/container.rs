@@ -56,6 +56,8 @@ fn step(command: &ContainerCommand) -> Result<ExitCode, Box<dyn Error>> {
 /// Runs all steps in one process.
 fn run_node(environment: Environment) -> Result<ExitCode, Box<dyn Error>> {
     container::export_java_options(&environment)?;
+    logging::log_release();
+
     let container_files = read_files(&environment)?;
     let properties = translated(&environment, &container_files)?.properties;
     let config = config(properties.clone())?;

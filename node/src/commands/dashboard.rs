@@ -28,6 +28,7 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 pub(crate) fn run(options: DashboardOptions) -> ExitCode {
     crate::process::heap::manage();
     logging::init(&options.log);
+    logging::log_release();
 
     let hosts = options.allow_host.clone();
     match read(options).and_then(|settings| net::tasks::block_on(serve(settings, hosts))?) {

@@ -28,6 +28,7 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 pub(crate) fn run(options: &SchemaRegistryOptions) -> ExitCode {
     crate::process::heap::manage();
     logging::init(&options.log);
+    logging::log_release();
     net::tls::java_options::adopt_variable("SCHEMA_REGISTRY_OPTS");
 
     match read(options).and_then(|properties| net::tasks::block_on(until_signal(properties))?) {

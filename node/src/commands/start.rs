@@ -60,6 +60,7 @@ pub(crate) enum StartError {
 pub(crate) fn run(options: &StartOptions) -> ExitCode {
     crate::process::heap::manage();
     logging::init(&options.log);
+    logging::log_release();
     match start(options) {
         Ok(code) => ExitCode::from(code),
         Err(e) => fail(&e),

@@ -44,6 +44,7 @@ enum ServerError {
 pub(crate) fn run(options: &ZooKeeperOptions) -> ExitCode {
     crate::process::heap::manage();
     logging::init(&options.log);
+    logging::log_release();
     let properties = properties::load(options.file.as_deref(), std::iter::empty(), &options.overrides);
     end(properties.map_err(ServerError::from).and_then(|properties| serve(properties, None)))
 }

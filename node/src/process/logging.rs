@@ -72,6 +72,11 @@ pub(crate) fn init_to(options: &LogOptions, to_stderr: bool) {
     }
 }
 
+/// Logs the release name. A server does this first, so that the log of a failed start has it too.
+pub(crate) fn log_release() {
+    tracing::info!(target: "minikafka", "minikafka release {}", protocol::RELEASE);
+}
+
 struct KafkaLines;
 
 impl<S, N> FormatEvent<S, N> for KafkaLines

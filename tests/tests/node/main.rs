@@ -12,6 +12,7 @@ mod listeners;
 mod log_dirs;
 mod observability;
 mod operations;
+mod release_name;
 mod released_commands;
 mod releases;
 mod saved_files;

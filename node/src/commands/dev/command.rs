@@ -20,6 +20,7 @@ use crate::process::signals::Signals;
 pub(crate) fn run(options: &DevOptions) -> ExitCode {
     crate::process::heap::manage();
     logging::init_to(&options.log, options.ready_json);
+    logging::log_release();
     match dev(options) {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => start::fail(&e),
@@ -116,7 +117,7 @@ fn announce(cluster: &DevCluster, as_json: bool, has_page: bool) {
         let line = json!({
             "bootstrap": view.bootstrap, "url": url, "brokers": view.nodes,
             "version": view.version, "client": view.client, "admin": view.admin, "zookeeper": zookeeper,
-            "schemaRegistryUrl": registry,
+            "schemaRegistryUrl": registry, "release": protocol::RELEASE,
         });
         // A parent that has gone does not read it.
         let _ = writeln!(io::stdout(), "{line}");

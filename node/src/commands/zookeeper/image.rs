@@ -77,6 +77,7 @@ pub(crate) fn zookeeper_shell(words: Vec<OsString>) -> ExitCode {
 pub(crate) fn run(log: &LogOptions, file: Option<PathBuf>) -> ExitCode {
     crate::process::heap::manage();
     logging::init(log);
+    logging::log_release();
     end(translated(file).map_err(ServerError::from).and_then(|Translation { properties, without_effect }| {
         if !without_effect.is_empty() {
             tracing::warn!("Variables that have no effect here: {}", without_effect.join(", "));
