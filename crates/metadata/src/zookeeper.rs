@@ -8,7 +8,7 @@
 //!   tree ──▶ records            the cluster leaves ZooKeeper (`migration`)
 //! ```
 //!
-//! Everything here is a translation without IO. A path never has the chroot of `zookeeper.connect`.
+//! This module only converts data and performs no I/O. Paths never include the chroot of `zookeeper.connect`.
 //!
 //! | in the image | in ZooKeeper |
 //! |---|---|
@@ -16,8 +16,8 @@
 //! | epoch of a partition | version of `/brokers/topics/T/partitions/P/state`; -1 if it is missing |
 //! | id of an ACL | computed from its content |
 //!
-//! ZooKeeper does not store fenced brokers, replica directories, eligible leader replicas, feature levels, or
-//! the configs of groups and client metrics.
+//! ZooKeeper does not store fenced brokers, replica directories, eligible leader replicas, or the configs of
+//! groups and client metrics. Feature levels are read from `/feature`, but `ops` never writes them.
 //!
 //! `znode` converts between a znode's data and a typed value, byte for byte. `ops` orders its operations so
 //! that the controller can crash after any of them. It writes a partition's state znode exactly once per

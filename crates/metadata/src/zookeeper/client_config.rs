@@ -1,4 +1,5 @@
-//! The configuration of users, clients and addresses: quotas, and the SCRAM credentials of users.
+//! Converts the configs of users, client ids and IP addresses, which hold quotas and users' SCRAM
+//! credentials.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,8 @@ use crate::scram::ScramMechanism;
 const MECHANISMS: [(ScramMechanism, &str); 2] =
     [(ScramMechanism::Sha256, "SCRAM-SHA-256"), (ScramMechanism::Sha512, "SCRAM-SHA-512")];
 
-/// The user, if the entity is a user with a name and nothing else. Only such a user has SCRAM credentials.
+/// Returns the user name if the entity consists only of a named (non-default) user. No other entity can have
+/// SCRAM credentials.
 fn named_user(entity: &QuotaEntity) -> Option<&str> {
     match entity.parts() {
         [(kind, Some(name))] if kind == "user" => Some(name),
@@ -23,12 +25,12 @@ fn named_user(entity: &QuotaEntity) -> Option<&str> {
     }
 }
 
-/// The entity of the user `name`.
+/// Returns the quota entity for the user `name`, or for the default user if `name` is `None`.
 pub(super) fn user(name: Option<&str>) -> QuotaEntity {
     QuotaEntity::new(vec![("user".to_owned(), name.map(ToOwned::to_owned))])
 }
 
-/// The keys and values that `image` has for the entity.
+/// Builds the entity's config znode from its SCRAM credentials and quotas in `image`.
 pub(super) fn of(image: &MetadataImage, entity: &QuotaEntity) -> ConfigZnode {
     let mut keys = Vec::new();
     if let Some(user) = named_user(entity) {
@@ -43,7 +45,8 @@ pub(super) fn of(image: &MetadataImage, entity: &QuotaEntity) -> ConfigZnode {
     ConfigZnode(keys)
 }
 
-/// The records that update the entity in `image` to match `config`. Invalid values are treated as missing.
+/// Returns the records that update the entity in `image` to match `config`. Invalid values are treated as
+/// missing.
 pub(super) fn diff(image: &MetadataImage, entity: &QuotaEntity, config: &ConfigZnode) -> Vec<Record> {
     let mut quotas = BTreeMap::new();
     let mut credentials = BTreeMap::new();

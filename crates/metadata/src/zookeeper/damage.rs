@@ -1,7 +1,7 @@
-//! Substitutes for unreadable znodes, which apply until an operator repairs them.
+//! Safe substitute values that are used in place of an unreadable znode until an operator repairs it.
 //!
-//! Invariant: a substitute deletes nothing, and grants no access that the znode may have been meant to deny.
-//! It exists only in memory, and the controller and the brokers read the znode again every
+//! Invariant: a substitute deletes no data, and grants no access that the znode may have been meant to deny.
+//! Substitutes exist only in memory. The controller and the brokers reread the znode every
 //! [`REREAD_INTERVAL`].
 
 use std::collections::BTreeMap;
@@ -15,10 +15,11 @@ use super::{client_config, diff};
 use crate::image::{ConfigResource, MetadataImage};
 use crate::partition::NO_LEADER;
 
-/// An operator who corrects a znode by hand creates no change notification, so unreadable znodes are polled.
+/// How often unreadable znodes are polled. Polling is needed because a manual repair creates no change
+/// notification.
 pub const REREAD_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The records to replay for a znode that [`diff::data`] has rejected.
+/// Returns the records to replay for a znode that [`diff::data`] has rejected.
 pub fn substitute(image: &MetadataImage, path: &str, znode: &Znode) -> Vec<Record> {
     match ZnodeKind::of(path) {
         ZnodeKind::PartitionState(topic, partition) => {
@@ -31,14 +32,14 @@ pub fn substitute(image: &MetadataImage, path: &str, znode: &Znode) -> Vec<Recor
         ZnodeKind::Acls(pattern) => diff::acls(image, &pattern, &AclsZnode::strictest_reading(&znode.data)),
         ZnodeKind::DelegationToken(id) => diff::token(image, id, None).unwrap_or_default(),
         ZnodeKind::ProducerIdBlock if image.next_producer_id == i64::MAX => Vec::new(),
-        // No block fits after this id. Starting at 0 would reuse ids, and their records would be dropped as
-        // duplicates.
+        // Stop producer id allocation by setting the next id to the maximum. Restarting at 0 would reuse ids,
+        // and the new producers' records would be dropped as duplicates.
         ZnodeKind::ProducerIdBlock => {
             vec![ProducerIdsRecord { broker_id: -1, broker_epoch: -1, next_producer_id: i64::MAX }.into()]
         }
-        // These stay as the image has them, or absent.
+        // Keep whatever the image already has for these znodes, if anything.
         ZnodeKind::Topic(_) | ZnodeKind::Broker(_) | ZnodeKind::Feature => Vec::new(),
-        // These are not part of the image.
+        // These znodes are not represented in the image.
         ZnodeKind::Controller
         | ZnodeKind::ControllerEpoch
         | ZnodeKind::ClusterId
@@ -54,8 +55,9 @@ pub fn substitute(image: &MetadataImage, path: &str, znode: &Znode) -> Vec<Recor
     }
 }
 
-/// Keeps the known values of a topic or broker, and adds those that can be read from `data`. Unclean
-/// elections are disabled unless one of these values enables them.
+/// Returns the substitute records for an unreadable topic or broker config. The values in the image are kept,
+/// and any values that can still be read from `data` are applied on top. Unclean leader election is disabled
+/// unless the resulting config explicitly enables it.
 pub fn config(image: &MetadataImage, resource: &ConfigResource, data: &[u8]) -> Vec<Record> {
     let mut values = BTreeMap::from([("unclean.leader.election.enable".to_owned(), "false".to_owned())]);
     values.extend(image.configs.of(resource));
@@ -63,8 +65,9 @@ pub fn config(image: &MetadataImage, resource: &ConfigResource, data: &[u8]) -> 
     diff::config(image, resource, &ConfigZnode(values.into_iter().collect()))
 }
 
-/// Takes a partition offline, with no leader and an empty ISR. Otherwise it would be treated as new, and any
-/// replica could be elected. The leader epoch is below every real one, so brokers accept the repaired state.
+/// Takes a partition with unreadable state offline (no leader, empty ISR), so that it is not mistaken for a
+/// new one in which any replica can be elected. Leader epoch -1 lets brokers accept the state once it is
+/// repaired.
 fn offline_partition(
     image: &MetadataImage,
     topic: &str,

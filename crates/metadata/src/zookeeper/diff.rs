@@ -50,14 +50,15 @@ pub fn data(
 ) -> Result<Difference, ZnodeError> {
     let data = znode.map(|znode| znode.data.as_ref()).unwrap_or_default();
     let records = match ZnodeKind::of(path) {
-        // Kafka may create these without data, but never empties them.
+        // Kafka may create these znodes without data but never clears them later, so a cleared znode is
+        // damaged.
         ZnodeKind::Acls(_) | ZnodeKind::ProducerIdBlock if znode.is_some_and(was_emptied) => {
             return Err(ZnodeError::new("data", "the znode is empty"));
         }
         ZnodeKind::Broker(id) => {
             let old = image.cluster.broker(id);
-            // A new process has this id. Unregister the old one first, so that its partitions fail over, and
-            // then read the znode again.
+            // A different czxid means that a new process has registered with this broker id. Unregister the
+            // old broker first, so that its partitions fail over, and then read the znode again.
             if let (Some(old), Some(znode)) = (old, znode)
                 && old.epoch != znode.czxid
             {
@@ -75,8 +76,8 @@ pub fn data(
             topics::partition_state(image, &topic, partition, znode)?
         }
         ZnodeKind::Config(ConfigEntity::Resource(resource)) => {
-            // A topic's config is written before the topic and deleted after it, so ignore it without the
-            // topic.
+            // Ignore the config of an unknown topic, because the config znode is written before the topic is
+            // created and removed after the topic is deleted.
             let is_topic = resource.kind == resource_type::TOPIC;
             if is_topic && image.topics.by_name(&resource.name).is_none() {
                 return Ok(Difference::default());
@@ -154,7 +155,7 @@ fn was_emptied(znode: &Znode) -> bool {
     znode.data.is_empty() && znode.version > 0
 }
 
-/// Reads the configuration of a topic or broker. A missing znode has no keys.
+/// Decodes the config of a topic or broker. A missing znode yields an empty config.
 pub fn resource_config(resource: &ConfigResource, znode: Option<&Znode>) -> Result<ConfigZnode, ZnodeError> {
     let is_unused =
         |znode: &Znode| resource.kind != resource_type::TOPIC && znode.data.is_empty() && !was_emptied(znode);
@@ -182,7 +183,8 @@ fn broker(image: &MetadataImage, id: i32, znode: Option<&Znode>) -> Result<Vec<R
         features,
         rack,
         fenced: false,
-        // A broker that changes its listeners is the same process, and may be shutting down.
+        // Preserve the controlled shutdown flag if the same process has only updated its registration, for
+        // example to change its listeners.
         in_controlled_shutdown: old.is_some_and(|old| old.epoch == znode.czxid && old.in_controlled_shutdown),
         is_migrating_zk_broker: false,
         directories: Vec::new(),
@@ -201,7 +203,7 @@ fn register(broker: &BrokerRegistration) -> Record {
     RegisterBrokerRecord { in_controlled_shutdown, ..record }.into()
 }
 
-/// The records that give a resource this configuration.
+/// Returns the records that replace the config of `resource` with `new`.
 pub fn config(image: &MetadataImage, resource: &ConfigResource, new: &ConfigZnode) -> Vec<Record> {
     let record = |name: &str, value: Option<&str>| {
         Record::Config(ConfigRecord {

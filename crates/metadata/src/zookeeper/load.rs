@@ -11,24 +11,24 @@ use crate::image::{ConfigResource, MetadataImage};
 /// The result of [`load`].
 #[derive(Clone, Debug)]
 pub struct Loaded {
-    /// The metadata. Its provenance is empty.
+    /// The loaded metadata. The image's `provenance` field is left empty.
     pub image: MetadataImage,
-    /// The paths of znodes that cannot be read, and what is wrong with them. The image has their substitutes
-    /// ([`damage`]).
+    /// The path and error of each unreadable znode. The image contains substitutes for these znodes (see
+    /// [`damage`]).
     pub unreadable: Vec<(String, ZnodeError)>,
 }
 
 /// Builds the image from the znodes.
 ///
-/// A topic from before Kafka 2.8 has no id. It gets one from `new_topic_id`, which is called with its name.
-/// The caller must write this id to ZooKeeper before it tells any broker.
+/// A topic created before Kafka 2.8 has no id, so `new_topic_id` is called with the topic's name to assign
+/// one. The caller must write this id to ZooKeeper before sending it to any broker.
 pub fn load(tree: &Tree, new_topic_id: &mut dyn FnMut(&str) -> Uuid) -> Loaded {
     let empty_image = MetadataImage::empty();
     let mut delta = MetadataDelta::new(MetadataImage::empty());
     let mut unreadable = Vec::new();
     for (path, znode) in tree.iter() {
-        // The state of a partition and the configuration of a topic need the topic, whose znode comes before
-        // them.
+        // Partition states and topic configs are only applied to a known topic, so compare them with the
+        // image built so far. The topic's own znode sorts earlier and has already been loaded.
         let known = match ZnodeKind::of(path) {
             ZnodeKind::PartitionState(..) | ZnodeKind::Config(ConfigEntity::Resource(_)) => delta.after(),
             _ => &empty_image,

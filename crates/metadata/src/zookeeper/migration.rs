@@ -1,4 +1,4 @@
-//! The metadata of a cluster that leaves ZooKeeper for KRaft mode, while all its brokers are stopped.
+//! Converts a cluster's metadata from ZooKeeper to KRaft mode. All brokers are stopped during the migration.
 //!
 //! Invariant: the same znodes always produce the same records, because each controller of the new quorum
 //! reads ZooKeeper on its own to bootstrap its log.
@@ -30,46 +30,48 @@ pub const LEVEL: MetadataVersion = MetadataVersion(21);
 /// The migrated metadata, and a report of what was dropped or changed.
 #[derive(Clone, Debug)]
 pub struct Migrated {
-    /// The metadata, with [`LEVEL`] and without brokers.
+    /// The migrated metadata. Its `metadata.version` is [`LEVEL`], and it has no broker registrations.
     pub image: MetadataImage,
-    /// The topics that were about to be deleted. They are left out.
+    /// Topics that were not migrated because they were marked for deletion.
     pub deleted: Vec<String>,
-    /// Configurations that are left out, because Kafka has encrypted their values for ZooKeeper:
+    /// Properties that were not migrated because their values are encrypted. Each entry has the form
     /// `broker 1: key`.
     pub encrypted: Vec<String>,
-    /// Configurations that only ZooKeeper mode has, and the number of topics or brokers that had them. They
-    /// are left out.
+    /// Properties that were not migrated because they do not exist in KRaft mode, each with the number of
+    /// topics or brokers that had set it.
     pub retired: BTreeMap<String, usize>,
     /// One message for each value that had to be changed or dropped for KRaft mode.
     pub adapted: Vec<String>,
 }
 
 impl Migrated {
-    /// The records that a metadata log begins with.
+    /// Returns the records that bootstrap the KRaft metadata log.
     pub fn records(&self) -> Vec<Record> {
         snapshot::records(&self.image)
     }
 }
 
-/// The new id of an existing topic that has none in ZooKeeper: it never had one, as with an
-/// `inter.broker.protocol.version` below 2.8, or an old tool has dropped it. All nodes derive the same one.
+/// Derives an id from the name of an existing topic that has no id in ZooKeeper, so that all nodes compute
+/// the same id. A topic lacks an id if it never had one (as with an `inter.broker.protocol.version` below
+/// 2.8), or if an old tool has dropped the id.
 pub fn derived_topic_id(name: &str) -> Uuid {
     Uuid::new_v5(&Uuid::nil(), name.as_bytes())
 }
 
-/// Whether `id` is the [`derived_topic_id`]. Unlike any other new id, it does not mean that the topic was
-/// recreated.
+/// Returns whether `id` is the [`derived_topic_id`] of `name`. A changed topic id normally means that the
+/// topic was recreated, but a change to the derived id does not.
 pub fn is_derived_topic_id(name: &str, id: Uuid) -> bool {
     // Check the UUID version first, to avoid computing a hash for other ids.
     id.get_version() == Some(uuid::Version::Sha1) && id == derived_topic_id(name)
 }
 
-/// Converts all znodes.
+/// Converts the metadata in `tree` to a KRaft metadata image, and reports what was dropped or changed.
 ///
-/// No partition has a leader: the controller elects the first replica in the in-sync set whose broker starts.
+/// Every migrated partition starts without a leader. The KRaft controller later elects whichever ISR member's
+/// broker starts first.
 ///
 /// # Errors
-/// The znodes that cannot be read. Without them, data would be lost.
+/// Returns the path and error of each unreadable znode, because skipping these znodes would lose data.
 pub fn to_kraft(tree: &Tree) -> Result<Migrated, Vec<(String, ZnodeError)>> {
     let loaded = load(tree, &mut derived_topic_id);
     if !loaded.unreadable.is_empty() {
@@ -120,8 +122,8 @@ fn to_be_deleted(tree: &Tree, image: &MetadataImage) -> Vec<(String, Uuid)> {
     requested.map(|(id, name)| (name, id)).collect()
 }
 
-/// Removes the passwords that a broker has encrypted with `password.encoder.secret`. In KRaft mode they are
-/// plain text.
+/// Returns the records that remove the passwords encrypted with `password.encoder.secret`, because KRaft mode
+/// expects passwords in plain text.
 fn encrypted(image: &MetadataImage) -> Vec<ConfigRecord> {
     let values = image
         .configs
@@ -138,12 +140,12 @@ fn encrypted(image: &MetadataImage) -> Vec<ConfigRecord> {
     removed.collect()
 }
 
-/// The records that a controller writes when the leader of each partition is gone.
+/// Returns the records that make every partition leaderless, as a controller does when a leader goes offline.
 fn without_leaders(image: &MetadataImage) -> Vec<Record> {
     let partitions = image.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(move |(partition_id, partition)| (topic.id, *partition_id, partition))
     });
-    // A partition without a state in ZooKeeper has the epoch -1, and gets 0 here.
+    // Include partitions without a state znode, so that the change raises their epochs from -1 to 0.
     let changed = partitions.filter(|(_, _, state)| state.leader != NO_LEADER || state.partition_epoch < 0);
     let change = |(topic_id, partition_id, _)| {
         let change = PartitionChangeRecord { topic_id, partition_id, ..PartitionChangeRecord::default() };

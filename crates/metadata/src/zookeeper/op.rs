@@ -9,7 +9,7 @@ use super::znode::ConfigZnode;
 /// One operation. A version of `None` matches any version of the znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
-    /// Fails if the znode has another version.
+    /// Fails unless the znode has the expected version.
     Check {
         /// The path.
         path: String,
@@ -23,14 +23,14 @@ pub enum Op {
         /// The data.
         data: Bytes,
     },
-    /// Creates a persistent znode whose name ends in a number that ZooKeeper chooses.
+    /// Creates a persistent sequential znode: ZooKeeper appends a sequence number to the path.
     CreateSequential {
         /// The path prefix.
         path: String,
         /// The data.
         data: Bytes,
     },
-    /// Replaces the data. The version rises by one.
+    /// Replaces the data and increments the znode's version.
     Set {
         /// The path.
         path: String,
@@ -57,7 +57,7 @@ pub enum OpError {
     /// The znode exists already.
     #[error("the znode exists")]
     NodeExists,
-    /// The znode has another version.
+    /// The znode's version differs from the expected version.
     #[error("the znode version does not match")]
     BadVersion,
     /// The znode has children.
@@ -66,7 +66,7 @@ pub enum OpError {
 }
 
 impl Op {
-    /// The path, or the path prefix for a sequential znode.
+    /// Returns the path, or the path prefix for a sequential znode.
     pub fn path(&self) -> &str {
         match self {
             Self::Check { path, .. }
@@ -77,9 +77,9 @@ impl Op {
         }
     }
 
-    /// The approximate size in a request, in bytes.
+    /// Estimates the size of this operation in a request, in bytes.
     pub fn size(&self) -> usize {
-        // Type, version, lengths and the ACL.
+        // The overhead of the operation type, the version, the length prefixes and the ACL.
         const FRAME: usize = 64;
         let data = match self {
             Self::Create { data, .. } | Self::CreateSequential { data, .. } | Self::Set { data, .. } => {
@@ -103,12 +103,13 @@ pub fn expect(existing: &BTreeSet<&str>, multis: &mut [Vec<Op>]) {
     }
 }
 
-/// Corrects a multi whose operation `at` was refused. Returns whether it can be sent again.
+/// Corrects a multi after ZooKeeper has rejected the operation at index `at`. Returns whether the multi can
+/// be retried.
 ///
-/// The image does not show whether certain znodes exist, such as a folder left by a crashed controller or an
-/// empty config. [`super::ops`] guesses, and this function corrects a wrong guess. Partition states are never
-/// guessed, because their writes are conditional on a version. If one fails, another broker has become the
-/// controller, and this one must reload everything.
+/// The image does not show whether certain znodes exist, such as an empty config or a parent znode left by a
+/// crashed controller. [`super::ops`] guesses, and this function corrects a wrong guess. Partition states are
+/// never guessed, because their writes are conditional on a version. If such a write fails, another broker
+/// has become the controller, and this broker must reload all metadata.
 pub fn correct(multi: &mut Vec<Op>, at: usize, error: OpError) -> bool {
     let Some(op) = multi.get_mut(at) else { return false };
     match (error, &mut *op) {

@@ -1,18 +1,18 @@
-//! The operations that bring ZooKeeper up to date with a decision of the controller.
+//! Converts a controller decision (a metadata delta) to ZooKeeper operations.
 //!
-//! A decision can span several multis, and the controller can crash between them. The operations are ordered
-//! so that the next controller can resume from any point:
+//! A decision can span several multis (atomic ZooKeeper transactions), and the controller can crash between
+//! them. The operations are ordered so that the next controller can resume from any point:
 //!
-//! 1. deleted topics. The request in `/admin/delete_topics` is removed last, so an interrupted deletion is
-//!    resumed. A crash may leave the config behind, but it is ignored without the topic, and a new topic
-//!    replaces it;
-//! 2. configurations, since a broker reads them when it creates a log;
-//! 3. topics and assignments, then the states of partitions. If replicas leave the ISR and the assignment
-//!    together, the state comes first. One decision begins or ends the reassignment of a partition, never
-//!    both;
-//! 4. quotas, credentials, ACLs, tokens and producer ids, which depend on nothing else.
+//! 1. Topic deletions. The request in `/admin/delete_topics` is removed last, so an interrupted deletion is
+//!    resumed. A crash may leave the topic's config behind. Such a config is ignored, and is overwritten if
+//!    the topic is created again.
+//! 2. Topic and broker configs, because a broker reads them when it creates a log.
+//! 3. Topics and their assignments, followed by partition states. If replicas leave the ISR and the
+//!    assignment together, the state is written first. A single decision either starts or completes a
+//!    partition's reassignment, never both.
+//! 4. Quotas, credentials, ACLs, delegation tokens and producer ids, which depend on nothing else.
 //!
-//! Each multi checks the version of `/controller_epoch`. So a controller that was replaced cannot write.
+//! Each multi checks the version of `/controller_epoch`, which fences a controller that has been replaced.
 //!
 //! Brokers write their registrations themselves.
 
@@ -39,17 +39,17 @@ const MAX_MULTI_BYTES: usize = 512 * 1024;
 /// missing.
 const TOPICS_PER_MULTI: usize = 100;
 
-/// The controller that writes.
+/// The identity and settings of the controller that writes to ZooKeeper.
 #[derive(Clone, Debug)]
 pub struct Writer<'a> {
-    /// The id of its broker.
+    /// The controller's broker id.
     pub broker_id: i32,
-    /// Its epoch: the data of `/controller_epoch`.
+    /// The controller epoch, as stored in `/controller_epoch`.
     pub controller_epoch: i32,
-    /// The version of `/controller_epoch` since its election.
+    /// The znode version of `/controller_epoch` after this controller was elected.
     pub epoch_version: i32,
-    /// The versions of znodes that brokers write too: lists of ACLs, and the block of producer ids. A znode
-    /// that is missing here is written whatever its version is.
+    /// The expected versions, by path, of the znodes that brokers also write: ACL lists and the producer id
+    /// block. If such a znode is not in this map, it is written without a version check.
     pub versions: &'a BTreeMap<String, i32>,
     /// What happens to deleted topics.
     pub deletion: Deletion,
@@ -58,17 +58,17 @@ pub struct Writer<'a> {
 /// When the znodes of a deleted topic are removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deletion {
-    /// At once.
+    /// The znodes are removed immediately.
     Complete,
-    /// Later, with [`delete_topics`]: brokers still have replicas. `/admin/delete_topics` remembers the
-    /// topic.
+    /// The topic is only marked in `/admin/delete_topics`, because brokers still have replicas of it.
+    /// [`delete_topics`] removes the znodes later.
     Begin,
 }
 
-/// The multis that write the changes of `delta`, in their order.
+/// Returns the multis that write the changes in `delta`, in the order in which they must be sent.
 ///
-/// [`super::op::correct`] corrects a multi if ZooKeeper refuses it because of a znode that the image does not
-/// show.
+/// The image does not always show whether a znode exists. If ZooKeeper rejects a multi for this reason,
+/// [`super::op::correct`] repairs the multi.
 pub fn ops(delta: &MetadataDelta, writer: &Writer<'_>) -> Vec<Vec<Op>> {
     let mut ops = Ops { writer, list: Vec::new() };
     for deleted in delta.changes.topics_deleted.values() {
@@ -95,8 +95,8 @@ pub fn ops(delta: &MetadataDelta, writer: &Writer<'_>) -> Vec<Vec<Op>> {
     ops.into_multis()
 }
 
-/// The entries that were added, changed or removed. Shared subtrees are skipped, so the cost is proportional
-/// to the change.
+/// Returns the entries that were added, changed or removed. Shared subtrees are skipped, so the cost is
+/// proportional to the change.
 fn changed<'a, K: Ord, V: PartialEq>(
     before: &'a OrdMap<K, V>,
     after: &'a OrdMap<K, V>,
@@ -111,14 +111,14 @@ fn changed<'a, K: Ord, V: PartialEq>(
 fn producer_ids(delta: &MetadataDelta, ops: &mut Ops<'_>) {
     let (before, after) = (delta.before().next_producer_id, delta.after().next_producer_id);
     if before != after {
-        // A restore skips many ids, and Apache Kafka keeps the size of a block in 32 bits.
+        // Limit the block size, because Apache Kafka stores it in 32 bits and a restore skips many ids.
         let first = before.max(after.saturating_sub(i32::MAX.into()));
         let block = ProducerIdBlockZnode { broker_id: ops.writer.broker_id, first, last: after - 1 };
         ops.set(ProducerIdBlockZnode::PATH.to_owned(), block.encode());
     }
 }
 
-/// The multis that delete the znodes of topics whose replicas are gone.
+/// Returns the multis that delete the znodes of topics whose replicas are gone.
 pub fn delete_topics(topics: &[Arc<TopicImage>], writer: &Writer<'_>) -> Vec<Vec<Op>> {
     let multis = topics.chunks(TOPICS_PER_MULTI).flat_map(|chunk| {
         let mut ops = Ops { writer, list: Vec::new() };
@@ -128,12 +128,12 @@ pub fn delete_topics(topics: &[Arc<TopicImage>], writer: &Writer<'_>) -> Vec<Vec
     multis.collect()
 }
 
-/// The multis that write `list`, in its order.
+/// Packs the operations in `list` into multis, preserving their order.
 pub fn multis(list: Vec<Op>, writer: &Writer<'_>) -> Vec<Vec<Op>> {
     Ops { writer, list }.into_multis()
 }
 
-/// The operations so far.
+/// Collects operations before they are packed into multis.
 struct Ops<'a> {
     writer: &'a Writer<'a>,
     list: Vec<Op>,
@@ -169,7 +169,7 @@ impl Ops<'_> {
     }
 
     /// Packs the operations into multis. A notification always stays in the same multi as the preceding
-    /// operation, because no broker would read the change without it.
+    /// operation, because brokers only read a change when they are notified of it.
     fn into_multis(self) -> Vec<Vec<Op>> {
         let check =
             Op::Check { path: ControllerEpochZnode::PATH.to_owned(), version: self.writer.epoch_version };

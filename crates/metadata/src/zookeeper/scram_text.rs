@@ -1,4 +1,4 @@
-//! SCRAM credentials as text, as in the configuration of a user.
+//! The text format in which a user's config znode stores SCRAM credentials.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -6,7 +6,7 @@ use protocol::records::UserScramCredentialRecord;
 
 use crate::scram::ScramMechanism;
 
-/// The text of a credential: `salt=…,stored_key=…,server_key=…,iterations=…`.
+/// Formats a credential as `salt=…,stored_key=…,server_key=…,iterations=…`.
 pub fn format(credential: &UserScramCredentialRecord) -> String {
     format!(
         "salt={},stored_key={},server_key={},iterations={}",
@@ -17,7 +17,7 @@ pub fn format(credential: &UserScramCredentialRecord) -> String {
     )
 }
 
-/// The credential of `user` with this text. `None` if the text is wrong.
+/// Parses `text` as a credential of `user`. Returns `None` if the text is malformed.
 pub(super) fn parse(user: &str, mechanism: ScramMechanism, text: &str) -> Option<UserScramCredentialRecord> {
     let value = |key: &str| {
         let mut pairs = text.split(',').filter_map(|pair| pair.split_once('='));

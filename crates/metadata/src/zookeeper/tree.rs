@@ -10,7 +10,7 @@ use super::op::{Op, OpError};
 pub struct Znode {
     /// The data. Null and empty data are the same here.
     pub data: Bytes,
-    /// Rises by one with each write.
+    /// The data version, which each write increments.
     pub version: i32,
     /// The id of the transaction that created the znode.
     pub czxid: i64,
@@ -27,17 +27,17 @@ pub struct Tree {
 }
 
 impl Tree {
-    /// The znode at `path`.
+    /// Returns the znode at `path`.
     pub fn get(&self, path: &str) -> Option<&Znode> {
         self.znodes.get(path)
     }
 
-    /// All znodes, sorted by path. A parent comes before its children.
+    /// Returns all znodes, sorted by path. A parent comes before its children.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Znode)> {
         self.znodes.iter().map(|(path, znode)| (path.as_str(), znode))
     }
 
-    /// The names of the children of `path`, sorted.
+    /// Returns the names of the children of `path`, sorted.
     pub fn children(&self, path: &str) -> Vec<&str> {
         let start = format!("{path}/");
         let below = self.znodes.range(start.clone()..);
@@ -45,7 +45,7 @@ impl Tree {
         below.filter(|name| !name.contains('/')).collect()
     }
 
-    /// Whether the path of any znode starts with `prefix`.
+    /// Returns whether the path of any znode starts with `prefix`.
     pub fn has_prefix(&self, prefix: &str) -> bool {
         self.znodes.range(prefix.to_owned()..).next().is_some_and(|(path, _)| path.starts_with(prefix))
     }
@@ -55,10 +55,10 @@ impl Tree {
         self.znodes.insert(path.into(), znode);
     }
 
-    /// Carries out all operations, or none.
+    /// Applies all operations atomically. If one fails, the tree is unchanged.
     ///
     /// # Errors
-    /// The index of the first operation that ZooKeeper would reject, and the reason.
+    /// Returns the index of the first operation that ZooKeeper would reject, and the reason.
     pub fn apply(&mut self, multi: &[Op]) -> Result<(), (usize, OpError)> {
         let mut after = self.clone();
         after.zxid += 1;
@@ -74,8 +74,8 @@ impl Tree {
             Op::Check { path, version } => drop(self.checked(path, Some(*version))?),
             Op::Create { path, data } => self.create(path.clone(), data)?,
             Op::CreateSequential { path, data } => {
-                // ZooKeeper uses the parent's change counter. In memory, the last child's number plus one is
-                // enough.
+                // ZooKeeper takes the sequence number from the parent's child version (`cversion`). For this
+                // in-memory tree, the last child's number plus one is enough.
                 let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
                 let number =
                     self.children(parent).last().and_then(|name| name.get(name.len().checked_sub(10)?..));

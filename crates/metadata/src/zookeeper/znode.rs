@@ -1,12 +1,11 @@
 //! One codec per kind of znode: its path, and its data byte for byte as Apache Kafka 3.9 writes it.
 //!
-//! The data of most znodes is JSON. Kafka writes the keys in the order of a Scala or Java hash map. The
-//! codecs have the same order for the keys that they know. The order of other keys (numbers of partitions,
-//! names of configurations) stays as it was read; new ones are written in ascending order. No reader depends
-//! on the order.
+//! Most znodes contain JSON, whose keys Kafka writes in the iteration order of a Scala or Java hash map. The
+//! codecs write the fixed keys in the same order. Config names keep the order in which they were decoded or
+//! supplied, and partition numbers are written in ascending order. No reader depends on the order.
 //!
-//! The decoders are as strict as Kafka's: a number must be a JSON number, and a text must be a JSON string.
-//! Unknown keys are ignored, except where Kafka refuses them.
+//! The decoders are as strict as Kafka's: they do not convert between JSON numbers and JSON strings. Unknown
+//! keys are ignored, except where Kafka rejects them.
 
 mod acl;
 mod admin;
@@ -45,10 +44,11 @@ pub use topic::{Assignment, TopicZnode};
 
 use crate::replay::ReplayError;
 
-/// The folders that every broker creates at its start, parents first. They have no data.
+/// The parent znodes that every broker creates at startup, each listed before its children. They have no
+/// data.
 ///
-/// Apache Kafka also creates `/latest_producer_id_block`, with null data. A client that cannot write null
-/// must not create it until the first block is allocated: see [`ProducerIdBlockZnode`].
+/// Apache Kafka also creates `/latest_producer_id_block`, with null data. A ZooKeeper client that cannot
+/// write null must not create this znode until the first block is allocated: see [`ProducerIdBlockZnode`].
 pub const FOLDERS: [&str; 16] = [
     "/admin",
     "/admin/delete_topics",
@@ -68,7 +68,7 @@ pub const FOLDERS: [&str; 16] = [
     "/log_dir_event_notification",
 ];
 
-/// The data of a znode is not what Kafka writes there.
+/// The error for a znode whose data is malformed or contradicts other znodes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{kind}: {reason}")]
 pub struct ZnodeError {
@@ -83,7 +83,7 @@ impl ZnodeError {
         Self { kind, reason: reason.to_string() }
     }
 
-    /// The data is well formed, but contradicts other znodes.
+    /// Creates the error for data that is well formed but contradicts other znodes.
     pub(super) fn contradiction(error: ReplayError) -> Self {
         Self::new("contradiction", error)
     }

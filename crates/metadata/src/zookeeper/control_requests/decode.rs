@@ -1,7 +1,7 @@
 //! Converts the control requests that a broker receives to metadata records and partition states.
 //!
-//! UpdateMetadata changes the image of the broker. LeaderAndIsr and StopReplica are about the replicas of the
-//! broker, and leave the image as it is. The caller has checked the epochs of the controller and the broker.
+//! UpdateMetadata changes the broker's image. LeaderAndIsr and StopReplica only affect the broker's replicas.
+//! The caller must already have checked the controller epoch and the broker epoch.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ use crate::directory;
 use crate::image::MetadataImage;
 use crate::partition::{LeaderRecoveryState, PartitionRegistration};
 
-/// The records of UpdateMetadata for the image of `broker`.
+/// Converts an UpdateMetadata request to the records that update the image of `broker`.
 pub fn update_metadata(image: &MetadataImage, broker: i32, request: &UpdateMetadataRequest) -> Vec<Record> {
     let mut records = brokers(image, broker, request);
     let is_live = |id: i32| request.live_brokers.iter().any(|broker| broker.id == id);
@@ -36,7 +36,7 @@ pub fn update_metadata(image: &MetadataImage, broker: i32, request: &UpdateMetad
 
     for topic in &request.topic_states {
         if is_deletion(topic) {
-            // A new topic of the same name may be known already.
+            // Compare the topic ids, because the image may already contain a newer topic with the same name.
             let known = image.topics.by_name(&topic.topic_name);
             let known = known.filter(|known| topic.topic_id.is_nil() || topic.topic_id == known.id);
             records.extend(known.map(|known| remove(known.id)));
@@ -54,13 +54,13 @@ pub fn update_metadata(image: &MetadataImage, broker: i32, request: &UpdateMetad
     records
 }
 
-/// Whether the controller announces that this topic is deleted.
+/// Returns whether the controller announces that this topic is deleted.
 pub fn is_deletion(topic: &UpdateMetadataTopicState) -> bool {
     topic.partition_states.iter().any(|state| state.leader == DELETED)
 }
 
-/// The records that replace the list of live brokers. The request carries only the epoch of its receiver,
-/// `me`.
+/// Returns the records that replace the list of live brokers. The request carries the broker epoch only for
+/// the receiving broker, `me`.
 fn brokers(image: &MetadataImage, me: i32, request: &UpdateMetadataRequest) -> Vec<Record> {
     let live = &request.live_brokers;
     let epoch = |id: i32| if id == me { request.broker_epoch } else { UNKNOWN_BROKER_EPOCH };
@@ -106,28 +106,29 @@ fn remove(topic_id: Uuid) -> Record {
     RemoveTopicRecord { topic_id }.into()
 }
 
-/// The id of the topic in the image. Adds the records that create it, or replace an older topic of the same
-/// name.
+/// Returns the id that the image uses for the topic. If the topic is new, appends the records that remove any
+/// older topic with the same name and create the new one.
 fn ensure_topic(image: &MetadataImage, name: &str, topic_id: Uuid, records: &mut Vec<Record>) -> Uuid {
     // The image needs an id even if a controller before Kafka 2.8 sends none.
     let topic_id = if topic_id.is_nil() { Uuid::new_v5(&topic_id, name.as_bytes()) } else { topic_id };
     let known = image.topics.by_name(name);
     if known.is_none_or(|known| known.id != topic_id) {
-        // The request may name the deleted topic too.
+        // Avoid removing the old topic twice, since the same request may also announce its deletion.
         records.extend(known.map(|known| remove(known.id)).filter(|remove| !records.contains(remove)));
         records.push(TopicRecord { name: name.to_owned(), topic_id }.into());
     }
     topic_id
 }
 
-/// The record for the new state; `None` if the state is stale or unchanged.
+/// Returns the record for the new partition state, or `None` if the state is stale or unchanged.
 fn changed(
     old: Option<&PartitionRegistration>,
     new: PartitionRegistration,
     topic_id: Uuid,
     partition: i32,
 ) -> Option<Record> {
-    // An unreadable state has no leader epoch. If its znode is recreated, the partition epoch restarts at 0.
+    // Accept a lower partition epoch if the old state was unreadable (leader epoch -1), because recreating
+    // the state znode restarts the partition epoch at 0.
     let is_new = old.is_none_or(|old| {
         (new.partition_epoch >= old.partition_epoch || old.leader_epoch < 0) && new != *old
     });
@@ -135,12 +136,12 @@ fn changed(
     is_new.then(|| record.into())
 }
 
-/// The partition state that the broker reports to clients.
+/// Returns the partition state that the broker reports to clients.
 fn client_view(
     state: &UpdateMetadataPartitionState,
     is_live: &impl Fn(i32) -> bool,
 ) -> PartitionRegistration {
-    // A live broker whose replica is offline has lost the directory.
+    // An offline replica on a live broker means that the replica's log directory has failed.
     let directory = |id: &i32| match state.offline_replicas.contains(id) && is_live(*id) {
         true => directory::LOST,
         false => directory::MIGRATING,
@@ -156,7 +157,8 @@ fn client_view(
     }
 }
 
-/// The state of a partition in LeaderAndIsr. It has no log directories: ZooKeeper does not know them.
+/// Converts a partition state from a LeaderAndIsr request. The result has no log directories, because
+/// ZooKeeper does not store them.
 pub fn role(state: &LeaderAndIsrPartitionState) -> PartitionRegistration {
     PartitionRegistration {
         replicas: state.replicas.clone(),

@@ -1,8 +1,9 @@
-//! The control requests that a change of metadata needs.
+//! Builds the control requests that propagate a metadata change to the brokers.
 //!
-//! The order matters. A broker must know a leader before it can follow it, so changed brokers come first. A
-//! leader must learn its role before clients are directed to it, so LeaderAndIsr precedes the partitions in
-//! UpdateMetadata.
+//! The order of the requests matters. A follower must know the leader's broker before it can fetch, so
+//! changes to the live brokers are sent first. A leader must learn its role before clients are directed to
+//! it, so in an incremental update LeaderAndIsr precedes the UpdateMetadata that carries the partition
+//! states.
 //!
 //! A broker ignores LeaderAndIsr for a leader epoch that it already knows, so none is sent if only the ISR
 //! changes. The leader learns the new ISR from the AlterPartition response.
@@ -28,26 +29,27 @@ pub struct Sender<'a> {
     pub controller_id: i32,
     /// The epoch of the controller.
     pub controller_epoch: i32,
-    /// The name of the listener for brokers (`inter.broker.listener.name`).
+    /// The name of the inter-broker listener (`inter.broker.listener.name`).
     pub listener: &'a str,
 }
 
 /// A control request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ControlRequest {
-    /// Live brokers, and partitions for clients.
+    /// Updates the live brokers and the partition states that the broker reports to clients.
     UpdateMetadata(UpdateMetadataRequest),
-    /// The roles of the broker's replicas.
+    /// Makes the broker's replicas leaders or followers.
     LeaderAndIsr(LeaderAndIsrRequest),
-    /// Replicas to delete.
+    /// Stops and deletes replicas on the broker.
     StopReplica(StopReplicaRequest),
 }
 
 /// A topic with some of its partitions.
 type Partitions<'a> = (&'a TopicImage, Vec<(i32, &'a Arc<PartitionRegistration>)>);
 
-/// The requests that propagate `delta` to `broker`, in order. A broker that registered in this delta gets the
-/// full state, including the deletion of the topics `in_deletion`, which it may still have.
+/// Returns the requests that propagate `delta` to `broker`, in order. A broker that registered in this delta
+/// gets the full state. The topics in `in_deletion` are announced to such a broker as deleted, because it may
+/// still have them.
 pub fn plan(
     delta: &MetadataDelta,
     sender: Sender<'_>,
@@ -70,9 +72,9 @@ pub fn plan(
     requests
 }
 
-/// Like [`plan`], for a delta in which topics have vanished without being deleted. A broker drops the
-/// committed offsets of a topic that is announced as deleted, so it gets the whole image instead, which
-/// announces only the topics in `deleted`.
+/// Builds requests like [`plan`], but sends the whole image and announces only the topics in `deleted` as
+/// deleted. Use this when topics have vanished from the image without being deleted: [`plan`] would announce
+/// their deletion, and the broker would drop their committed offsets.
 pub fn plan_as_full_update(
     delta: &MetadataDelta,
     sender: Sender<'_>,
@@ -87,15 +89,15 @@ pub fn plan_as_full_update(
     requests
 }
 
-/// The requests that send the whole image to `broker`. A new controller sends them to every broker.
+/// Returns the requests that send the whole image to `broker`. A new controller sends them to every broker.
 pub fn everything(image: &MetadataImage, sender: Sender<'_>, broker: i32) -> Vec<ControlRequest> {
     let receiver = image.cluster.broker(broker);
     let builder = receiver.map(|receiver| RequestBuilder { sender, receiver, before: image, after: image });
     builder.map(|builder| builder.everything(&[])).unwrap_or_default()
 }
 
-/// The request that deletes the replicas of deleted topics on `broker`. `None` if there are none, or if the
-/// broker is not registered.
+/// Builds the StopReplica request that deletes the replicas of the deleted `topics` on `broker`. Returns
+/// `None` if the broker has no such replicas or is not registered.
 pub fn delete_replicas(
     image: &MetadataImage,
     sender: Sender<'_>,
@@ -223,7 +225,7 @@ impl<'a> RequestBuilder<'a> {
         states.collect()
     }
 
-    /// The partitions of a deleted topic: the broker forgets them.
+    /// Builds the UpdateMetadata entry that makes the broker remove a deleted topic from its image.
     fn deleted(&self, topic: &TopicImage) -> UpdateMetadataTopicState {
         let states = topic.partitions.iter().map(|(id, partition)| UpdateMetadataPartitionState {
             partition_index: *id,
@@ -240,7 +242,8 @@ impl<'a> RequestBuilder<'a> {
         }
     }
 
-    /// The roles of the receiver's replicas among `topics`. `None` if there are none to send.
+    /// Builds a LeaderAndIsr request for the partitions in `topics` that the receiver hosts and `is_sent`
+    /// selects. Returns `None` if there are no such partitions.
     fn leader_and_isr(
         &self,
         topics: &[Partitions<'_>],
@@ -250,7 +253,8 @@ impl<'a> RequestBuilder<'a> {
         let mut topic_states = Vec::new();
         for (topic, partitions) in topics {
             let hosted = partitions.iter().filter(|(id, partition)| {
-                // A partition whose state cannot be read has no leader epoch, and so no roles.
+                // Skip partitions whose state znode is unreadable (leader epoch -1), because they have no
+                // leader or followers.
                 partition.leader_epoch >= 0
                     && partition.replicas.contains(&self.receiver.id)
                     && is_sent(topic, (*id, partition))
@@ -312,8 +316,8 @@ impl<'a> RequestBuilder<'a> {
         }
     }
 
-    /// Stops the replicas that were reassigned away from the receiver. [`delete_replicas`] handles deleted
-    /// topics.
+    /// Builds the StopReplica request for replicas that were reassigned away from the receiver.
+    /// [`delete_replicas`] handles deleted topics.
     fn stop_replica(&self, delta: &MetadataDelta) -> Option<StopReplicaRequest> {
         let mut topic_states: Vec<StopReplicaTopicState> = Vec::new();
         for replica in delta.local_changes(self.receiver.id).deletes {
@@ -339,15 +343,15 @@ impl<'a> RequestBuilder<'a> {
     }
 }
 
-/// The selected partitions that have a state znode. The others never had a leader, and are not sent to
-/// brokers.
+/// Returns the partitions that `is_named` selects and that have a state znode. A partition without a state
+/// znode has never had a leader, and is not sent to brokers.
 fn initialized_partitions(topic: &TopicImage, is_named: impl Fn(i32) -> bool) -> Partitions<'_> {
     let partitions = topic.partitions.iter().map(|(id, partition)| (*id, partition));
     let initialized = partitions.filter(|(id, partition)| partition.partition_epoch >= 0 && is_named(*id));
     (topic, initialized.collect())
 }
 
-/// All live brokers. One that is shutting down still serves clients.
+/// Returns all live brokers. Brokers in controlled shutdown are included, because they still serve clients.
 fn live(image: &MetadataImage) -> Vec<UpdateMetadataBroker> {
     let live = image.cluster.brokers.values().filter(|broker| !broker.fenced);
     let endpoints = |broker: &BrokerRegistration| {

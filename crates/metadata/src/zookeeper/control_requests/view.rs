@@ -8,7 +8,7 @@ use super::UNKNOWN_BROKER_EPOCH;
 use crate::image::{BrokerRegistration, ClusterImage, MetadataImage, Partitions, TopicImage, TopicsImage};
 use crate::partition::PartitionRegistration;
 
-/// The part of `image` that `broker` knows from control requests.
+/// Returns the part of `image` that `broker` knows from control requests.
 pub fn seen_by(image: &MetadataImage, broker: i32) -> MetadataImage {
     let live = image.cluster.brokers.values().filter(|registration| !registration.fenced);
     let epoch = |id: i32, epoch: i64| if id == broker { epoch } else { UNKNOWN_BROKER_EPOCH };

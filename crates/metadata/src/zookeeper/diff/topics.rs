@@ -9,13 +9,14 @@ use crate::partition::NO_LEADER;
 use crate::zookeeper::tree::Znode;
 use crate::zookeeper::znode::{Assignment, PartitionStateZnode, TopicZnode, ZnodeError};
 
-/// The leader epoch and partition epoch of a partition without a state znode. Both are 0 in its first state.
+/// The leader epoch and partition epoch of a partition without a state znode. Both epochs become 0 when the
+/// first state is written.
 const NOT_BEGUN: i32 = -1;
 
-/// The records for a topic that was created, expanded or deleted.
+/// Returns the records for a topic that was created, expanded or deleted.
 ///
-/// Only the controller changes the replicas of a known partition. Such a difference comes from its own write,
-/// and is ignored.
+/// Changes to the replicas of a known partition are ignored. Only the controller makes such changes, so any
+/// difference comes from the controller's own write.
 pub(super) fn topic(
     image: &MetadataImage,
     name: &str,
@@ -33,7 +34,7 @@ pub(super) fn topic(
     let topic_id = match same {
         Some(old) => old.id,
         None => {
-            // A topic with another id is another topic, although it has the same name.
+            // If the name is known under a different id, the topic was recreated, so remove the old topic.
             records.extend(old.map(|old| remove(old.id)));
             let topic_id = topic.topic_id.unwrap_or_else(|| new_topic_id(name));
             records.push(TopicRecord { name: name.to_owned(), topic_id }.into());
@@ -59,7 +60,8 @@ fn check(name: &str, topic: &TopicZnode) -> Result<(), ZnodeError> {
     }
 }
 
-/// A partition without a state. All its replicas are empty, so all are in sync, and any of them may lead.
+/// Builds the record for a partition that has no state znode yet. All its replicas are empty, so all are in
+/// the ISR and any of them can be elected leader.
 fn not_begun(topic_id: Uuid, partition_id: i32, assignment: Assignment) -> PartitionRecord {
     PartitionRecord {
         partition_id,
@@ -75,8 +77,8 @@ fn not_begun(topic_id: Uuid, partition_id: i32, assignment: Assignment) -> Parti
     }
 }
 
-/// The record for a state znode whose version differs from the image. The states of unknown partitions are
-/// ignored.
+/// Returns the record that applies a state znode, unless the image already has this version of the state. The
+/// states of unknown partitions are ignored.
 pub(super) fn partition_state(
     image: &MetadataImage,
     topic: &str,
@@ -85,7 +87,8 @@ pub(super) fn partition_state(
 ) -> Result<Vec<Record>, ZnodeError> {
     let known = image.topics.by_name(topic).and_then(|topic| Some((topic.id, topic.partition(partition)?)));
     let (Some(znode), Some((topic_id, old))) = (znode, known) else { return Ok(Vec::new()) };
-    // The substitute for an unreadable state has its version, but no leader epoch.
+    // A matching version is not enough to skip the znode, because the substitute for an unreadable state also
+    // carries the znode's version. Leader epoch -1 identifies the substitute.
     if old.partition_epoch == znode.version && old.leader_epoch != NOT_BEGUN {
         return Ok(Vec::new());
     }
@@ -106,7 +109,7 @@ pub(super) fn partition_state(
 mod tests {
     use super::*;
 
-    /// Anybody can write these with a tool.
+    /// Anybody can write such invalid znodes with a ZooKeeper tool.
     #[test]
     fn invalid_topic_names_and_assignments_are_rejected() {
         let read = |name: &str, partitions: &str| {

@@ -13,7 +13,7 @@ use crate::config::{
 use crate::image::{ConfigResource, MetadataImage, resource_type};
 use crate::zookeeper::Tree;
 
-/// The config changes, and their report for the operator. See [`super::Migrated`].
+/// The records that change the configs, and a report for the operator. See [`super::Migrated`].
 #[derive(Default)]
 pub(super) struct Converted {
     pub(super) records: Vec<ConfigRecord>,
@@ -36,7 +36,7 @@ pub(super) fn convert(image: &MetadataImage, tree: &Tree) -> Converted {
                 ));
             } else if let Some(key) = key_of(name) {
                 converted.adapt(resource, key, name, value);
-            // A broker may have keys that only its plugins know.
+            // Unknown broker properties are kept, because they may belong to a plugin.
             } else if is_topic || zookeeper_keys().any(|key| key.name == name) {
                 for successor in successors(is_topic, name).filter(|name| !keys.contains_key(*name)) {
                     converted.set(resource, successor, Some(value.clone()));
@@ -50,8 +50,8 @@ pub(super) fn convert(image: &MetadataImage, tree: &Tree) -> Converted {
         }
     }
 
-    // The brokers have kept all records of a topic without a configuration znode. The defaults could now
-    // delete them.
+    // In ZooKeeper mode, brokers keep all records of a topic whose config znode is missing. Disable cleanup
+    // for such a topic, because the default settings could delete its records after the migration.
     for topic in image.topics.iter().map(|topic| topic.name.as_str()) {
         let path = format!("/config/topics/{topic}");
         if tree.get(&path).is_none() && tree.get(&format!("/admin/delete_topics/{topic}")).is_none() {
@@ -64,8 +64,10 @@ pub(super) fn convert(image: &MetadataImage, tree: &Tree) -> Converted {
     converted
 }
 
-/// The keys that inherit the value of a retired key. Broker keys are found through the topic keys that fall
-/// back to them.
+/// Returns the properties that replace the ZooKeeper-only property `retired` and inherit its value.
+///
+/// Replacements are looked up in the topic property definitions. A broker property is therefore mapped to the
+/// topic property whose default it provides, and the replacements are mapped back to their broker names.
 fn successors(is_topic: bool, retired: &str) -> impl Iterator<Item = &'static str> {
     let name =
         move |key: &ConfigDef| if is_topic { Some(key.name) } else { Some(key.fallbacks.first()?.name) };
@@ -76,8 +78,9 @@ fn successors(is_topic: bool, retired: &str) -> impl Iterator<Item = &'static st
 }
 
 impl Converted {
-    /// Raises a number that is too small to the minimum, which is closer to the operator's intent than the
-    /// default. Drops other invalid values, unless the default could delete records.
+    /// Fixes a value that KRaft mode rejects. If the property's default could delete records, a value that
+    /// keeps all records is used. Otherwise, a number that is too small is raised to the minimum, which is
+    /// closer to the operator's intent than the default. Any other invalid value is dropped.
     fn adapt(&mut self, resource: &ConfigResource, key: &ConfigDef, name: &str, value: &str) {
         let Err(error) = parse(key, value) else { return };
         let owner = match (resource.kind, resource.name.as_str()) {

@@ -1,4 +1,4 @@
-//! Configurations of topics and brokers, quotas, and SCRAM credentials.
+//! Writes topic and broker configs, client quotas and SCRAM credentials.
 //!
 //! Each change is followed by a notification, which makes all brokers reread the config.
 
@@ -25,7 +25,8 @@ pub(super) fn resources(delta: &MetadataDelta, ops: &mut Ops<'_>) {
             continue;
         }
 
-        // An update of one broker makes it reload its keystores, even if no value changes.
+        // Write a per-broker config even if no value has changed, because the update makes the broker reload
+        // its keystores.
         let is_reload = !is_topic && !resource.name.is_empty() && !keys.is_empty();
         if !is_created && !is_reload && keys == before.configs.of(resource) {
             continue;
@@ -42,7 +43,7 @@ pub(super) fn resources(delta: &MetadataDelta, ops: &mut Ops<'_>) {
     }
 }
 
-/// Quotas and SCRAM credentials.
+/// Writes the changed client quotas and SCRAM credentials, followed by their change notifications.
 pub(super) fn clients(delta: &MetadataDelta, ops: &mut Ops<'_>) {
     let (before, after) = (delta.before(), delta.after());
     let of = client_config::of;
@@ -68,13 +69,13 @@ pub(super) fn clients(delta: &MetadataDelta, ops: &mut Ops<'_>) {
     }
 }
 
-/// The entities whose quotas or credentials differ.
+/// Returns the entities whose quotas or credentials differ.
 fn changed_entities(before: &MetadataImage, after: &MetadataImage) -> BTreeSet<QuotaEntity> {
     let users = changed(&before.scram, &after.scram).map(|((_, user), _)| client_config::user(Some(user)));
     changed(&before.quotas, &after.quotas).map(|(entity, _)| entity.clone()).chain(users).collect()
 }
 
-/// The user of the entity; `Some(None)` is the default user.
+/// Returns the user part of a quota entity, if it has one. `Some(None)` is the default user.
 fn user_of(entity: &QuotaEntity) -> Option<Option<&str>> {
     entity.parts().iter().find(|(kind, _)| kind == "user").map(|(_, name)| name.as_deref())
 }
@@ -89,8 +90,8 @@ fn put_or_delete(before: &MetadataImage, after: &MetadataImage, entity: &QuotaEn
     }
 }
 
-/// Writes a user with its changed clients. `/config/users/U` stays as long as the user or a client of it has
-/// keys.
+/// Writes the config of a user and of its changed (user, client id) entities. `/config/users/U` is kept as
+/// long as the user or any client id below it has a quota or credential.
 fn write_user(
     before: &MetadataImage,
     after: &MetadataImage,

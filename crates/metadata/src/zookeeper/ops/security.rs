@@ -1,5 +1,5 @@
 //! Writes ACLs and delegation tokens. Each change is followed by a notification, which makes all brokers
-//! reread it.
+//! reread the changed znode.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,8 @@ use super::{Ops, changed};
 use crate::delta::MetadataDelta;
 use crate::zookeeper::znode::{AclChange, AclEntry, AclsZnode, DelegationTokenZnode, ResourcePattern};
 
-/// One znode has all ACLs of a resource. It is deleted with the last of them.
+/// Writes the changed ACLs. All ACLs of a resource pattern share one znode, which is deleted when the last
+/// ACL is removed.
 pub(super) fn acls(delta: &MetadataDelta, ops: &mut Ops<'_>) {
     let (before, after) = (delta.before(), delta.after());
     let resources: BTreeSet<_> =

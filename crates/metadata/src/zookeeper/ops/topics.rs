@@ -1,4 +1,4 @@
-//! Topics, assignments and the states of partitions.
+//! Writes topics, replica assignments and partition states.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::zookeeper::op::Op;
 use crate::zookeeper::znode::{Assignment, ConfigEntity, PartitionStateZnode, TopicZnode};
 
 impl TopicZnode {
-    /// The data for the topic.
+    /// Builds the znode's content from the topic's id and replica assignments.
     fn of(topic: &TopicImage) -> Self {
         let assignment = |partition: &PartitionRegistration| Assignment {
             replicas: partition.replicas.clone(),
@@ -22,7 +22,7 @@ impl TopicZnode {
     }
 }
 
-/// Whether the partition has a state in ZooKeeper.
+/// Returns whether the partition has a state znode.
 fn has_state(partition: &PartitionRegistration) -> bool {
     partition.partition_epoch >= 0
 }
@@ -34,7 +34,8 @@ pub(super) fn delete(topic: &TopicImage, ops: &mut Ops<'_>) {
         if has_state(partition) {
             ops.delete(PartitionStateZnode::path(&topic.name, *id));
         }
-        // A controller that died in the middle of the deletion may have left the folder.
+        // Delete the parent znode even if there is no state znode, because a controller that crashed during
+        // the deletion may have left the parent behind.
         ops.delete(format!("{path}/partitions/{id}"));
     }
     ops.delete(format!("{path}/partitions"));
@@ -44,7 +45,7 @@ pub(super) fn delete(topic: &TopicImage, ops: &mut Ops<'_>) {
     ops.delete(format!("/admin/delete_topics/{}", topic.name));
 }
 
-/// Writes the topics with changed partitions.
+/// Writes the assignments and partition states of topics that are new or have changed partitions.
 pub(super) fn write(delta: &MetadataDelta, ops: &mut Ops<'_>) {
     let changed = delta.changes.partitions.keys().chain(&delta.changes.topics_created);
     let changed: BTreeSet<_> = changed.collect();
@@ -59,7 +60,7 @@ pub(super) fn write(delta: &MetadataDelta, ops: &mut Ops<'_>) {
             }
         };
 
-        // No state may name a replica that the assignment does not have.
+        // Order the writes so that a state znode never lists a replica that is missing from the assignment.
         let is_narrower = old.is_some_and(|old| is_narrower(old, topic));
         if !is_narrower {
             write(ops);
@@ -71,7 +72,7 @@ pub(super) fn write(delta: &MetadataDelta, ops: &mut Ops<'_>) {
     }
 }
 
-/// Whether the new assignment lacks a member of an old ISR.
+/// Returns whether any partition's new assignment drops a replica that was in its old ISR.
 fn is_narrower(old: &TopicImage, new: &TopicImage) -> bool {
     old.partitions.iter().any(|(id, old)| {
         let replicas = new.partition(*id).map(|new| &new.replicas);
@@ -79,7 +80,7 @@ fn is_narrower(old: &TopicImage, new: &TopicImage) -> bool {
     })
 }
 
-/// Writes the changed states of a topic.
+/// Writes the changed partition states of a topic.
 ///
 /// The znode version must equal the partition epoch, so a state whose epoch has risen by three is written
 /// three times.

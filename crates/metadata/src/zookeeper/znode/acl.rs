@@ -1,7 +1,8 @@
 //! `/kafka-acl/<Type>/<name>` and `/kafka-acl-extended/prefixed/<Type>/<name>`: the ACLs of a resource, and
 //! the notifications that tell all brokers to read them again.
 //!
-//! The numbers of types, operations and permissions are those of `AccessControlEntryRecord`.
+//! Resource types, pattern types, operations and permissions use the same numeric codes as
+//! `AccessControlEntryRecord`.
 
 use bytes::Bytes;
 use protocol::Principal;
@@ -17,7 +18,7 @@ const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 const KIND: &str = "list of ACLs";
 
-/// Number, name in a path, and name in a notification of each resource type.
+/// For each resource type: its numeric code, its name in znode paths, and its name in change notifications.
 const RESOURCE_TYPES: [(i8, &str, &str); 6] = [
     (2, "Topic", "TOPIC"),
     (3, "Group", "GROUP"),
@@ -46,7 +47,7 @@ const OPERATIONS: [(i8, &str); 14] = [
 
 const PERMISSIONS: [(i8, &str); 2] = [(2, "Deny"), (3, "Allow")];
 
-/// Resources that ACLs apply to.
+/// A resource pattern, which selects the resources that an ACL applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ResourcePattern {
     /// 2 topic, 3 group, 4 cluster, 5 transactional id, 6 delegation token, 7 user.
@@ -58,7 +59,8 @@ pub struct ResourcePattern {
 }
 
 impl ResourcePattern {
-    /// The path of the ACLs. `None` if Kafka 3.9 does not know the type. The name is not encoded.
+    /// Returns the path of this pattern's ACL znode, or `None` if Kafka 3.9 does not know the resource type
+    /// or pattern type. The resource name is not URL-encoded.
     pub fn path(&self) -> Option<String> {
         let (_, kind, _) = RESOURCE_TYPES.iter().find(|(code, ..)| *code == self.resource_type)?;
         match self.pattern_type {
@@ -68,7 +70,7 @@ impl ResourcePattern {
         }
     }
 
-    /// The resources whose ACLs have this path. `None` for other paths.
+    /// Parses the resource pattern from the path of an ACL znode. Returns `None` for any other path.
     pub fn parse(path: &str) -> Option<Self> {
         let literal = path.strip_prefix("/kafka-acl/").map(|rest| (LITERAL, rest));
         let prefixed = path.strip_prefix("/kafka-acl-extended/prefixed/").map(|rest| (PREFIXED, rest));
@@ -80,13 +82,14 @@ impl ResourcePattern {
 }
 
 impl ResourcePattern {
-    /// The resources that the ACL applies to.
+    /// Returns the ACL's resource pattern.
     pub fn of(acl: &AccessControlEntryRecord) -> Self {
         let AccessControlEntryRecord { resource_type, pattern_type, resource_name, .. } = acl;
         Self { resource_type: *resource_type, pattern_type: *pattern_type, name: resource_name.clone() }
     }
 
-    /// The ACLs of these resources, in an image whose ACLs have the ids of [`AclEntry::to_record`].
+    /// Returns the ACLs in `image` that have exactly this pattern. The lookup is by id, so the image's ACL
+    /// ids must have been computed by [`AclEntry::to_record`].
     pub fn acls_in<'a>(
         &'a self,
         image: &'a MetadataImage,
@@ -97,8 +100,8 @@ impl ResourcePattern {
         neighbours.map(|(_, acl)| &**acl).filter(|acl| Self::of(acl) == *self)
     }
 
-    /// The upper 64 bits of every ACL id for this pattern. The common prefix keeps these ACLs adjacent in the
-    /// image.
+    /// Returns the upper 64 bits of every ACL id for this pattern. The common prefix keeps these ACLs
+    /// adjacent in the image.
     fn id_prefix(&self) -> u64 {
         hash_of(self).as_u64_pair().0
     }
@@ -122,7 +125,7 @@ pub struct AclEntry {
 }
 
 impl AclEntry {
-    /// The entry for this ACL in the list of its resource.
+    /// Converts an ACL record to an entry of its resource's ACL znode.
     pub fn of(acl: &AccessControlEntryRecord) -> Self {
         Self {
             principal: acl.principal.clone(),
@@ -132,7 +135,8 @@ impl AclEntry {
         }
     }
 
-    /// The record of this ACL. ZooKeeper has no ids of ACLs, so the id is computed from the content.
+    /// Converts this entry to an ACL record. ZooKeeper does not store ACL ids, so the id is computed from the
+    /// content.
     pub fn to_record(&self, pattern: &ResourcePattern) -> AccessControlEntryRecord {
         AccessControlEntryRecord {
             id: Uuid::from_u64_pair(pattern.id_prefix(), hash_of(&(pattern, self)).as_u64_pair().1),
@@ -170,7 +174,7 @@ fn name(table: &[(i8, &str)], code: i8) -> String {
     table.iter().find(|(known, _)| *known == code).map_or("Unknown", |(_, name)| name).to_owned()
 }
 
-/// Like Kafka, this also accepts a name in upper case.
+/// Looks up the numeric code for `name`. As in Kafka, the name may also be in upper case.
 fn code(table: &[(i8, &str)], name: &str) -> Result<i8, ZnodeError> {
     let is_upper_case = !name.contains(char::is_lowercase);
     let known =
@@ -179,7 +183,7 @@ fn code(table: &[(i8, &str)], name: &str) -> Result<i8, ZnodeError> {
 }
 
 impl AclsZnode {
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(&self) -> Bytes {
         let acls = self.0.iter().map(|entry| Acl {
             principal: entry.principal.clone(),
@@ -190,7 +194,7 @@ impl AclsZnode {
         to_json(&Acls { acls: acls.collect(), version: 1 })
     }
 
-    /// Reads the data of the znode. No data means no ACLs.
+    /// Decodes the data of the znode. No data means no ACLs.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         if data.is_empty() {
             return Ok(Self::default());
@@ -198,8 +202,9 @@ impl AclsZnode {
         Acl::list(data)?.iter().map(Acl::entry).collect::<Result<_, _>>().map(Self)
     }
 
-    /// The substitute ACLs for a damaged znode. An unreadable entry allows nothing, and denies everything
-    /// that it might have denied.
+    /// Returns the substitute ACLs for a damaged znode. Readable entries are kept, and invalid Allow entries
+    /// are dropped. Any other invalid entry denies all operations to its principal, or to all users if the
+    /// principal is invalid too.
     pub fn strictest_reading(data: &[u8]) -> Self {
         const EVERYBODY: &str = "User:*";
         let deny = |principal: &str| AclEntry {
@@ -219,7 +224,8 @@ impl AclsZnode {
             }
         }
 
-        // Without any ACL, `allow.everyone.if.no.acl.found` would open the resource.
+        // Never return an empty list, because `allow.everyone.if.no.acl.found` could then grant access to
+        // everyone.
         if entries.is_empty() {
             entries.push(deny(EVERYBODY));
         }
@@ -249,7 +255,7 @@ impl Acl {
     }
 }
 
-/// A notification: the ACLs of these resources have changed.
+/// A notification that the ACLs of a resource pattern have changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AclChange(pub ResourcePattern);
 
@@ -266,12 +272,12 @@ const LITERAL_CHANGE: &str = "/kafka-acl-changes/acl_changes_";
 const EXTENDED_CHANGE: &str = "/kafka-acl-extended-changes/acl_changes_";
 
 impl AclChange {
-    /// The path prefix, to which ZooKeeper appends a sequence number.
+    /// Returns the path prefix, to which ZooKeeper appends a sequence number.
     pub fn path(&self) -> &'static str {
         if self.0.pattern_type == LITERAL { LITERAL_CHANGE } else { EXTENDED_CHANGE }
     }
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(&self) -> Bytes {
         let ResourcePattern { resource_type, pattern_type, name } = &self.0;
         let kind = RESOURCE_TYPES.iter().find(|(code, ..)| code == resource_type);
@@ -287,7 +293,7 @@ impl AclChange {
         })
     }
 
-    /// Reads the data of the notification at `path`.
+    /// Decodes the data of the notification at `path`.
     pub fn decode(path: &str, data: &[u8]) -> Result<Self, ZnodeError> {
         const KIND: &str = "change of ACLs";
         let (pattern_type, kind, name) = if path.starts_with(EXTENDED_CHANGE) {

@@ -1,6 +1,6 @@
 //! `/admin/…`: requests to the controller. Tools before Kafka 2.4 write them directly.
 //!
-//! `/admin/delete_topics/T` has no data: the topic `T` is to be deleted.
+//! `/admin/delete_topics/T` has no data. Its existence marks the topic `T` for deletion.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -16,8 +16,8 @@ pub struct TopicPartition {
     pub partition: i32,
 }
 
-/// `/admin/preferred_replica_election`: the partitions whose preferred leader is to lead.
-/// `/isr_change_notification/isr_change_…`: the partitions whose ISR changed.
+/// A list of partitions. In `/admin/preferred_replica_election`, the list requests a preferred leader
+/// election. In `/isr_change_notification/isr_change_…`, it reports ISR changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionsZnode(pub Vec<TopicPartition>);
 
@@ -34,12 +34,12 @@ impl PartitionsZnode {
     /// The path prefix of a notification, to which ZooKeeper appends a sequence number.
     pub const ISR_CHANGE: &str = "/isr_change_notification/isr_change_";
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(&self) -> Bytes {
         to_json(&Partitions { version: 1, partitions: self.0.clone() })
     }
 
-    /// Reads the data of the znode.
+    /// Decodes the data of the znode.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         from_json("list of partitions", data).map(|json: Partitions| Self(json.partitions))
     }
@@ -68,7 +68,7 @@ impl ReassignPartitionsZnode {
     /// The path.
     pub const PATH: &str = "/admin/reassign_partitions";
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(&self) -> Bytes {
         let targets = self.0.iter().cloned();
         let targets = targets.map(|(TopicPartition { topic, partition }, replicas)| Target {
@@ -79,7 +79,7 @@ impl ReassignPartitionsZnode {
         to_json(&Reassignment { version: 1, partitions: targets.collect() })
     }
 
-    /// Reads the data of the znode. Unlike in other znodes, an unknown key is an error.
+    /// Decodes the znode's data. Unlike in most other znodes, an unknown key is an error.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         let json: Reassignment = from_json(Self::PATH, data)?;
         let targets = json.partitions.into_iter();

@@ -1,7 +1,8 @@
 //! `/brokers/ids/N`, ephemeral: the registration of a broker.
 //!
-//! Versions of the data: 1 has one PLAINTEXT address, 2 has `endpoints`, 3 `rack`, 4 the security protocols
-//! of the listeners, 5 (Kafka 2.7) `features`. Version 5 is written.
+//! Version 1 of the format has a single PLAINTEXT address. Version 2 adds `endpoints`, version 3 adds `rack`,
+//! version 4 adds the listeners' security protocols, and version 5 (Kafka 2.7) adds `features`. The encoder
+//! always writes version 5.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +19,8 @@ const KIND: &str = "registration of a broker";
 /// The registration of a broker. Its epoch is the czxid of the znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerZnode {
-    /// The listeners in the order of the configuration. A name must be in upper case, or Kafka cannot read
-    /// it.
+    /// The listeners, in their configured order. Listener names must be in upper case, or Kafka cannot read
+    /// the registration.
     pub listeners: Vec<Endpoint>,
     /// The supported features. Brokers of Kafka 3.9 register none.
     pub features: Vec<FeatureRange>,
@@ -52,12 +53,12 @@ struct Json {
 }
 
 impl BrokerZnode {
-    /// The path of the registration of broker `id`.
+    /// Returns the path of the registration of broker `id`.
     pub fn path(id: i32) -> String {
         format!("/brokers/ids/{id}")
     }
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(&self) -> Bytes {
         // Clients before Kafka 0.9 read only the first PLAINTEXT address.
         let plaintext =
@@ -81,7 +82,7 @@ impl BrokerZnode {
         })
     }
 
-    /// Reads the data of the znode.
+    /// Decodes the data of the znode.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         let json: Json = from_json(KIND, data)?;
         let listeners = match json.version {
@@ -109,7 +110,7 @@ impl BrokerZnode {
             features: features.collect(),
             rack: json.rack,
             jmx_port: json.jmx_port,
-            // Kafka does not read the time.
+            // Tolerate an invalid timestamp, because Kafka does not read this field.
             timestamp_ms: json.timestamp.parse().unwrap_or(-1),
         })
     }
@@ -127,7 +128,7 @@ fn connection_string(end: &Endpoint) -> String {
     }
 }
 
-/// Reads `NAME://host:port`. Without `protocols`, the name of the listener is the name of its protocol.
+/// Parses `NAME://host:port`. If `protocols` is `None`, the listener name is taken as the security protocol.
 fn endpoint(text: &str, protocols: Option<&Ordered<String, String>>) -> Result<Endpoint, ZnodeError> {
     let wrong = || ZnodeError::new(KIND, format!("{text:?} is not an address of a listener"));
     let (name, address) = text.split_once("://").ok_or_else(wrong)?;

@@ -1,4 +1,4 @@
-//! `/cluster/id`: the id of the cluster. The first broker ever writes it.
+//! `/cluster/id`: the cluster id, which is written by the first broker that starts in a new cluster.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ pub struct ClusterIdZnode(pub String);
 
 #[derive(Serialize, Deserialize)]
 struct Json {
-    // Unlike in all other znodes, the version is a text.
+    // Unlike in all other znodes, the version is a JSON string.
     #[serde(default)]
     version: String,
     id: String,
@@ -21,12 +21,12 @@ impl ClusterIdZnode {
     /// The path.
     pub const PATH: &str = "/cluster/id";
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(&self) -> Bytes {
         to_json(&Json { version: "1".to_owned(), id: self.0.clone() })
     }
 
-    /// Reads the data of the znode.
+    /// Decodes the data of the znode.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         from_json(Self::PATH, data).map(|json: Json| Self(json.id))
     }

@@ -1,5 +1,5 @@
-//! `/config/…`: configurations, quotas and SCRAM credentials, and `/config/changes/config_change_…`, which
-//! tells all brokers to read one of them again.
+//! The znodes below `/config` hold configs, quotas and SCRAM credentials. A notification in
+//! `/config/changes/config_change_…` tells all brokers to reread one of these znodes.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -14,15 +14,16 @@ const DEFAULT_BROKER: &str = "<default>";
 /// An entity that has a config znode.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigEntity {
-    /// A topic, a broker, or the default of all brokers.
+    /// A topic, a broker, or the cluster-wide broker default.
     Resource(ConfigResource),
-    /// A user, a client, a client of a user, or an address. It has quotas, and a user has SCRAM credentials.
+    /// A quota entity: a user, a client id, a (user, client id) pair, or an IP address. A user's znode also
+    /// holds SCRAM credentials.
     Client(QuotaEntity),
 }
 
 impl ConfigEntity {
-    /// The path below `/config/`, such as `users/ann/clients/<default>`. `None` if ZooKeeper has no place for
-    /// it.
+    /// Returns the path below `/config/`, such as `users/ann/clients/<default>`, or `None` if this type of
+    /// entity is not stored in ZooKeeper.
     pub fn entity_path(&self) -> Option<String> {
         match self {
             Self::Resource(resource) => match resource.kind {
@@ -47,12 +48,13 @@ impl ConfigEntity {
         }
     }
 
-    /// The whole path.
+    /// Returns the absolute path of the entity's config znode.
     pub fn path(&self) -> Option<String> {
         self.entity_path().map(|path| format!("/config/{path}"))
     }
 
-    /// The entity with this path below `/config/`. `None` for intermediate folders.
+    /// Parses a path relative to `/config/`. Returns `None` if the path does not identify an entity, as with
+    /// the intermediate znode `users/ann/clients`.
     pub fn parse(entity_path: &str) -> Option<Self> {
         let part = |kind: &str, name: &str| Some((kind.to_owned(), sanitized::parse_entity(name)?));
         let parts: Vec<&str> = entity_path.split('/').collect();
@@ -85,12 +87,12 @@ struct Config {
 }
 
 impl ConfigZnode {
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(&self) -> Bytes {
         to_json(&Config { version: 1, config: Ordered(self.0.clone()) })
     }
 
-    /// Reads the data of the znode. No data means no keys.
+    /// Decodes the znode's data. Empty data yields an empty config.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         if data.is_empty() {
             return Ok(Self::default());
@@ -98,7 +100,8 @@ impl ConfigZnode {
         from_json("configuration", data).map(|json: Config| Self(json.config.0))
     }
 
-    /// Like [`Self::decode`], but requires the `config` object, which Kafka writes even if it has no keys.
+    /// Decodes like [`Self::decode`], but requires the `config` object, which Kafka writes even for an empty
+    /// config.
     pub fn decode_complete(data: &[u8]) -> Result<Self, ZnodeError> {
         #[derive(Deserialize)]
         struct Complete {
@@ -107,7 +110,8 @@ impl ConfigZnode {
         from_json("configuration", data).map(|json: Complete| Self(json.config.0))
     }
 
-    /// The keys of a damaged znode whose values are strings. There are none unless the data is JSON.
+    /// Recovers the properties that have string values from a damaged znode. The result is empty if the data
+    /// is not valid JSON.
     pub fn readable_part(data: &[u8]) -> Self {
         let json: serde_json::Value = serde_json::from_slice(data).unwrap_or_default();
         let values = json["config"].as_object().into_iter().flatten();
@@ -132,7 +136,7 @@ struct Change<'a> {
 struct AnyChange {
     version: i32,
     entity_path: Option<String>,
-    // Version 1, before Kafka 0.10.1.
+    // Version 1 (before Kafka 0.10.1) has these two fields instead of `entity_path`.
     entity_type: Option<String>,
     entity_name: Option<String>,
 }
@@ -141,12 +145,12 @@ impl ConfigChange {
     /// The path prefix, to which ZooKeeper appends a sequence number.
     pub const PATH: &str = "/config/changes/config_change_";
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(&self) -> Bytes {
         to_json(&Change { version: 2, entity_path: &self.entity_path })
     }
 
-    /// Reads the data of the znode.
+    /// Decodes the data of the znode.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         const KIND: &str = "change of a configuration";
         let json: AnyChange = from_json(KIND, data)?;

@@ -26,7 +26,7 @@ struct Json {
     kraft_epoch: i32,
 }
 
-// Kafka before 3.4 does not write the epoch.
+// Kafka before 3.4 does not write `kraftControllerEpoch`.
 fn no_kraft_epoch() -> i32 {
     -1
 }
@@ -35,22 +35,22 @@ impl ControllerZnode {
     /// The path.
     pub const PATH: &str = "/controller";
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(&self) -> Bytes {
         let timestamp = self.timestamp_ms.to_string();
         to_json(&Json { version: 2, brokerid: self.broker_id, timestamp, kraft_epoch: self.kraft_epoch })
     }
 
-    /// Reads the data of the znode.
+    /// Decodes the data of the znode.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         let json: Json = from_json(Self::PATH, data)?;
-        // Kafka does not read the time.
+        // Tolerate an invalid timestamp, because Kafka does not read this field.
         let timestamp_ms = json.timestamp.parse().unwrap_or(-1);
         Ok(Self { broker_id: json.brokerid, timestamp_ms, kraft_epoch: json.kraft_epoch })
     }
 }
 
-/// `/controller_epoch`: rises with every election of a controller. The data is the number as text.
+/// `/controller_epoch`: the controller epoch as decimal text. Every controller election increments it.
 ///
 /// The znode's version is distinct from the epoch. Every write of a controller is conditional on that
 /// version.
@@ -61,12 +61,12 @@ impl ControllerEpochZnode {
     /// The path.
     pub const PATH: &str = "/controller_epoch";
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(self) -> Bytes {
         self.0.to_string().into()
     }
 
-    /// Reads the data of the znode.
+    /// Decodes the data of the znode.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         number(Self::PATH, utf8(Self::PATH, data)?).map(Self)
     }

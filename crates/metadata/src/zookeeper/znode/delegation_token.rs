@@ -19,7 +19,7 @@ pub struct DelegationTokenZnode(pub DelegationTokenRecord);
 struct Json {
     issue_timestamp: i64,
     renewers: Vec<String>,
-    // Before version 3 (Kafka 3.3), the owner requested the token.
+    // This field is absent before version 3 (Kafka 3.3), where the requester is always the owner.
     #[serde(default)]
     token_requester: Option<String>,
     token_id: String,
@@ -33,12 +33,12 @@ impl DelegationTokenZnode {
     /// The path prefix of a notification, to which ZooKeeper appends a sequence number.
     pub const CHANGE: &str = "/delegation_token/token_changes/token_change_";
 
-    /// The path of the token `id`.
+    /// Returns the path of the token `id`.
     pub fn path(id: &str) -> String {
         format!("/delegation_token/tokens/{id}")
     }
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(&self) -> Bytes {
         let token = &self.0;
         to_json(&Json {
@@ -53,7 +53,7 @@ impl DelegationTokenZnode {
         })
     }
 
-    /// Reads the data of the znode.
+    /// Decodes the data of the znode.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         let json: Json = from_json(KIND, data)?;
         let name = |text: &str| {

@@ -26,7 +26,7 @@ struct Json {
     status: i32,
 }
 
-// Version 1 (Kafka 2.7 to 3.2) has `min_version_level` beside it.
+// Version 1 (Kafka 2.7 to 3.2) also has a `min_version_level` field, which is ignored.
 #[derive(Serialize, Deserialize)]
 struct Levels {
     max_version_level: i16,
@@ -42,14 +42,14 @@ impl FeatureZnode {
     /// The path.
     pub const PATH: &str = "/feature";
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(&self) -> Bytes {
         let levels =
             self.levels.iter().map(|(name, level)| (name.clone(), Levels { max_version_level: *level }));
         to_json(&Json { features: levels.collect(), version: 2, status: i32::from(self.enabled) })
     }
 
-    /// Reads the data of the znode.
+    /// Decodes the data of the znode.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         let json: Json = from_json(Self::PATH, data)?;
         let enabled = match json.status {

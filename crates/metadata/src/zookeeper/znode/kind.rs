@@ -29,17 +29,17 @@ pub enum ZnodeKind {
     Config(ConfigEntity),
     /// A [`ConfigChange`].
     ConfigChange,
-    /// The topic with this name is to be deleted. There is no data.
+    /// Marks the topic with this name for deletion. The znode has no data.
     DeleteTopic(String),
     /// [`ReassignPartitionsZnode`].
     ReassignPartitions,
-    /// [`PartitionsZnode`] with the partitions whose preferred leader is to lead.
+    /// [`PartitionsZnode`] that requests a preferred leader election.
     PreferredElection,
     /// [`PartitionsZnode`] with the partitions whose ISR changed.
     IsrChange,
     /// A [`LogDirEventZnode`].
     LogDirEvent,
-    /// [`super::AclsZnode`] of resources.
+    /// [`super::AclsZnode`] of a resource pattern.
     Acls(ResourcePattern),
     /// An [`super::AclChange`].
     AclChange,
@@ -47,12 +47,12 @@ pub enum ZnodeKind {
     DelegationToken(String),
     /// The id of a changed delegation token, as text.
     DelegationTokenChange,
-    /// A folder, or a znode that Kafka does not use.
+    /// A znode that only serves as a parent, or one that Kafka does not use.
     Other,
 }
 
 impl ZnodeKind {
-    /// The kind of the znode at `path`.
+    /// Returns the kind of the znode at `path`.
     pub fn of(path: &str) -> Self {
         match path {
             ControllerZnode::PATH => return Self::Controller,

@@ -27,12 +27,12 @@ impl LogDirEventZnode {
     /// The path prefix, to which ZooKeeper appends a sequence number.
     pub const PATH: &str = "/log_dir_event_notification/log_dir_event_";
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(self) -> Bytes {
         to_json(&Json { version: 1, broker: self.0, event: LOG_DIR_FAILURE })
     }
 
-    /// Reads the data of the znode.
+    /// Decodes the data of the znode.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         from_json(KIND, data).map(|json: Json| Self(json.broker))
     }

@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 
-/// The keys and values of a JSON object, in the order of the text.
+/// The keys and values of a JSON object, in the order in which they appear in the document.
 #[derive(Debug)]
 pub(super) struct Ordered<K, V>(pub(super) Vec<(K, V)>);
 

@@ -18,7 +18,7 @@ pub struct PartitionStateZnode {
     pub controller_epoch: i32,
     /// The leader; -1 for none.
     pub leader: i32,
-    /// Rises with every election.
+    /// The leader epoch, which increases with every leader election.
     pub leader_epoch: i32,
     /// The in-sync replicas.
     pub isr: Vec<i32>,
@@ -32,7 +32,7 @@ struct Json {
     leader: i32,
     #[serde(default)]
     version: i32,
-    // Kafka writes it only while the leader recovers. Kafka before 3.2 does not know it.
+    // Kafka writes this field only while the leader is recovering. The field does not exist before Kafka 3.2.
     #[serde(default, skip_serializing_if = "is_recovered")]
     leader_recovery_state: i8,
     leader_epoch: i32,
@@ -44,12 +44,12 @@ fn is_recovered(state: &i8) -> bool {
 }
 
 impl PartitionStateZnode {
-    /// The path of the state of a partition.
+    /// Returns the path of the state of a partition.
     pub fn path(topic: &str, partition: i32) -> String {
         format!("/brokers/topics/{topic}/partitions/{partition}/state")
     }
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(&self) -> Bytes {
         to_json(&Json {
             controller_epoch: self.controller_epoch,
@@ -61,7 +61,7 @@ impl PartitionStateZnode {
         })
     }
 
-    /// Reads the data of the znode.
+    /// Decodes the data of the znode.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         let json: Json = from_json(KIND, data)?;
         let code = json.leader_recovery_state;

@@ -1,7 +1,7 @@
-//! `/latest_producer_id_block`: the last block of producer ids that was given out.
+//! `/latest_producer_id_block`: the most recently allocated block of producer ids.
 //!
-//! Apache Kafka creates the znode with null data, which means "no block yet". Empty data would make all its
-//! allocations fail.
+//! Apache Kafka creates the znode with null data, which means "no block yet". Empty (zero-length) data would
+//! make every producer id allocation in Apache Kafka fail.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -31,13 +31,13 @@ impl ProducerIdBlockZnode {
     /// The path.
     pub const PATH: &str = "/latest_producer_id_block";
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(self) -> Bytes {
         let (block_start, block_end) = (self.first.to_string(), self.last.to_string());
         to_json(&Json { version: 1, broker: self.broker_id, block_start, block_end })
     }
 
-    /// Reads the data of the znode, which must not be empty.
+    /// Decodes the data of the znode, which must not be empty.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         let json: Json = from_json(Self::PATH, data)?;
         let (first, last) = (number(Self::PATH, &json.block_start)?, number(Self::PATH, &json.block_end)?);

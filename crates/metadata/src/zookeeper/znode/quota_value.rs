@@ -1,10 +1,11 @@
-//! The text of client quotas in the configuration of users, clients and addresses.
+//! The text format of quota values in the configs of users, client ids and IP addresses.
 
 /// Formats the value of the quota `key`: byte and connection rates as integers, and others like a Java
 /// double.
 pub fn quota_text(key: &str, value: f64) -> String {
     match key {
-        // The largest value is 2^63 as a double, and 1 less as a Java long.
+        // The largest quota, Java's `Long.MAX_VALUE`, rounds up to 2^63 as a double. The saturating cast
+        // turns it back into a valid long.
         "producer_byte_rate" | "consumer_byte_rate" | "connection_creation_rate" => {
             (value.round() as i64).to_string()
         }
@@ -12,7 +13,7 @@ pub fn quota_text(key: &str, value: f64) -> String {
     }
 }
 
-/// The value of a quota; `None` if the text is not a number.
+/// Parses a quota value. Returns `None` if the text is not a number.
 pub fn parse_quota(text: &str) -> Option<f64> {
     text.parse().ok()
 }

@@ -1,14 +1,15 @@
-//! Names of users and clients in paths: UTF-8 in URL encoding, as in Kafka's `Sanitizer`.
+//! URL-encodes user names and client ids (as UTF-8) for use in znode paths, like Kafka's `Sanitizer`.
 
 /// The znode name of the default entity.
 const DEFAULT: &str = "<default>";
 
-/// The name of an entity in a path; `None` is the default entity.
+/// Encodes an entity name as a znode name. `None` stands for the default entity.
 pub(super) fn entity(name: Option<&str>) -> String {
     name.map_or_else(|| DEFAULT.to_owned(), sanitize)
 }
 
-/// The entity with this name in a path. `None` if the name is not valid.
+/// Decodes a znode name to an entity name. Returns `Some(None)` for the default entity, and `None` if the
+/// encoding is invalid.
 pub(super) fn parse_entity(text: &str) -> Option<Option<String>> {
     if text == DEFAULT { Some(None) } else { desanitize(text).map(Some) }
 }
@@ -25,7 +26,7 @@ pub(super) fn sanitize(name: &str) -> String {
     out
 }
 
-/// Decodes the text; `None` if it is no valid encoding.
+/// Decodes URL-encoded text. Returns `None` if the encoding is invalid.
 pub(super) fn desanitize(text: &str) -> Option<String> {
     let mut out = Vec::with_capacity(text.len());
     let mut bytes = text.bytes();

@@ -1,4 +1,4 @@
-//! `/brokers/topics/T`: the id of a topic, and which brokers have replicas of its partitions.
+//! `/brokers/topics/T`: a topic's id and replica assignment.
 //!
 //! Data without `topic_id` comes from Kafka before 2.8. Data without `adding_replicas` and
 //! `removing_replicas` comes from Kafka before 2.4.
@@ -17,7 +17,7 @@ const KIND: &str = "assignment of a topic";
 /// A topic: its id, and the assignment of each partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicZnode {
-    /// The id. `None` until a controller has given one to an old topic.
+    /// The topic id. For a topic created before Kafka 2.8, this is `None` until a controller assigns an id.
     pub topic_id: Option<Uuid>,
     /// The partitions.
     pub partitions: BTreeMap<i32, Assignment>,
@@ -50,12 +50,12 @@ struct Json {
 }
 
 impl TopicZnode {
-    /// The path of the topic `name`.
+    /// Returns the path of the topic `name`.
     pub fn path(name: &str) -> String {
         format!("/brokers/topics/{name}")
     }
 
-    /// The data of the znode.
+    /// Encodes the data of the znode.
     pub fn encode(&self) -> Bytes {
         let brokers = |list: fn(&Assignment) -> &Vec<i32>| {
             let lists = self.partitions.iter().map(|(id, assignment)| (*id, list(assignment).clone()));
@@ -71,7 +71,7 @@ impl TopicZnode {
         })
     }
 
-    /// Reads the data of the znode.
+    /// Decodes the data of the znode.
     pub fn decode(data: &[u8]) -> Result<Self, ZnodeError> {
         let mut json: Json = from_json(KIND, data)?;
         let topic_id = match &json.topic_id {
