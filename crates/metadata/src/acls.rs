@@ -18,7 +18,7 @@ use protocol::{ErrorCode, StrBytes};
 use crate::MetadataImage;
 
 const DISABLED: i16 = ErrorCode::SECURITY_DISABLED.code();
-/// Apache Kafka uses different texts for the two cases.
+/// Apache Kafka's error message for DescribeAcls differs from the one for CreateAcls and DeleteAcls.
 const CANNOT_DESCRIBE: StrBytes = StrBytes::from_static_str("No Authorizer is configured on the broker");
 const CANNOT_CHANGE: StrBytes = StrBytes::from_static_str("No Authorizer is configured.");
 
@@ -130,7 +130,7 @@ pub fn describe(image: &MetadataImage, request: &DescribeAclsRequest) -> Describ
         .with_resources(resources.collect())
 }
 
-/// The response to DescribeAcls for a client that may not see ACLs: it needs Describe on the cluster.
+/// Builds the DescribeAcls error response for a client that lacks the Describe permission on the cluster.
 pub fn may_not_describe() -> DescribeAclsResponse {
     let refused = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
     DescribeAclsResponse::default()

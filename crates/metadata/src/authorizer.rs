@@ -76,22 +76,22 @@ impl<'a> Resource<'a> {
     }
 }
 
-/// The rule that decided.
+/// The rule that determined the result of an authorization check.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Rule<'a> {
     /// The principal is one of `super.users`.
     SuperUser,
-    /// This ACL allows or denies it.
+    /// This ACL allows or denies the operation.
     Acl(&'a AccessControlEntryRecord),
     /// No ACL applies, so the result depends on `allow.everyone.if.no.acl.found`.
     Default {
-        /// Whether it is allowed.
+        /// Whether the operation is allowed.
         is_allowed: bool,
     },
 }
 
 impl Rule<'_> {
-    /// Whether the client may do it.
+    /// Returns whether this rule allows the operation.
     pub fn is_allowed(self) -> bool {
         match self {
             Self::SuperUser => true,
@@ -105,11 +105,12 @@ impl Rule<'_> {
 #[derive(Clone, Debug)]
 pub struct Authorizer {
     settings: Arc<AuthorizerSettings>,
-    /// The ACLs of a principal, by its type and its name.
+    /// The ACLs of each principal, keyed by principal type and then by principal name.
     principals: SharedMap<SharedMap<Arc<Grants>>>,
     /// The number of ACLs for each resource pattern. Only maintained with `allow.everyone.if.no.acl.found`.
     acl_counts: Grants<usize>,
-    /// How many ACLs were removed. Each may have left an empty entry.
+    /// The number of ACLs removed since the index was built. Removals leave empty entries, so a high count
+    /// triggers a rebuild.
     removed: usize,
     is_loaded: bool,
 }
@@ -151,7 +152,7 @@ fn parse_range(text: &str) -> Option<IpNet> {
     IpNet::new(address, length.parse().ok()?).ok()
 }
 
-/// The hosts of an ACL.
+/// The client addresses that an ACL applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Host {
     Any,
@@ -160,7 +161,8 @@ enum Host {
 }
 
 impl Host {
-    /// Kafka compares hosts as strings, so only an address in Java's notation can match.
+    /// Parses the host field of an ACL, or returns `None` if no client can match it. Kafka compares single
+    /// addresses as strings, so an address matches only if it is written in Java's notation.
     fn parse(text: &str) -> Option<Self> {
         if text == WILDCARD {
             return Some(Self::Any);
@@ -182,7 +184,7 @@ impl Host {
 }
 
 impl Entry {
-    /// `None` if no client can match the ACL.
+    /// Parses an ACL record into an index entry. Returns `None` if no client can match the ACL.
     fn new(acl: &Arc<AccessControlEntryRecord>) -> Option<Self> {
         Some(Self {
             host: Host::parse(&acl.host)?,
@@ -231,7 +233,7 @@ impl Authorizer {
         Self { is_loaded: false, ..Self::new(settings, []) }
     }
 
-    /// Whether the ACLs are known.
+    /// Returns whether the ACLs have been loaded.
     pub fn is_loaded(&self) -> bool {
         self.is_loaded
     }
@@ -254,7 +256,8 @@ impl Authorizer {
         if changed.removed > new.len() { Self::new(changed.settings, new.values()) } else { changed }
     }
 
-    /// Adds an ACL, or removes one that was added.
+    /// Adds the ACL to the index if `is_added` is true. Otherwise removes the ACL, which must be in the
+    /// index.
     fn set(&mut self, acl: &Arc<AccessControlEntryRecord>, is_added: bool) {
         self.removed += usize::from(!is_added);
         let types = (ResourceType::from_code(acl.resource_type), PatternType::from_code(acl.pattern_type));
@@ -273,7 +276,7 @@ impl Authorizer {
         if is_added { entries.push(entry) } else { entries.retain(|entry| entry.acl.id != acl.id) }
     }
 
-    /// Whether `who` may do `operation` with `resource`, and why.
+    /// Decides whether `who` may perform `operation` on `resource`, and returns the deciding rule.
     pub fn decide(&self, who: Who<'_>, operation: Operation, resource: Resource<'_>) -> Rule<'_> {
         if self.settings.is_super_user(who.principal) {
             return Rule::SuperUser;
@@ -296,8 +299,8 @@ impl Authorizer {
         denying.or(allowing).map_or_else(|| self.without_acl(resource), Rule::Acl)
     }
 
-    /// Whether `who` may do `operation` with any resource of this type
-    /// (`Authorizer.authorizeByResourceType`).
+    /// Returns whether `who` may perform `operation` on at least one resource of this type, like Kafka's
+    /// `Authorizer.authorizeByResourceType`.
     pub fn may_with_any(&self, who: Who<'_>, operation: Operation, kind: ResourceType) -> bool {
         // Like Kafka, try this dummy name first. It admits super users and principals with a wildcard ACL.
         if self.decide(who, operation, Resource { kind, name: "hardcode" }).is_allowed() {

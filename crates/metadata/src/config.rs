@@ -12,12 +12,13 @@
 //!   the rules of AlterConfigs.
 //! - `field`: turns the rows of `keys` into the typed fields of [`BrokerConfig`] and [`TopicConfig`].
 //! - `share`: the settings of share groups as typed fields.
-//! - `listeners`, `quorum`, `connections`: addresses, voters, and limits for single addresses.
+//! - `listeners`, `quorum`, `connections`: listener addresses, quorum voters, and per-IP connection limits.
 //! - `node`: the startup checks that involve several keys. `zookeeper`: the same for ZooKeeper mode.
 //!
-//! Invariants: every value in a `StaticConfig` has the type of its key and has passed the key's check.
-//! Another release may have stored a dynamic value that is invalid here. Such a value is treated as unset,
-//! never as an error. If it affects retention or compaction, they are suspended (see `cleanup`).
+//! Invariants: in a `StaticConfig`, the value of every known key has the right type and has passed
+//! validation. Another release may have stored a dynamic value that is invalid here. Such a value is treated
+//! as unset, never as an error. If the invalid value controls retention or compaction, that cleanup is
+//! suspended (see `cleanup`).
 
 pub mod alter;
 pub mod authorizer;
@@ -76,8 +77,8 @@ impl ConfigError {
         }
     }
 
-    /// The same message with INVALID_REQUEST. A broker uses this code for an invalid broker config
-    /// (KAFKA-13609).
+    /// Converts an INVALID_CONFIG error to INVALID_REQUEST with the same message, because that is the code a
+    /// broker returns for an invalid broker config (KAFKA-13609).
     #[must_use]
     pub fn as_request(self) -> Self {
         match self {

@@ -1,7 +1,8 @@
-//! The step from one image to the next, with a list of the changes.
+//! The difference between one metadata image and the next.
 //!
-//! Invariants: `after` is `before` plus the replayed records. If a resource differs between the two, one of
-//! the sets names it. A set may also name a resource that was changed and then changed back.
+//! Invariants: `after` is `before` plus the replayed records. Every resource that differs between the two
+//! images is covered by [`Changes`], which may also include a resource that was changed and then changed
+//! back.
 
 mod replicas;
 mod shared_states;
@@ -20,7 +21,7 @@ use crate::local::LocalChanges;
 pub struct MetadataDelta {
     before: MetadataImage,
     pub(crate) after: MetadataImage,
-    /// The names of the changed resources.
+    /// A summary of what changed between the two images.
     pub changes: Changes,
     /// The replica changes that the controller sent in ZooKeeper mode. If `None`, they are derived from the
     /// images.
@@ -28,16 +29,17 @@ pub struct MetadataDelta {
     pub(crate) shared: SharedStates,
 }
 
-/// The names of the resources that a delta has changed.
+/// What a delta changed: the affected resources, or a flag where they are not tracked individually.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     /// Topics that exist in `after` but not in `before`.
     pub topics_created: BTreeSet<Uuid>,
     /// Topics that exist in `before` but not in `after`, with their last state.
     pub topics_deleted: BTreeMap<Uuid, DeletedTopic>,
-    /// Partitions that were created or changed. Their topics still exist.
+    /// Partitions that were created or changed, by topic id. Deleted topics are not included.
     pub partitions: BTreeMap<Uuid, BTreeSet<i32>>,
-    /// Resources for which a configuration key was set or removed, including those of deleted topics.
+    /// Resources for which a configuration key was set or removed, including deleted topics, and resources
+    /// whose configuration became known or unknown.
     pub configs: BTreeSet<ConfigResource>,
     /// Brokers whose registration was added, changed or removed.
     pub brokers: BTreeSet<i32>,
@@ -53,7 +55,7 @@ pub struct Changes {
     pub scram: bool,
     /// Whether a delegation token has changed.
     pub tokens: bool,
-    /// Whether a block of producer ids was given out.
+    /// Whether a block of producer ids was allocated.
     pub producer_ids: bool,
 }
 
@@ -61,11 +63,11 @@ pub struct Changes {
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeletedTopic(pub Arc<TopicImage>);
 
-// The image has no floating point number, so its equality is total.
+// `TopicImage` contains no floating-point numbers, so its equality is total.
 impl Eq for DeletedTopic {}
 
 impl MetadataDelta {
-    /// A delta without changes, which starts from `before`.
+    /// Creates an empty delta on top of `before`.
     pub fn new(before: MetadataImage) -> Self {
         Self {
             after: before.clone(),
@@ -76,7 +78,7 @@ impl MetadataDelta {
         }
     }
 
-    /// The delta between any two images. Needed after a snapshot is loaded.
+    /// Computes the delta between any two images by comparing them. This is needed after loading a snapshot.
     pub fn between(before: MetadataImage, after: MetadataImage) -> Self {
         let mut changes = Changes {
             features: before.features != after.features,
@@ -173,7 +175,9 @@ impl MetadataDelta {
             self.after.gaps.vanished_topics.remove(topic);
         }
 
-        // The topic's configuration has left the image too, but the logs of a vanished topic stay.
+        // A vanished topic keeps its logs, but its configuration was removed from the image along with the
+        // topic. The configuration is therefore marked as unknown for as long as the topic counts as
+        // vanished.
         if self.after.topics.by_name(topic).is_none() {
             self.set_config_known(&ConfigResource::topic(topic), !has_vanished);
         }
@@ -184,7 +188,7 @@ impl MetadataDelta {
         self.after.provenance = crate::image::Provenance { last_offset, last_epoch, last_timestamp_ms };
     }
 
-    /// Sets the level of `kraft.version`. Metadata records do not have it.
+    /// Sets the level of `kraft.version`, which comes from control records rather than metadata records.
     pub fn set_kraft_version(&mut self, level: i16) {
         if self.after.features.kraft_version != level {
             self.after.features.kraft_version = level;
@@ -193,7 +197,7 @@ impl MetadataDelta {
     }
 }
 
-/// The keys whose values differ, or that only one side has.
+/// Returns the keys that were added, removed or changed between the two maps.
 fn changed_keys<K: Ord + Clone, V: PartialEq + Clone>(
     before: &imbl::OrdMap<K, V>,
     after: &imbl::OrdMap<K, V>,

@@ -1,4 +1,4 @@
-//! Directory ids: they say which log directory of a broker has a replica (KIP-858).
+//! Directory ids, which identify the log directory that holds a replica on a broker (KIP-858).
 //!
 //! An id is reserved if its upper 64 bits are zero and its lower 64 bits are below 100.
 
@@ -22,13 +22,13 @@ pub fn is_reserved(id: Uuid) -> bool {
 /// Whether a broker can serve a replica in `directory`. `online` has the directories that the broker
 /// registered.
 ///
-/// An unknown directory counts as online. If the broker registered no directories, every directory but
-/// a lost one counts as online.
+/// [`UNASSIGNED`] and [`MIGRATING`] are treated as online. If the broker registered no directories, every id
+/// except [`LOST`] is treated as online.
 pub fn is_online(directory: Uuid, online: &[Uuid]) -> bool {
     match directory {
         UNASSIGNED | MIGRATING => true,
         LOST => false,
-        // Older Kafka brokers register no directories. They have only one.
+        // Older Kafka brokers have a single log directory and do not register it.
         _ => online.is_empty() || online.contains(&directory),
     }
 }

@@ -26,7 +26,7 @@ pub use security::QuotaEntity;
 pub use topics::{TopicImage, TopicsImage};
 use uuid::Uuid;
 
-/// The last record that an image contains.
+/// The log position and timestamp of the last record that an image contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Provenance {
     /// Offset of the last record, control records included; -1 before the first one.
@@ -45,7 +45,7 @@ impl Provenance {
 /// All metadata of the cluster at one offset.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MetadataImage {
-    /// The last record that the image contains.
+    /// The log position and timestamp of the last record that the image contains.
     pub provenance: Provenance,
     /// Finalized features.
     pub features: FeaturesImage,
@@ -65,7 +65,7 @@ pub struct MetadataImage {
     pub scram: OrdMap<(i8, String), Arc<UserScramCredentialRecord>>,
     /// Delegation tokens by token id.
     pub tokens: OrdMap<String, Arc<DelegationTokenRecord>>,
-    /// What is missing or unreadable.
+    /// The metadata that is known to be missing or unreadable. It is always empty in KRaft mode.
     pub gaps: Gaps,
 }
 

@@ -18,7 +18,7 @@ use crate::replay::{ReplayError, topic_of};
 pub struct Loader {
     ready: Vec<MetadataDelta>,
     delta: MetadataDelta,
-    /// The image from before the open transaction. It is restored if the transaction is aborted.
+    /// The image from before the open transaction, if any. An abort restores this image.
     transaction: Option<MetadataImage>,
 }
 
@@ -33,7 +33,7 @@ pub enum LoadError {
         /// What is wrong.
         source: ReplayError,
     },
-    /// A transaction begins inside of another one, or ends although none is open.
+    /// A transaction begins inside another one, or ends when no transaction is open.
     #[error("offset {0}: misplaced transaction record")]
     MisplacedTransaction(i64),
 }
@@ -44,7 +44,7 @@ impl Loader {
         Self { ready: Vec::new(), delta: MetadataDelta::new(image), transaction: None }
     }
 
-    /// The newest image. It includes records that were not returned yet, or that belong to an open
+    /// Returns the newest image, including records that are not yet published or belong to an open
     /// transaction.
     pub fn image(&self) -> &MetadataImage {
         self.delta.after()
@@ -119,12 +119,13 @@ impl Loader {
         self.delta.set_provenance(offset, epoch, timestamp_ms);
     }
 
-    /// Sets the level of `kraft.version`. It is returned together with the next record.
+    /// Sets the level of `kraft.version`. The change is published in the same delta as the next record.
     pub fn set_kraft_version(&mut self, level: i16) {
         self.delta.set_kraft_version(level);
     }
 
-    /// Returns the complete deltas. The caller calls this at the end of each batch.
+    /// Takes the completed deltas, holding back the records of an open transaction. Call this at the end of
+    /// each batch.
     pub fn publish(&mut self) -> Vec<MetadataDelta> {
         if self.transaction.is_none() {
             self.finish_delta();

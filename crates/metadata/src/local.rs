@@ -40,7 +40,6 @@ pub struct LocalChanges {
     pub deletes: Vec<DroppedReplica>,
     /// Changed partitions that the broker leads.
     pub leads: Vec<LocalPartition>,
-    /// Changed partitions of which the broker has a replica but is not the leader. They may have no leader at
-    /// all.
+    /// Changed partitions for which the broker is a follower, including partitions that have no leader.
     pub follows: Vec<LocalPartition>,
 }

@@ -1,8 +1,8 @@
 //! The state of one partition, and the rules for its two epochs.
 //!
-//! - `partition_epoch` starts at 0 and rises by one with every change of the partition.
-//! - `leader_epoch` starts at 0 and rises by one with every change record that has a leader,
-//!   even if it is the same one.
+//! - `partition_epoch` starts at 0 and is incremented by every change to the partition.
+//! - `leader_epoch` starts at 0 and is incremented by every `PartitionChangeRecord` that sets the leader,
+//!   even if the leader stays the same.
 //! - If the leader is [`NO_LEADER`], the partition is offline.
 
 use protocol::records::{PartitionChangeRecord, PartitionRecord};
@@ -12,12 +12,12 @@ use crate::directory;
 
 /// The value of `leader` if the partition has no leader.
 pub const NO_LEADER: i32 = -1;
-/// The leader in a change record that changes neither the leader nor the leader epoch.
+/// The `leader` value with which a `PartitionChangeRecord` leaves the leader and leader epoch unchanged.
 pub const NO_LEADER_CHANGE: i32 = -2;
-/// A special partition epoch in AlterPartition, with which a leader offers to hand over to a replica in the
-/// request's ISR. Apache Kafka rejects it as stale, and changes nothing.
+/// A sentinel partition epoch that a leader sends in AlterPartition to offer its leadership to a replica in
+/// the request's ISR. An Apache Kafka controller rejects this epoch as stale and changes nothing.
 pub const HANDOVER_PARTITION_EPOCH: i32 = -2;
-/// The recovery state in a change record that does not change it.
+/// The value with which a `PartitionChangeRecord` leaves the leader recovery state unchanged.
 const NO_RECOVERY_CHANGE: i8 = -1;
 
 /// Whether the leader was elected from outside the ISR and must still recover (KIP-704).
@@ -78,7 +78,8 @@ pub struct PartitionRegistration {
     pub removing_replicas: Vec<i32>,
     /// Replicas that the current reassignment adds.
     pub adding_replicas: Vec<i32>,
-    /// Replicas outside of the ISR that may lead without a loss of records (KIP-966).
+    /// The eligible leader replicas (ELR): replicas outside the ISR that can be elected without data loss
+    /// (KIP-966).
     pub elr: Vec<i32>,
     /// The last leader, if the ISR is empty (KIP-966).
     pub last_known_elr: Vec<i32>,
@@ -86,14 +87,14 @@ pub struct PartitionRegistration {
     pub leader: i32,
     /// Whether the leader must still recover from an unclean election.
     pub leader_recovery_state: LeaderRecoveryState,
-    /// Rises with every change record that has a leader.
+    /// The leader epoch, incremented by every `PartitionChangeRecord` that sets the leader.
     pub leader_epoch: i32,
-    /// Rises with every change of the partition.
+    /// The partition epoch, incremented by every change to the partition.
     pub partition_epoch: i32,
 }
 
 impl PartitionRegistration {
-    /// The state from a `PartitionRecord`, which has all fields.
+    /// Creates the state from a `PartitionRecord`, which describes the partition in full.
     ///
     /// # Errors
     /// The record is invalid, see [`PartitionError`]. No controller writes such a record.
@@ -113,12 +114,12 @@ impl PartitionRegistration {
         })
     }
 
-    /// Whether the controller may elect `broker`: it is in the in-sync set or among the eligible replicas.
+    /// Returns whether `broker` is in the ISR or the ELR, and can therefore be elected cleanly.
     pub fn may_elect(&self, broker: i32) -> bool {
         self.isr.contains(&broker) || self.elr.contains(&broker)
     }
 
-    /// The state after `change`. The epochs rise only here.
+    /// Returns the state after applying `change`. This is the only place where the epochs are incremented.
     ///
     /// # Errors
     /// The record is invalid, see [`PartitionError`]. No controller writes such a record.
@@ -153,7 +154,7 @@ impl PartitionRegistration {
         })
     }
 
-    /// The record that has the whole state. Fields that do not exist in `version` are left out.
+    /// Converts the state to a `PartitionRecord`. Fields that record version `version` lacks are left out.
     pub fn to_record(&self, topic_id: Uuid, partition_id: i32, version: i16) -> PartitionRecord {
         let some = |list: &Vec<i32>| (version >= 2 && !list.is_empty()).then(|| list.clone());
         PartitionRecord {

@@ -15,15 +15,16 @@ struct Candidate {
     rack: usize,
     leaders: usize,
     replicas: usize,
-    /// The new partitions that it leads, and whose followers are not chosen yet.
+    /// The number of new partitions that this broker leads and whose followers are not chosen yet.
     open: usize,
-    /// How often each broker would take over from this one.
+    /// For each other broker, the number of partitions led by this broker in which it is the second replica,
+    /// and so next in line for leadership.
     successors: BTreeMap<i32, usize>,
 }
 
-/// The replicas of `count` more partitions, preferred leader first, for a topic that has the `existing` ones.
-/// `start` breaks ties, and should differ between topics. Returns `None` unless `factor` is between 1 and the
-/// number of brokers.
+/// Assigns replicas to `count` new partitions of a topic, listing each partition's preferred leader first.
+/// `existing` holds the topic's current assignments. `start` breaks ties, and should differ between topics.
+/// Returns `None` unless the replication factor `factor` is between 1 and the number of brokers.
 pub fn place(
     brokers: &[BrokerRack],
     existing: &[&[i32]],
@@ -93,7 +94,7 @@ fn with_followers(ring: &mut [Candidate], leader: usize, factor: usize) -> Optio
         chosen.push(follower);
     }
 
-    // The partitions of a failed leader should go to different brokers.
+    // Order the followers so that this leader's partitions fail over to different brokers.
     let mut replicas: Vec<i32> = chosen.into_iter().map(|position| ring[position].id).collect();
     replicas[1..].sort_by_key(|id| successors.get(id).copied());
     replicas.get(1).into_iter().for_each(|id| *successors.entry(*id).or_default() += 1);

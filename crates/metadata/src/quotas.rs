@@ -1,6 +1,6 @@
 //! Client quotas: which quota applies to a client, who shares it, and how long the client is throttled.
 //!
-//! Source: Kafka's `ClientQuotaManager`. The time is an argument.
+//! This follows Kafka's `ClientQuotaManager`. Callers pass in the current time.
 
 mod token_bucket;
 
@@ -15,18 +15,18 @@ pub type Quotas = OrdMap<QuotaEntity, OrdMap<String, f64>>;
 /// The clients that share one quota.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Sharers {
-    /// The user; `None`: all users.
+    /// The user, or `None` if the quota is shared across users.
     pub user: Option<String>,
-    /// The client id; `None`: all client ids.
+    /// The client id, or `None` if the quota is shared across client ids.
     pub client_id: Option<String>,
 }
 
 /// The quota of a client.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Quota {
-    /// The limit, in the unit of its key.
+    /// The limit. Its unit depends on the quota key, such as bytes per second for `producer_byte_rate`.
     pub limit: f64,
-    /// The clients that share it.
+    /// The clients that share this quota.
     pub sharers: Sharers,
 }
 
@@ -38,8 +38,8 @@ const CLIENT_ID: &str = "client-id";
 /// The entity type for IP addresses.
 const IP: &str = "ip";
 
-/// The quota `key` of a client. The most specific entity wins: user and client id, then user and default
-/// client id, and so on. A user-only quota is shared by all clients of that user.
+/// Finds the quota of type `key` that applies to a client. The most specific entity wins: user and client id,
+/// then user and default client id, and so on. A user-only quota is shared by all clients of that user.
 pub fn quota_of(quotas: &Quotas, key: &str, user: &str, client_id: &str) -> Option<Quota> {
     let (both, of_user, of_client) = ((true, true), (true, false), (false, true));
     let (named_user, named_client) = (Some(user), Some(client_id).filter(|id| !id.is_empty()));
@@ -55,7 +55,7 @@ pub fn quota_of(quotas: &Quotas, key: &str, user: &str, client_id: &str) -> Opti
     ];
 
     candidates.into_iter().find_map(|((has_user, has_client), user_name, client_name)| {
-        // A client without an id has no quota by client id.
+        // An empty client id matches no client-id quota, not even the default one.
         if has_client && named_client.is_none() {
             return None;
         }
@@ -74,7 +74,7 @@ pub fn quota_of(quotas: &Quotas, key: &str, user: &str, client_id: &str) -> Opti
     })
 }
 
-/// Whether an entity is for users or client ids, and not for addresses.
+/// Returns whether this is a user or client-id entity, rather than an IP entity.
 pub fn is_of_clients(entity: &QuotaEntity) -> bool {
     entity.parts().iter().any(|(kind, _)| kind == USER || kind == CLIENT_ID)
 }

@@ -35,7 +35,7 @@ pub enum ReplayError {
     /// The broker is not registered.
     #[error("broker {0} is not registered")]
     UnknownBroker(i32),
-    /// The record is about another registration of the broker.
+    /// The record's broker epoch does not match the broker's current registration.
     #[error("broker {id} is registered with epoch {registered}, the record is about {given}")]
     BrokerEpoch {
         /// The id of the broker.
@@ -45,7 +45,7 @@ pub enum ReplayError {
         /// The epoch in the record.
         given: i64,
     },
-    /// Kafka does not define this value for a field of a broker change.
+    /// A `BrokerRegistrationChangeRecord` has an undefined value in `fenced` or `in_controlled_shutdown`.
     #[error("broker {0}: unknown change value {1}")]
     UnknownChange(i32, i8),
     /// The record does not describe a valid partition.
@@ -268,7 +268,7 @@ impl MetadataDelta {
 
         self.changes.partitions.remove(&id);
         self.changes.topics_created.remove(&id);
-        // If this delta also created the topic, it never existed for those who apply the delta.
+        // A topic that was created and deleted within this delta is not reported at all.
         if let Some(old) = self.before().topics.by_id(id).cloned() {
             self.changes.topics_deleted.insert(id, DeletedTopic(old));
         }
@@ -305,7 +305,7 @@ impl MetadataDelta {
     fn set_feature(&mut self, record: &FeatureLevelRecord) {
         let features = &mut self.after.features;
         match record.name.as_str() {
-            // This level comes from control records. A metadata record with it has no meaning.
+            // `kraft.version` is set by control records, so a `FeatureLevelRecord` for it is ignored.
             KRAFT_VERSION => return,
             METADATA_VERSION => {
                 features.finalized_metadata_version = Some(MetadataVersion(record.feature_level))

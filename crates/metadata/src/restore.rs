@@ -7,7 +7,7 @@ const EPOCHS: i32 = 1_000_000;
 const MAX_NUMBER: i32 = 1_000;
 const PRODUCER_IDS: i64 = 1_000_000_000_000;
 
-/// The number of a restore. It is 0 for a cluster that was never restored.
+/// The sequence number of a restore from backup. It is 0 for a cluster that was never restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Restore(i32);
 
@@ -23,12 +23,12 @@ impl Restore {
         }
     }
 
-    /// The restore whose range has this leader epoch.
+    /// Returns the restore whose range contains this leader epoch.
     pub fn of_epoch(epoch: i32) -> Self {
         Self(epoch / EPOCHS)
     }
 
-    /// The restore whose range has this producer id.
+    /// Returns the restore whose range contains this producer id.
     pub fn of_producer_id(id: i64) -> Self {
         Self((id / PRODUCER_IDS).clamp(0, MAX_NUMBER.into()) as i32)
     }
@@ -38,12 +38,12 @@ impl Restore {
         Self(epoch / EPOCHS + 1)
     }
 
-    /// The start of its range of leader epochs.
+    /// Returns the first leader epoch in this restore's range.
     pub fn first_epoch(self) -> i32 {
         self.0.saturating_mul(EPOCHS)
     }
 
-    /// The start of its range of producer ids.
+    /// Returns the first producer id in this restore's range.
     pub fn first_producer_id(self) -> i64 {
         i64::from(self.0) * PRODUCER_IDS
     }

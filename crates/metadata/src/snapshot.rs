@@ -8,14 +8,15 @@ use protocol::records::{
 use crate::image::{BrokerRegistration, MetadataImage};
 use protocol::features::{METADATA_VERSION, MetadataVersion};
 
-/// The records of a snapshot. When they are loaded, the result is the same image with another provenance.
+/// Converts an image to snapshot records. Replaying them reproduces the image, apart from its provenance.
 ///
 /// As in Kafka, fields and records that the finalized `metadata.version` does not support are left out.
 pub fn records(image: &MetadataImage) -> Vec<Record> {
     stream(image).collect()
 }
 
-/// The same as [`records`], without having the records of all partitions in memory at once.
+/// Yields the same records as [`records`], but creates partition records lazily, so that they are not all in
+/// memory at once.
 pub fn stream(image: &MetadataImage) -> impl Iterator<Item = Record> {
     let version = image.features.metadata_version();
     before_topics(image, version)
@@ -64,7 +65,7 @@ fn features(image: &MetadataImage, out: &mut Vec<Record>) {
     let level = |name: &str, feature_level: i16| {
         Record::FeatureLevel(FeatureLevelRecord { name: name.to_owned(), feature_level })
     };
-    // This record comes first, because it decides how the others are read.
+    // `metadata.version` comes first, because it determines how the other records are read.
     out.extend(image.features.finalized_metadata_version.map(|version| level(METADATA_VERSION, version.0)));
     out.extend(image.features.levels.iter().map(|(name, value)| level(name, *value)));
     if let Some(zk_migration_state) = image.features.zk_migration_state {

@@ -1,8 +1,8 @@
 //! Delegation tokens (KIP-48): an authenticated client creates a token, with which others can authenticate as
 //! that client.
 //!
-//! A token's id is public. Its secret is the HMAC of the id with `delegation.token.secret.key`, which every
-//! node computes instead of storing it. The SCRAM password is the secret in base64.
+//! A token's id is public. Its secret is the HMAC of the id, keyed with `delegation.token.secret.key`. The
+//! HMAC is never stored, because every node can compute it. The SCRAM password is the HMAC in base64.
 //!
 //! Invariants: a client that authenticated with a token can neither create nor describe tokens. Without the
 //! key, tokens are disabled.
@@ -34,7 +34,7 @@ use crate::config::{StaticConfig, Value};
 /// The first version whose responses include the token requester. Before it, the requester was always the
 /// owner.
 const WITH_REQUESTER: i16 = 3;
-/// The bytes of the salt of a token.
+/// The length of a token's SCRAM salt, in bytes.
 const SALT_BYTES: usize = 16;
 
 /// The settings of delegation tokens.
@@ -58,7 +58,7 @@ impl fmt::Debug for TokenSettings {
 impl TokenSettings {
     /// Reads the settings. Returns `None` if no secret key is set, which disables tokens.
     pub fn of(properties: &StaticConfig) -> Option<Self> {
-        // The second name is the one before Kafka 2.8.
+        // `delegation.token.master.key` is the name that the property had before Kafka 2.8.
         let names = match properties.is_zookeeper_mode() {
             true => &["delegation.token.secret.key", "delegation.token.master.key"][..],
             false => &["delegation.token.secret.key"],
@@ -78,13 +78,13 @@ impl TokenSettings {
         })
     }
 
-    /// The secret of the token with this id.
+    /// Computes the HMAC of the token with this id, which is the token's secret.
     pub fn hmac(&self, id: &str) -> Vec<u8> {
         ScramMechanism::Sha512.hmac(self.key.as_bytes(), id.as_bytes())
     }
 
-    /// Finds the token with this secret. It computes the HMAC of each token in turn, as
-    /// DescribeDelegationToken does.
+    /// Finds the token with this HMAC by computing the HMAC of each token in turn, as DescribeDelegationToken
+    /// does.
     pub fn find<'a>(&self, image: &'a MetadataImage, hmac: &[u8]) -> Option<&'a Arc<DelegationTokenRecord>> {
         image.tokens.values().find(|token| bool::from(self.hmac(&token.token_id).ct_eq(hmac)))
     }
@@ -119,7 +119,7 @@ impl TokenLogins {
         &self.settings
     }
 
-    /// The token with this id, and the credential of its bearer.
+    /// Returns the delegation token with this id and its SCRAM credential, which is derived once and cached.
     pub fn find(&self, image: &MetadataImage, mechanism: ScramMechanism, id: &str) -> Option<TokenLogin> {
         let token = image.tokens.get(id)?.clone();
         let key = (mechanism.code(), id.to_owned());
@@ -144,7 +144,7 @@ pub fn may_ask(client: &Principal) -> bool {
     !client.token_authenticated && *client != Principal::anonymous()
 }
 
-/// Whether a client is the owner of the token, or one of those who may renew it.
+/// Returns whether the client is the token's owner or one of its renewers.
 pub fn may_renew(token: &DelegationTokenRecord, client: &Principal) -> bool {
     let client = client.to_string();
     token.owner == client || token.renewers.contains(&client)
@@ -155,7 +155,7 @@ fn involves(token: &DelegationTokenRecord, client: &Principal) -> bool {
     may_renew(token, client) || token.requester == client.to_string()
 }
 
-/// The owner of the token that `by` asks for.
+/// Returns the owner of the requested token: the principal named in the request, or else the requester `by`.
 pub fn owner(request: &CreateDelegationTokenRequest, by: &Principal) -> Principal {
     match request.owner_principal_name.as_deref().filter(|name| !name.is_empty()) {
         None => by.clone(),
@@ -175,7 +175,7 @@ fn may(access: &Access, operation: Operation, owner: &Principal) -> bool {
     access.may(operation, Resource { kind: ResourceType::User, name: &owner.to_string() })
 }
 
-/// A request that changes tokens.
+/// A request that creates, renews or expires a delegation token.
 pub trait TokenRequest: Request {
     /// The error response for a request that is rejected before any token is looked up.
     fn refused(&self, version: i16, by: &Principal, code: ErrorCode) -> Self::Response;
@@ -207,7 +207,8 @@ fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-/// The response to CreateDelegationToken, still without the token.
+/// Builds a CreateDelegationToken response with only the owner and requester set. The caller adds the token
+/// or an error.
 pub fn created(version: i16, owner: &Principal, by: &Principal) -> CreateDelegationTokenResponse {
     let response = CreateDelegationTokenResponse::default()
         .with_principal_type(text(&owner.kind))
@@ -220,7 +221,8 @@ pub fn created(version: i16, owner: &Principal, by: &Principal) -> CreateDelegat
     }
 }
 
-/// Answers DescribeDelegationToken: the tokens that the client may see, with their secrets.
+/// Builds the DescribeDelegationToken response: the requested tokens that the client may see, with their
+/// HMACs.
 pub fn describe(
     (settings, image): (Option<&TokenSettings>, &MetadataImage),
     access: &Access,

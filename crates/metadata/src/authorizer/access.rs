@@ -18,7 +18,7 @@ use crate::config::authorizer::AuthorizerSettings;
 /// The `tracing` target of the audit log, named after Kafka's logger.
 const LOG: &str = "kafka.authorizer.logger";
 
-/// Who sends a request, and from where.
+/// The principal and address of the client that sent a request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Requester {
     /// The principal of the connection.
@@ -48,7 +48,7 @@ struct CachedAuthorizer {
 }
 
 impl NodeAuthorizer {
-    /// An authorizer that knows no ACLs yet.
+    /// Creates an authorizer that has not loaded any ACLs yet.
     pub fn new(settings: AuthorizerSettings) -> Self {
         let settings = Arc::new(settings);
         let authorizer = Arc::new(Authorizer::loading(settings.clone()));
@@ -77,10 +77,10 @@ impl NodeAuthorizer {
     }
 }
 
-/// What the sender of one request may do.
+/// Checks the permissions of the client that sent one request.
 #[derive(Clone, Debug)]
 pub struct Access {
-    /// `None`: everybody may do everything.
+    /// `None` if no authorizer is configured, in which case every operation is allowed.
     authorizer: Option<Arc<Authorizer>>,
     requester: Requester,
     api_key: i16,
@@ -88,7 +88,8 @@ pub struct Access {
     is_own: bool,
 }
 
-/// Two requests with the same id get the same decisions. It does not keep old ACLs in memory.
+/// Identifies a client and a version of the ACLs. Requests with equal ids get the same authorization
+/// decisions. The reference to the authorizer is weak, so that an id does not keep old ACLs in memory.
 #[derive(Debug)]
 pub struct AccessId(Weak<Authorizer>, Requester);
 
@@ -104,18 +105,19 @@ impl Access {
         Some(AccessId(Arc::downgrade(self.authorizer.as_ref()?), self.requester.clone()))
     }
 
-    /// The access of a request with this API key.
+    /// Creates the permission checker for a request from `requester`. `api_key` is used in the audit log.
     pub fn new(authorizer: Option<Arc<Authorizer>>, requester: Requester, api_key: i16) -> Self {
         Self { authorizer, requester, api_key, is_own: false }
     }
 
-    /// The access of this node itself: it may do everything.
+    /// Creates an `Access` that allows every operation, for this node's internal requests.
     pub fn unlimited(api_key: i16) -> Self {
         let requester = Requester::anonymous(IpAddr::V4(Ipv4Addr::LOCALHOST));
         Self { is_own: true, ..Self::new(None, requester, api_key) }
     }
 
-    /// The same request's access under another authorizer. `None` if the authorizer is unchanged or disabled.
+    /// Returns an `Access` for the same request that uses `authorizer` instead. Returns `None` if that
+    /// authorizer is already in use, or if authorization is disabled.
     pub fn under(&self, authorizer: Arc<Authorizer>) -> Option<Self> {
         let is_other = !Arc::ptr_eq(self.authorizer.as_ref()?, &authorizer);
         is_other.then(|| Self::new(Some(authorizer), self.requester.clone(), self.api_key))
@@ -161,7 +163,7 @@ impl Access {
         rule.is_allowed()
     }
 
-    /// Whether the client may do this with any resource of the type.
+    /// Returns whether the client may perform `operation` on at least one resource of this type.
     pub fn may_with_any(&self, operation: Operation, kind: ResourceType) -> bool {
         self.authorizer.as_ref().is_none_or(|known| known.may_with_any(self.who(), operation, kind))
     }

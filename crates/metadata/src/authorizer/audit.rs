@@ -18,11 +18,11 @@ pub struct Action<'a> {
     pub operation: Operation,
     /// The requested resource.
     pub resource: Resource<'a>,
-    /// The name of the request.
+    /// The name of the request's API.
     pub request: &'a str,
-    /// How often the request names the resource.
+    /// How many times the resource appears in the request.
     pub count: usize,
-    /// What was decided.
+    /// The rule that allowed or denied the operation.
     pub rule: Rule<'a>,
 }
 
@@ -79,7 +79,8 @@ fn long_form(address: Ipv6Addr) -> String {
     address.segments().map(|part| format!("{part:x}")).join(":")
 }
 
-/// Keeps the ACL that Kafka finds first, so that the log names the same one.
+/// Stores `acl` in `found` unless `found` holds an ACL that Kafka would find first. When several ACLs match,
+/// the audit log then reports the same one as Kafka does.
 pub(super) fn keep_first<'a>(
     found: &mut Option<&'a AccessControlEntryRecord>,
     acl: &'a AccessControlEntryRecord,

@@ -10,14 +10,15 @@ pub type Completion<R> = Box<dyn FnOnce(&mut R) + Send>;
 pub enum Checked<R> {
     /// The whole request is authorized.
     Allowed,
-    /// The client may do what is left in the request. The response must be completed.
+    /// Any unauthorized resources were removed from the request. The caller handles the rest, and must then
+    /// call the completion to add the authorization errors to the response.
     Partly(Completion<R>),
     /// The whole request is denied with this response.
     Refused(R),
 }
 
 impl<R> Checked<R> {
-    /// The client may do what is left in the request.
+    /// Creates a [`Checked::Partly`]. `complete` adds the errors for the removed resources to the response.
     pub fn partly(complete: impl FnOnce(&mut R) + Send + 'static) -> Self {
         Self::Partly(Box::new(complete))
     }

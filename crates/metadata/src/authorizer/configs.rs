@@ -9,8 +9,8 @@ use super::{Access, Checked, Resource};
 use crate::config::alter::ResourceType;
 
 impl Access {
-    /// The error if the client may not do `operation` with the configuration of this resource. `None` also
-    /// for unknown types.
+    /// Returns the authorization error if the client may not perform `operation` on this resource's
+    /// configuration. Returns `None` if the operation is allowed or the resource type is unknown.
     pub fn config_error(&self, operation: Operation, kind: i8, name: &str) -> Option<ErrorCode> {
         let (resource, code) = match ResourceType::from_code(kind)? {
             ResourceType::Topic => (Resource::topic(name), ErrorCode::TOPIC_AUTHORIZATION_FAILED),

@@ -6,7 +6,7 @@ use protocol::acl::{PatternType, WILDCARD};
 
 use super::shared_map::SharedMap;
 
-/// Values by literal names and by prefixes.
+/// A map whose keys are literal resource names or resource name prefixes.
 #[derive(Clone, Debug)]
 pub(super) struct Patterns<T> {
     literal: SharedMap<T>,

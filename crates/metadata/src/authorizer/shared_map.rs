@@ -10,7 +10,7 @@ use imbl::shared_ptr::DefaultSharedPtr;
 /// entry.
 const LISTED_MAX: usize = 8;
 
-/// Values by the bytes of a name.
+/// A map keyed by names, which are stored as bytes.
 #[derive(Clone, Debug)]
 pub(super) struct SharedMap<T> {
     listed: Vec<(Arc<[u8]>, T)>,

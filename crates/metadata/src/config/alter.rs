@@ -1,4 +1,4 @@
-//! The rules of AlterConfigs and IncrementalAlterConfigs, and the records that they lead to.
+//! Validates AlterConfigs and IncrementalAlterConfigs requests, and computes the resulting config changes.
 //!
 //! A broker calls `broker_change` for requests about itself before it forwards them (`ConfigAdminManager`).
 //! The controller calls `incremental` or `legacy`, and then `validate` (`ConfigurationControlManager`).
@@ -46,7 +46,7 @@ impl ResourceType {
         matches!(self, Self::ClientMetrics | Self::Group)
     }
 
-    /// The name in Kafka's messages.
+    /// Returns the type's name as it appears in Kafka's error messages.
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Topic => "TOPIC",
@@ -86,9 +86,9 @@ pub enum Operation {
     Set,
     /// Remove the value, so that the default applies again. Code 1.
     Delete,
-    /// Add the given members to a list, unless it has them already. Code 2.
+    /// Append the given items to a list, skipping any that are already present. Code 2.
     Append,
-    /// Remove the given members from a list. Code 3.
+    /// Remove the given items from a list. Code 3.
     Subtract,
 }
 
@@ -116,7 +116,7 @@ pub struct Alteration<'a> {
     pub value: Option<&'a str>,
 }
 
-/// The content of a future ConfigRecord. The value `None` removes the key.
+/// A change that will be written as a ConfigRecord. The value `None` removes the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     /// The key.
@@ -125,8 +125,8 @@ pub struct Change {
     pub value: Option<String>,
 }
 
-/// Checks the changes of one resource before anything is looked up: each key may occur only
-/// once, and no value may be null.
+/// Checks that the alterations of one resource are well formed, without looking up any key: each key may
+/// occur only once, and only a `Delete` may have a null value.
 ///
 /// # Errors
 ///
@@ -150,8 +150,8 @@ pub fn check_form(alterations: &[Alteration<'_>]) -> Result<(), ConfigError> {
 
 /// Converts incremental alterations to changes.
 ///
-/// If a value stays the same, there is no change. Brokers are an exception, because any record
-/// makes them reload (KAFKA-14136).
+/// An alteration that leaves the value as it is produces no change, except for broker resources: even a
+/// record with an unchanged value makes the broker reload the setting (KAFKA-14136).
 ///
 /// # Errors
 ///
@@ -198,7 +198,8 @@ fn alter_list(before: &str, operation: Operation, operand: &str) -> String {
     items.join(",")
 }
 
-/// Converts a legacy AlterConfigs request to changes. After them, only the values in `wanted` are set.
+/// Converts a legacy AlterConfigs request to changes. The request replaces the whole configuration, so keys
+/// that are not in `wanted` are removed.
 pub fn legacy(resource: ResourceType, current: &dyn Overrides, wanted: &[(&str, &str)]) -> Vec<Change> {
     let mut changes: Vec<Change> = wanted
         .iter()
@@ -226,14 +227,15 @@ pub fn merged(current: &dyn Overrides, changes: &[Change]) -> BTreeMap<String, S
     all
 }
 
-/// The controller's check of all values that a resource will have (`ControllerConfigurationValidator`).
+/// Validates the complete configuration that a resource will have after a change, like Kafka's
+/// `ControllerConfigurationValidator`. The controller calls this.
 ///
 /// The caller checks whether the resource exists. `layers` is the configuration of the controller. It
 /// provides the values that topics and groups do not set.
 ///
 /// # Errors
 ///
-/// The first broken rule.
+/// Returns the first validation error.
 pub fn validate(
     resource: ResourceType,
     name: &str,
@@ -439,8 +441,8 @@ fn less(a: &Option<Value>, b: &Option<Value>) -> bool {
     matches!((a, b), (Some(Value::Integer(a)), Some(Value::Integer(b))) if a < b)
 }
 
-/// A broker's check of a change to its own configuration, or to the default of all brokers (`name` is empty).
-/// `all` has the values that `name` will have after the change. `layers` is the current configuration.
+/// Validates, on a broker, a change to its own configuration or to the cluster-wide default (if `name` is
+/// empty). `all` holds the resource's dynamic values after the change. `layers` is the current configuration.
 ///
 /// # Errors
 ///
@@ -481,7 +483,7 @@ pub fn broker_change(
     StaticConfig::new(properties).and_then(NodeConfig::new).map(drop).map_err(ConfigError::as_request)
 }
 
-/// Checks a new number of threads. It may at most double, and must be at least half of the old one
+/// Validates changes to thread counts. A new count must be between half and double the current count
 /// (`DynamicThreadPool`, `LogCleaner.validateReconfiguration`).
 fn check_threads(name: &str, all: &BTreeMap<String, String>, layers: &Layers<'_>) -> Result<(), ConfigError> {
     const POOLS: [&str; 5] = [
@@ -544,7 +546,7 @@ fn check_effect(
         parse_dynamic(key, value).map_err(|why| refused_while_running(&why.to_string()))?;
 
         let why = match key.effect {
-            // An empty list names no class.
+            // An empty list is accepted because it requires no Java class to be loaded.
             Effect::Lacking(_) if name == "metric.reporters" && value.trim().is_empty() => continue,
             Effect::Lacking(why) if parse(key, value).ok() != Layers::of(layers.fixed).value(key.name) => why,
             Effect::ActsAtStart(_) if parse(key, value).ok() != Layers::of(layers.fixed).value(name) => {
@@ -565,7 +567,8 @@ const LISTENER_KEYS_OF_ALL_BROKERS: [&str; 3] =
 ///
 /// # Errors
 ///
-/// A key cannot be changed, or not for all brokers at once, or has a wrong value.
+/// Fails if a key is read-only, lacks a required listener prefix, is a per-broker key that is set
+/// cluster-wide, or has an invalid value.
 pub fn check_dynamic(
     all: &BTreeMap<String, String>,
     per_broker: bool,

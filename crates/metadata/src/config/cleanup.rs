@@ -7,7 +7,8 @@ use crate::image::resource_type;
 
 const FOREVER: &str = "9223372036854775807";
 
-/// The topic keys, each with the value that keeps all records. The broker keys are their fallbacks.
+/// The topic keys that affect retention or compaction, each with the value that keeps all records. The
+/// corresponding broker keys are found through each topic key's `fallbacks`.
 const KEYS: [(&str, &str); 5] = [
     ("cleanup.policy", ""),
     ("delete.retention.ms", FOREVER),
@@ -16,14 +17,15 @@ const KEYS: [(&str, &str); 5] = [
     ("retention.ms", "-1"),
 ];
 
-/// If this topic or broker key affects retention or compaction, the value with which it deletes nothing.
+/// Returns the value that prevents this topic or broker key from causing any records to be deleted. Returns
+/// `None` if the key is not one of the retention and compaction keys that this module covers.
 pub fn value_that_keeps_records(name: &str) -> Option<&'static str> {
     let falls_back =
         |key: &str| topic_key(key).is_some_and(|key| key.fallbacks.iter().any(|other| other.name == name));
     KEYS.iter().find(|(key, _)| *key == name || falls_back(key)).map(|(_, value)| *value)
 }
 
-/// Validates the stored values of a resource of type `kind` that affect retention or compaction.
+/// Validates the retention and compaction settings among `values`. `kind` is the resource type.
 ///
 /// # Errors
 /// Reports one of the invalid values.
@@ -46,7 +48,7 @@ pub fn validate(kind: i8, values: &dyn Overrides, is_zookeeper_mode: bool) -> Re
 }
 
 impl StaticConfig {
-    /// Calls [`validate`] with the definitions of this node's keys.
+    /// Calls [`validate`] with the key definitions for this node's mode (KRaft or ZooKeeper).
     ///
     /// # Errors
     /// Reports one of the invalid values.

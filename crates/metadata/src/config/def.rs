@@ -19,7 +19,7 @@ pub enum Kind {
     List,
     /// The name of a Java class. Classes are never loaded here.
     Class,
-    /// A secret text, which no response may show.
+    /// A sensitive string, which must never appear in a response.
     Password,
 }
 
@@ -56,7 +56,7 @@ impl Kind {
     }
 }
 
-/// Where a broker key can be changed while the broker runs (`DynamicBrokerConfig`).
+/// The dynamic update mode of a broker key (`DynamicBrokerConfig`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
     /// Only in the properties file, which is read at startup.
@@ -65,14 +65,14 @@ pub enum Scope {
     PerBroker,
     /// For one broker, and only with the prefix `listener.name.<name>.`.
     PerListener,
-    /// For one broker, or as the default of all brokers.
+    /// For one broker, or as a cluster-wide default.
     ClusterWide,
 }
 
-/// The rule for a value, in addition to its type (`ConfigDef.Validator`).
+/// The validation that a value must pass in addition to the type check (`ConfigDef.Validator`).
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Check {
-    /// No rule.
+    /// Any value of the key's type.
     Any,
     /// At least this number.
     AtLeast(i64),
@@ -82,13 +82,13 @@ pub enum Check {
     OneOf(&'static [&'static str]),
     /// One of these words, in upper or lower case.
     OneOfAnyCase(&'static [&'static str]),
-    /// A list that has only these words.
+    /// A list in which every item is one of these strings.
     ListOf(&'static [&'static str]),
     /// 1 to 9, or -1 for the default of zlib.
     GzipLevel,
     /// A non-empty string, or a list of non-empty strings.
     NonEmpty,
-    /// The key must be set. The empty string is allowed.
+    /// Any non-null value, including the empty string. A parsed value is never null, so this always passes.
     NonNull,
     /// `*`, or a list of `partition:broker`.
     ThrottledReplicas,
@@ -104,12 +104,12 @@ pub enum Check {
     OnlyFalse(&'static str),
 }
 
-/// A broker key that provides the value for a key of another resource.
+/// A broker key that supplies the default for a topic or group key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fallback {
     /// The name of the broker key.
     pub name: &'static str,
-    /// The value of the broker key is multiplied by this.
+    /// The factor that converts the broker key's value to the unit of the topic or group key.
     pub factor: i64,
 }
 
@@ -119,11 +119,11 @@ pub enum Effect {
     /// The value is used. The text explains the key to users: in responses to DescribeConfigs, in
     /// `--help` and in `docs/configuration.md`.
     Acts(&'static str),
-    /// The value is used, but only when the node starts. Kafka accepts changes at run time. The
-    /// text explains the key to users.
+    /// The value is read only at startup, even if Kafka allows the key to be updated dynamically. The text
+    /// explains the key to users.
     ActsAtStart(&'static str),
-    /// The value is stored and shown, but has no effect. The text is the reason, which is logged on a dynamic
-    /// update. It is empty for read-only keys.
+    /// The value is stored and reported, but has no effect. The text is the reason, which is logged on a
+    /// dynamic update. Read-only keys may leave the text empty.
     Idle(&'static str),
     /// The key configures an unsupported feature, so dynamic updates are rejected. The text is the reason.
     Lacking(&'static str),
@@ -138,11 +138,11 @@ pub struct ConfigDef {
     pub kind: Kind,
     /// The default as text; `None` is Java's null.
     pub default: Option<&'static str>,
-    /// Where a broker key can be changed at run time. Not used for keys of other resources.
+    /// The dynamic update mode. It applies only to broker keys.
     pub scope: Scope,
-    /// The rule for the value.
+    /// The validation that the value must pass.
     pub check: Check,
-    /// The smallest number that can be set while the node runs, if it is larger than the minimum in `check`.
+    /// The minimum for dynamic updates, if it is higher than the minimum in `check`.
     pub dynamic_min: Option<i64>,
     /// What this implementation does with the value.
     pub effect: Effect,
@@ -155,7 +155,7 @@ pub struct ConfigDef {
     pub is_shown_as_list: bool,
     /// Broker keys that provide the value if the resource has no override. The first one that is set wins.
     pub fallbacks: &'static [Fallback],
-    /// An older key of the same resource, which applies as long as this one has its default value.
+    /// An older key of the same resource. Its value is used instead while this key is at its default.
     pub predecessor: Option<&'static str>,
 }
 
@@ -165,7 +165,7 @@ impl ConfigDef {
         matches!(self.kind, Kind::Password)
     }
 
-    /// Whether the operations append and subtract are allowed.
+    /// Returns whether the key is a list, and therefore supports the APPEND and SUBTRACT operations.
     pub const fn is_list(&self) -> bool {
         matches!(self.kind, Kind::List)
     }
@@ -268,7 +268,7 @@ impl ConfigDef {
         self
     }
 
-    /// Marks a key that could be changed at run time but is not used. The text is the reason.
+    /// Marks a key that accepts dynamic updates but has no effect. `reason` explains why.
     pub(super) const fn idle(mut self, reason: &'static str) -> Self {
         self.effect = Effect::Idle(reason);
         self
@@ -312,17 +312,17 @@ impl ConfigDef {
     }
 }
 
-/// A broker key with the same unit.
+/// Creates a fallback to a broker key that needs no unit conversion.
 pub(super) const fn same(name: &'static str) -> Fallback {
     Fallback { name, factor: 1 }
 }
 
-/// A broker key in minutes, for a key in milliseconds.
+/// Creates a fallback to a broker key whose value is converted from minutes to milliseconds.
 pub(super) const fn minutes(name: &'static str) -> Fallback {
     Fallback { name, factor: 60_000 }
 }
 
-/// A broker key in hours, for a key in milliseconds.
+/// Creates a fallback to a broker key whose value is converted from hours to milliseconds.
 pub(super) const fn hours(name: &'static str) -> Fallback {
     Fallback { name, factor: 3_600_000 }
 }

@@ -12,13 +12,13 @@ use super::value::Value;
 pub struct ConfigEntry {
     /// The name of the key.
     pub name: String,
-    /// The effective value; `None` if it is not set, or if it is secret.
+    /// The effective value; `None` if it is unset or sensitive.
     pub value: Option<String>,
     /// Whether the key cannot be changed at run time.
     pub read_only: bool,
     /// The layer that the value comes from.
     pub source: ConfigSource,
-    /// Whether the value is secret.
+    /// Whether the value is sensitive, and therefore hidden.
     pub is_sensitive: bool,
     /// The type; `None` (code 0) for an unknown key.
     pub kind: Option<Kind>,
@@ -45,7 +45,8 @@ impl ConfigEntry {
     }
 }
 
-/// The keys of a topic, whose own settings are `overrides`. Internal keys are listed only if they are set.
+/// Returns the config entries of a topic with these `overrides`. Internal keys are listed only if they are
+/// set.
 pub fn topic(overrides: &dyn Overrides, layers: &Layers<'_>, only: Option<&[&str]>) -> Vec<ConfigEntry> {
     let mut entries = Vec::new();
     let is_shown = |key: &&ConfigDef| !key.internal || overrides.get(key.name).is_some();
@@ -75,7 +76,8 @@ pub fn broker(layers: &Layers<'_>, only: Option<&[&str]>) -> Vec<ConfigEntry> {
         })
         .collect();
 
-    // Names that are not in the table: unknown keys, internal keys, and keys with the prefix of a listener.
+    // Add the properties that are set but were not listed above, such as unknown, internal and
+    // listener-prefixed keys.
     let mut others: Vec<(String, String)> = Vec::new();
     let mut collect = |name: &str, value: &str| {
         let listed = layers.fixed.key(name).is_some_and(is_listed);
@@ -99,7 +101,8 @@ pub fn broker(layers: &Layers<'_>, only: Option<&[&str]>) -> Vec<ConfigEntry> {
     entries
 }
 
-/// The dynamic defaults of all brokers. This is the response for the broker resource with an empty name.
+/// Returns the cluster-wide dynamic defaults, which clients request as the broker resource with an empty
+/// name.
 pub fn cluster_default(layers: &Layers<'_>, only: Option<&[&str]>) -> Vec<ConfigEntry> {
     let mut entries = Vec::new();
     layers.cluster.each(&mut |name, value| {
@@ -113,7 +116,7 @@ pub fn cluster_default(layers: &Layers<'_>, only: Option<&[&str]>) -> Vec<Config
     entries
 }
 
-/// The keys of a consumer, share or streams group, whose own settings are `overrides`.
+/// Returns the config entries of a consumer, share or streams group with these `overrides`.
 pub fn group(overrides: &dyn Overrides, layers: &Layers<'_>, only: Option<&[&str]>) -> Vec<ConfigEntry> {
     resource_entries(group_keys(), overrides, layers, only, |key, value| {
         let mut synonyms = match key.fallbacks.first() {
@@ -127,7 +130,7 @@ pub fn group(overrides: &dyn Overrides, layers: &Layers<'_>, only: Option<&[&str
     })
 }
 
-/// The keys of a client-metrics subscription, whose own settings are `overrides`.
+/// Returns the config entries of a client-metrics subscription with these `overrides`.
 pub fn client_metrics(
     overrides: &dyn Overrides,
     layers: &Layers<'_>,
@@ -191,10 +194,12 @@ fn append_unknown(
     entries.sort_by(|a, b| a.name.cmp(&b.name));
 }
 
-/// Whether a property name is safe to show, rather than a fragment of a secret. If a multi-line private key
-/// lacks its trailing backslashes, each line is parsed as a name without a dot. In practice only its last
-/// line can be all lowercase, and that has no value apart from Base64 padding. A name with a quote is a
-/// fragment of a JAAS config.
+/// Returns whether a property name is safe to show, rather than a fragment of a secret.
+///
+/// If a multi-line private key lacks its trailing backslashes, each line is parsed as a property name without
+/// a dot. Such a name is therefore shown only if it is a lowercase word and has a value. In practice only the
+/// key's last line can be all lowercase, and that line has no value other than Base64 padding. A name that
+/// contains a quote is a fragment of a JAAS config, and is hidden too.
 pub fn may_be_shown(name: &str, value: &str) -> bool {
     let is_word = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_' || byte == b'-');
     (name.contains('.') && !name.contains('"')) || (is_word && !matches!(value.trim(), "" | "="))

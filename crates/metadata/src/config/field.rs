@@ -34,7 +34,7 @@ pub enum TimestampType {
     LogAppendTime,
 }
 
-/// `cleanup.policy`: any combination of the two.
+/// `cleanup.policy`: `delete`, `compact`, both or neither.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct CleanupPolicy {
     /// Old segments are deleted, by time and size.

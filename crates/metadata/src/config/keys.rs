@@ -15,7 +15,7 @@ pub use self::topic::TopicConfig;
 
 /// The values of `compression.type`, in Kafka's order.
 const COMPRESSION_TYPES: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
-/// The members of `cleanup.policy`.
+/// The values allowed in the `cleanup.policy` list.
 const CLEANUP_POLICIES: &[&str] = &["compact", "delete"];
 /// The values of `message.timestamp.type`.
 const TIMESTAMP_TYPES: &[&str] = &["CreateTime", "LogAppendTime"];
@@ -61,7 +61,8 @@ static BROKER_WITH_ZOOKEEPER: LazyLock<Table> = LazyLock::new(|| {
 
 static TOPIC: LazyLock<Vec<&'static ConfigDef>> = LazyLock::new(|| topic::KEYS.iter().collect());
 
-/// The topic keys of ZooKeeper mode. Apache Kafka 3.9 has no internal ones, and no newer ones.
+/// The topic keys of ZooKeeper mode. Keys marked `internal` or `newer` are left out, because Apache Kafka 3.9
+/// does not have them.
 static TOPIC_WITH_ZOOKEEPER: LazyLock<Vec<&'static ConfigDef>> = LazyLock::new(|| {
     let is_same =
         |key: &&ConfigDef| !key.internal && !key.newer && find(zookeeper::TOPIC, key.name).is_none();
@@ -85,7 +86,7 @@ pub fn zookeeper_keys() -> impl Iterator<Item = &'static ConfigDef> {
     zookeeper::KEYS.iter()
 }
 
-/// The broker keys that have other rules in ZooKeeper mode, sorted by name.
+/// Returns the broker keys that are defined differently in ZooKeeper mode, sorted by name.
 pub fn changed_zookeeper_keys() -> impl Iterator<Item = &'static ConfigDef> {
     zookeeper::CHANGED.iter()
 }
@@ -95,13 +96,13 @@ pub fn zookeeper_topic_keys() -> impl Iterator<Item = &'static ConfigDef> {
     zookeeper::TOPIC.iter()
 }
 
-/// The broker key with exactly this name in one of the two modes.
+/// Looks up a broker key by its exact name, in the table for ZooKeeper mode or for KRaft mode.
 pub(super) fn broker_key_of(is_zookeeper_mode: bool, name: &str) -> Option<&'static ConfigDef> {
     let table = if is_zookeeper_mode { &BROKER_WITH_ZOOKEEPER } else { &BROKER };
     table.get(name).copied()
 }
 
-/// The topic keys of one of the two modes, sorted by name.
+/// Returns the topic keys for ZooKeeper mode or for KRaft mode, sorted by name.
 pub(super) fn topic_keys_of(is_zookeeper_mode: bool) -> &'static [&'static ConfigDef] {
     if is_zookeeper_mode { &TOPIC_WITH_ZOOKEEPER } else { &TOPIC }
 }
@@ -121,12 +122,12 @@ pub fn client_metrics_keys() -> impl Iterator<Item = &'static ConfigDef> {
     resources::CLIENT_METRICS.iter()
 }
 
-/// The broker key with exactly this name. Keys that can only be set dynamically are not found.
+/// Looks up a broker key by its exact name. For dynamic-only keys, use [`dynamic_only_key`].
 pub fn broker_key(name: &str) -> Option<&'static ConfigDef> {
     BROKER.get(name).copied()
 }
 
-/// The broker key with exactly this name, among those that can only be set dynamically (replication quotas).
+/// Looks up a dynamic-only broker key (a replication quota) by its exact name.
 pub fn dynamic_only_key(name: &str) -> Option<&'static ConfigDef> {
     find(broker::DYNAMIC_ONLY, name)
 }

@@ -16,7 +16,8 @@ use super::keys::{
 use super::text::trim;
 use super::value::{Value, parse, parse_dynamic};
 
-/// Keys that a Kafka broker does not define itself, but passes on to the authorizer or the login module.
+/// Keys that Kafka's broker does not define: authorizer and login module options, and minikafka's ZooKeeper
+/// extensions.
 const PASSED_ON: [&str; 7] = [
     "super.users",
     "allow.everyone.if.no.acl.found",
@@ -122,12 +123,12 @@ pub struct StaticConfig {
 }
 
 impl StaticConfig {
-    /// Checks each value by itself. If only one of `broker.id` and `node.id` is set, the other gets its
-    /// value.
+    /// Creates the configuration, validating each value independently of the others. If only one of
+    /// `broker.id` and `node.id` is set, its value is copied to the other.
     ///
     /// # Errors
     ///
-    /// The first key, sorted by name, whose value has the wrong type or breaks its rule.
+    /// Reports the first key, in name order, whose value has the wrong type or fails validation.
     pub fn new(properties: BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let mut config = Self { is_zookeeper_mode: is_zookeeper_mode(&properties), properties };
         for (name, value) in &config.properties {
@@ -150,7 +151,8 @@ impl StaticConfig {
         self.is_zookeeper_mode
     }
 
-    /// Whether this default for new topics comes from the controller rather than from this node (KIP-1211).
+    /// Returns whether the controller's value of `name`, a default for new topics, applies instead of this
+    /// node's. It does in KRaft mode, unless this node's properties set the key (KIP-1211).
     pub fn leaves_to_controller(&self, name: &str) -> bool {
         !self.is_zookeeper_mode && self.original(name).is_none()
     }
@@ -177,17 +179,17 @@ impl StaticConfig {
         keys.binary_search_by_key(&name, |key| key.name).ok().map(|at| keys[at])
     }
 
-    /// The original text that was set with exactly this name.
+    /// Returns the unparsed value of the property with exactly this name.
     pub fn original(&self, name: &str) -> Option<&str> {
         self.properties.get(name).map(String::as_str)
     }
 
-    /// All names and original texts, sorted by name.
+    /// Returns all properties with their unparsed values, sorted by name.
     pub fn originals(&self) -> impl Iterator<Item = (&str, &str)> {
         self.properties.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
-    /// Names that are not keys of Kafka. They are stored and shown, but not used.
+    /// Returns the names of unrecognized properties. They are stored and reported, but have no effect.
     pub fn unknown(&self) -> impl Iterator<Item = &str> {
         let is_known = |name: &&str| {
             let base = listener_base(name).filter(|base| base.starts_with("sasl.")).unwrap_or(name);
@@ -196,8 +198,8 @@ impl StaticConfig {
         self.properties.keys().map(String::as_str).filter(move |name| !is_known(name))
     }
 
-    /// Keys that were set, but that this implementation does not use, or not in this mode.
-    /// `zookeeper.connect` is not among them: it has a warning of its own.
+    /// Returns the known keys that are set but have no effect, either at all or in this node's mode.
+    /// `zookeeper.connect` is left out because it gets a separate warning.
     pub fn unused(&self) -> impl Iterator<Item = &str> {
         let is_used = |name: &&str| match self.key(name) {
             Some(key) => key.is_honoured(),
@@ -272,9 +274,9 @@ impl ConfigSource {
 pub struct ConfigSynonym {
     /// The key that was set.
     pub name: String,
-    /// The original text of the value; `None` if it is secret.
+    /// The unparsed value; `None` if it is sensitive.
     pub value: Option<String>,
-    /// The layer that sets it.
+    /// The layer that the value comes from.
     pub source: ConfigSource,
 }
 
@@ -290,13 +292,13 @@ pub struct Layers<'a> {
 }
 
 impl<'a> Layers<'a> {
-    /// Only the properties file.
+    /// Creates layers that hold only the static configuration, with no dynamic overrides.
     pub fn of(fixed: &'a StaticConfig) -> Self {
         Self { broker: &NoOverrides, cluster: &NoOverrides, fixed }
     }
 
-    /// Whether dynamic values of this key are ignored. A tool or Apache Kafka may still have stored one in
-    /// ZooKeeper.
+    /// Returns whether dynamic values of this key are ignored. Such a value can exist even for a read-only
+    /// key, because a tool or Apache Kafka may have stored it in ZooKeeper.
     fn is_read_only(&self, name: &str) -> bool {
         self.fixed.key(name).is_some_and(|key| key.scope == Scope::ReadOnly)
             && broker_synonyms(name).is_empty()
@@ -351,7 +353,8 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// The invalid dynamic values, each with the reason. They are treated as unset.
+    /// Returns a message for each dynamic value that is ignored because it is invalid or its key is
+    /// read-only.
     pub fn ignored(&self) -> Vec<String> {
         let mut ignored = Vec::new();
         for layer in [self.broker, self.cluster] {
@@ -382,11 +385,11 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// The value that the broker's configuration provides for a key of another resource.
+    /// Returns the broker-level default for a topic or group key, converted to the unit of `key`.
     fn fallback(&self, key: &ConfigDef) -> Option<Value> {
         key.fallbacks.iter().find_map(|fallback| {
             self.value(fallback.name).map(|value| match value {
-                // For a broker, every negative retention time means no limit.
+                // In the broker's configuration, any negative retention time means no limit.
                 Value::Integer(n) if n < 0 && key.name == "retention.ms" => Value::Integer(-1),
                 Value::Integer(n) => Value::Integer(n.saturating_mul(fallback.factor)),
                 other => other,
@@ -394,8 +397,7 @@ impl<'a> Layers<'a> {
         })
     }
 
-    /// The broker key with this name, with or without the prefix of a listener; `None` if the name is
-    /// unknown.
+    /// Looks up the definition of a broker key for this node's mode. `name` may have a listener prefix.
     pub fn definition(&self, name: &str) -> Option<&'static ConfigDef> {
         self.fixed.key(name).or_else(|| definition(name))
     }
@@ -440,8 +442,8 @@ fn default_of(key: &ConfigDef) -> Option<Value> {
     key.default.and_then(|text| parse(key, text).ok())
 }
 
-/// The broker keys that set the same thing. The one with the highest priority comes first. Empty if the key
-/// has no synonyms (`DynamicBrokerConfig.brokerConfigSynonyms`).
+/// Returns a broker key and its synonyms in order of precedence, or an empty list if it has no synonyms
+/// (`DynamicBrokerConfig.brokerConfigSynonyms`).
 fn broker_synonyms(name: &str) -> &'static [&'static str] {
     match name {
         "log.roll.ms" | "log.roll.hours" => &["log.roll.ms", "log.roll.hours"],
@@ -454,7 +456,7 @@ fn broker_synonyms(name: &str) -> &'static [&'static str] {
     }
 }
 
-/// Keys that are set for a listener and a SASL mechanism, so that their prefix is longer.
+/// Keys that can be set per SASL mechanism, with the prefix `listener.name.<listener>.<mechanism>.`.
 const PER_MECHANISM: [&str; 5] = [
     "sasl.jaas.config",
     "sasl.login.callback.handler.class",
@@ -463,7 +465,8 @@ const PER_MECHANISM: [&str; 5] = [
     "connections.max.reauth.ms",
 ];
 
-/// The key without its prefix, for a name such as `listener.name.internal.ssl.keystore.location`.
+/// Strips the listener prefix, and any SASL mechanism, from a name such as
+/// `listener.name.internal.ssl.keystore.location`. Returns `None` if there is no listener prefix.
 pub(super) fn listener_base(name: &str) -> Option<&str> {
     let (_, base) = name.strip_prefix("listener.name.")?.split_once('.')?;
     // For OAUTHBEARER, every `sasl.` key can have the mechanism prefix.
@@ -471,14 +474,14 @@ pub(super) fn listener_base(name: &str) -> Option<&str> {
     Some(PER_MECHANISM.into_iter().find(|key| base.ends_with(key)).unwrap_or(base))
 }
 
-/// The broker key with this name, with or without the prefix of a listener; `None` if the name is unknown.
+/// Looks up the KRaft mode definition of a broker key. `name` may have a listener prefix.
 fn definition(name: &str) -> Option<&'static ConfigDef> {
     let exact = broker_key(name).or_else(|| dynamic_only_key(name));
     exact.or_else(|| broker_key(listener_base(name)?))
 }
 
 impl TopicConfig {
-    /// The effective configuration of a topic, whose own settings are `overrides`.
+    /// Resolves the effective configuration of a topic from its `overrides` and the broker's defaults.
     pub fn of(overrides: &dyn Overrides, layers: &Layers<'_>) -> Self {
         Self::read(|name| layers.topic_value(overrides, name))
     }

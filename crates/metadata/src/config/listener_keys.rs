@@ -4,7 +4,7 @@
 use super::Layers;
 use super::listeners::SecurityProtocol;
 
-/// The configuration, as one listener sees it.
+/// A view of the configuration that applies one listener's overrides.
 pub struct ListenerKeys<'a> {
     layers: Layers<'a>,
     prefix: String,
@@ -12,7 +12,7 @@ pub struct ListenerKeys<'a> {
 }
 
 impl<'a> ListenerKeys<'a> {
-    /// Looks up the properties of the listener with this name. The name is case-insensitive.
+    /// Creates the view for the listener with this name. The name is case-insensitive.
     pub fn new(layers: Layers<'a>, name: &str, protocol: SecurityProtocol) -> Self {
         Self { layers, prefix: format!("listener.name.{}.", name.to_lowercase()), protocol }
     }

@@ -10,13 +10,13 @@ use super::{ConfigError, StaticConfig};
 /// The security protocol of a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum SecurityProtocol {
-    /// No protection: code 0.
+    /// No encryption and no authentication: code 0.
     Plaintext,
     /// TLS: code 1.
     Ssl,
     /// SASL without TLS: code 2.
     SaslPlaintext,
-    /// SASL in TLS: code 3.
+    /// SASL over TLS: code 3.
     SaslSsl,
 }
 
@@ -54,7 +54,7 @@ impl SecurityProtocol {
     }
 }
 
-/// An address where a node listens, or that others connect to.
+/// The bind address or advertised address of a listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
     /// The name of the listener, in upper case.
@@ -95,8 +95,8 @@ impl fmt::Display for Endpoint {
 /// The security protocol of each listener name.
 pub type ProtocolMap = BTreeMap<String, SecurityProtocol>;
 
-/// Reads `listener.security.protocol.map`. If it is not set, the controller listeners get PLAINTEXT too,
-/// unless a listener has the name of another protocol.
+/// Parses `listener.security.protocol.map`. If it is not set, the default map is extended to map the
+/// controller listeners to PLAINTEXT, unless any listener is named SSL, SASL_SSL or SASL_PLAINTEXT.
 ///
 /// # Errors
 ///
@@ -148,7 +148,7 @@ pub fn any_has_tls(fixed: &StaticConfig) -> bool {
     listener_names(fixed).iter().any(has_tls)
 }
 
-/// The protocol `name`, which is set as the value of `key`.
+/// Parses the name of a security protocol. `key` is the property to mention in the error message.
 ///
 /// # Errors
 ///
@@ -200,7 +200,7 @@ pub fn parse_listeners(
     Ok(endpoints)
 }
 
-/// The name in upper case, the host and the port of `NAME://host:port`.
+/// Splits `NAME://host:port` into the upper-case listener name, the host and the port.
 pub fn split_listener(entry: &str) -> Option<(String, String, u16)> {
     let (name, address) = entry.split_once("://")?;
     let (host, port) = address.rsplit_once(':')?;

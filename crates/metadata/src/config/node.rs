@@ -10,10 +10,10 @@ use super::text::split_csv;
 use super::zookeeper::ZooKeeperConfig;
 use super::{ConfigError, StaticConfig, require};
 
-/// Where the metadata of the cluster is.
+/// Where the cluster metadata is stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mode {
-    /// In the log of a quorum of controllers.
+    /// In the metadata log of the controller quorum.
     KRaft,
     /// In ZooKeeper. Every node is a broker, and can become the controller.
     ZooKeeper(ZooKeeperConfig),
@@ -28,12 +28,13 @@ pub struct NodeConfig {
     pub is_broker: bool,
     /// Whether `process.roles` contains `controller`. False in ZooKeeper mode.
     pub is_controller: bool,
-    /// `node.id`, never negative. In ZooKeeper mode it is `broker.id`, or -1 until
-    /// [`NodeConfig::set_broker_id`].
+    /// The node's id. In KRaft mode it is `node.id`, which is never negative. In ZooKeeper mode it is
+    /// `broker.id`; if that is not configured, it is -1 until [`NodeConfig::set_broker_id`] is called.
     pub node_id: i32,
-    /// All `listeners`, in their order.
+    /// All `listeners`, in the configured order.
     pub listeners: Vec<Endpoint>,
-    /// The addresses of this broker for clients and other brokers. An empty host is the name of this machine.
+    /// The addresses advertised to clients and other brokers. An empty host stands for this machine's host
+    /// name.
     pub advertised_listeners: Vec<Endpoint>,
     /// The addresses of this controller for other nodes, in the order of `controller.listener.names`.
     pub advertised_controller_listeners: Vec<Endpoint>,
@@ -51,10 +52,11 @@ pub struct NodeConfig {
     pub voters: Vec<Voter>,
     /// `controller.quorum.bootstrap.servers`.
     pub bootstrap_servers: Vec<(String, u16)>,
-    /// The authorizer. `None`: everybody may do everything.
+    /// The authorizer's settings. `None` if no authorizer is configured, so every operation is allowed.
     pub authorizer: Option<AuthorizerSettings>,
-    /// minikafka's own `feature.accept.outdated.upgrades`, which the node sets after it has read Kafka's
-    /// properties.
+    /// Whether an upgrade to `metadata.version` 4.1 or `share.version` 1 succeeds without effect if the level
+    /// is already higher. The node sets this from minikafka's `feature.accept.outdated.upgrades` after it has
+    /// read Kafka's properties.
     pub accepts_4_1_upgrades: bool,
     /// Warnings for the operator, one sentence each.
     pub warnings: Vec<String>,
@@ -63,7 +65,7 @@ pub struct NodeConfig {
 }
 
 impl NodeConfig {
-    /// The configuration that a node would have if its properties file had these values too.
+    /// Builds and validates a configuration from the properties in `fixed`, overridden by `values`.
     ///
     /// # Errors
     ///
@@ -172,17 +174,17 @@ impl NodeConfig {
         }
     }
 
-    /// Sets the id of a broker in ZooKeeper mode that has none in its configuration.
+    /// Sets the broker id. ZooKeeper mode uses this when `broker.id` is not configured.
     pub fn set_broker_id(&mut self, id: i32) {
         self.node_id = id;
     }
 
-    /// The listeners of the broker, in their order.
+    /// Returns the broker's listeners, in the configured order.
     pub fn broker_listeners(&self) -> impl Iterator<Item = &Endpoint> {
         self.listeners.iter().filter(|e| !self.controller_listener_names.contains(&e.name))
     }
 
-    /// The listeners of the controller, in their order.
+    /// Returns the controller's listeners, in the configured order.
     pub fn controller_listeners(&self) -> impl Iterator<Item = &Endpoint> {
         self.listeners.iter().filter(|e| self.controller_listener_names.contains(&e.name))
     }
@@ -402,7 +404,7 @@ impl NodeConfig {
     }
 }
 
-/// Whether the node is a broker, and whether it is a controller.
+/// Validates `process.roles` and returns `(is_broker, is_controller)`.
 fn roles(properties: &StaticConfig) -> Result<(bool, bool), ConfigError> {
     let missing = |key: &str| format!("Missing required configuration \"{key}\" which has no default value.");
     let names = properties.list("process.roles");

@@ -18,8 +18,8 @@ use super::describe::{self, ConfigEntry};
 use super::{ConfigError, ConfigSource, ConfigSynonym, Kind, Layers, StaticConfig};
 use crate::image::{ConfigResource, MetadataImage};
 
-/// The response of node `node_id`. `fixed` is the configuration that it was started with, and
-/// `image` the current metadata. `levels` returns the name and the level of each logger.
+/// Builds the DescribeConfigs response of node `node_id`. `fixed` is the node's static configuration, and
+/// `image` is the current metadata. `levels` returns the name and level of each logger.
 pub fn answer(
     image: &MetadataImage,
     node_id: i32,

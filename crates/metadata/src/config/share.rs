@@ -7,7 +7,7 @@ use super::{Layers, Overrides, Value, group_key};
 pub struct ShareGroupConfig {
     /// `share.auto.offset.reset`.
     pub start: ShareStart,
-    /// `share.isolation.level`: whether the group gets committed transactions only.
+    /// Whether `share.isolation.level` is `read_committed`.
     pub is_read_committed: bool,
     /// `share.record.lock.duration.ms`: how long a member holds the acquisition lock on a record.
     pub record_lock_ms: i32,
@@ -30,16 +30,16 @@ pub enum ShareStart {
     Earliest,
     /// After the last record.
     Latest,
-    /// At the first record that is not older than this, in ms.
+    /// At the first record that is at most this many milliseconds old.
     Ago(i64),
 }
 
 impl ShareGroupConfig {
-    /// The effective settings of a group, whose own settings are `overrides`.
+    /// Resolves the effective settings of a share group from its `overrides` and the broker's defaults.
     pub fn of(overrides: &dyn Overrides, layers: &Layers<'_>) -> Self {
         let value = |name| group_key(name).and_then(|key| layers.resource_value(overrides, key));
         let text = |name| value(name).map(|value| value.to_string()).unwrap_or_default();
-        // Each of these keys has a default.
+        // Every integer key read below has a default, so a value is always present.
         let number = |name| match value(name) {
             Some(Value::Integer(number)) => i32::try_from(number).unwrap_or(i32::MAX),
             _ => i32::MAX,

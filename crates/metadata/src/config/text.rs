@@ -1,7 +1,6 @@
 //! Splits lists and trims whitespace in configuration values, as Apache Kafka does.
 
-/// Splits a list at its commas and removes the white space around the members. An empty text is an empty
-/// list.
+/// Splits a comma-separated list and trims each item. An empty string gives an empty list.
 pub(super) fn split_list(text: &str) -> Vec<String> {
     let trimmed = trim(text);
     if trimmed.is_empty() {
@@ -10,13 +9,13 @@ pub(super) fn split_list(text: &str) -> Vec<String> {
     trimmed.split(',').map(|part| part.trim().to_owned()).collect()
 }
 
-/// Splits a list like [`split_list`], and removes empty members, for example in `a,b,`. Kafka does this for
-/// the texts that it splits itself.
+/// Splits a list like [`split_list`], but drops empty items, such as the last one in `a,b,`. Kafka does the
+/// same for string properties that hold comma-separated values.
 pub(super) fn split_csv(text: &str) -> Vec<String> {
     split_list(text).into_iter().filter(|part| !part.is_empty()).collect()
 }
 
-/// Removes white space like Java's `String.trim`: all characters up to the space character.
+/// Trims leading and trailing characters up to and including U+0020, like Java's `String.trim`.
 pub(super) fn trim(text: &str) -> &str {
     text.trim_matches(|c| c <= ' ')
 }

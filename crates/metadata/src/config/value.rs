@@ -46,7 +46,7 @@ pub fn parse(key: &ConfigDef, text: &str) -> Result<Value, ConfigError> {
     Ok(value)
 }
 
-/// Parses and checks `text` as a value of `key` that is set while the node runs.
+/// Parses and validates `text` as a dynamically set value of `key`.
 ///
 /// # Errors
 ///
@@ -167,7 +167,7 @@ fn throttled_replicas(key: &ConfigDef, items: &[String]) -> Result<(), ConfigErr
 /// Whether Apache Kafka 3.9 knows the version (`MetadataVersion.fromVersionString`). A patch number, as in
 /// `2.8.1`, is ignored.
 fn is_kafka_version(text: &str) -> bool {
-    // The releases, each with the number of its protocol versions. Before 0.10, a release has no suffix.
+    // Each release is listed with its number of `-IV<n>` versions. Releases before 0.10 have no such suffix.
     const RELEASES: [(&str, usize); 29] = [
         ("0.8.0", 0),
         ("0.8.1", 0),

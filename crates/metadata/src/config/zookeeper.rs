@@ -16,7 +16,7 @@ const NEWEST_PROTOCOL: MetadataVersion = MetadataVersion(21);
 /// The additional configuration of a broker in ZooKeeper mode.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ZooKeeperConfig {
-    /// `zookeeper.connect`: `host:port,host:port/path`, without white space. The path may be missing.
+    /// `zookeeper.connect` as `host:port,host:port/path`, without whitespace. The chroot path is optional.
     pub connect: String,
     /// `zookeeper.session.timeout.ms`, above 0.
     pub session_timeout_ms: u32,
@@ -30,8 +30,8 @@ pub struct ZooKeeperConfig {
     pub reserved_broker_max_id: i32,
     /// `inter.broker.protocol.version`, from 3.0 to 3.9: decides the versions of requests between brokers.
     pub inter_broker_protocol_version: MetadataVersion,
-    /// The listener for requests between the controller and the brokers: `control.plane.listener.name`, or
-    /// else the listener between brokers.
+    /// The listener for requests between the controller and the brokers: `control.plane.listener.name` if it
+    /// is set, otherwise the inter-broker listener.
     pub control_listener_name: String,
     /// `controller.socket.timeout.ms`: the timeout of requests between the controller and the brokers.
     pub controller_socket_timeout_ms: u32,
@@ -42,9 +42,9 @@ pub struct ZooKeeperConfig {
 /// The retry settings for ControlledShutdown requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ControlledShutdown {
-    /// `controlled.shutdown.max.retries`: the number of requests.
+    /// `controlled.shutdown.max.retries`: the maximum number of attempts.
     pub max_retries: u32,
-    /// `controlled.shutdown.retry.backoff.ms`: the pause between two requests.
+    /// `controlled.shutdown.retry.backoff.ms`: the backoff between attempts.
     pub retry_backoff_ms: u64,
 }
 

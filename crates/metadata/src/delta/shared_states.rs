@@ -8,7 +8,7 @@ use foldhash::fast::RandomState;
 
 use crate::partition::PartitionRegistration;
 
-/// The maximum number of states that a delta interns.
+/// The maximum number of interned states. A full set is cleared before another state is added.
 const SHARED_MAX: usize = 4_096;
 
 /// The states that a delta created recently.

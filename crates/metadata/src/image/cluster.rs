@@ -48,9 +48,9 @@ pub struct BrokerRegistration {
     pub features: Vec<FeatureRange>,
     /// The rack, if one is configured.
     pub rack: Option<String>,
-    /// Whether the broker is fenced: it leads no partition and is in no ISR.
+    /// Whether the broker is fenced. A fenced broker cannot be elected leader or join an ISR.
     pub fenced: bool,
-    /// Whether the broker is shutting down and gives its leaderships away.
+    /// Whether the broker is in controlled shutdown, during which leadership moves to other brokers.
     pub in_controlled_shutdown: bool,
     /// Whether the broker runs in ZooKeeper mode during a migration.
     pub is_migrating_zk_broker: bool,
@@ -82,8 +82,9 @@ impl BrokerRegistration {
         self.directories.is_empty() || self.directories.iter().any(|directory| !cordoned.contains(directory))
     }
 
-    /// The directory for a new replica: the only directory, or [`directory::UNASSIGNED`] so that the broker
-    /// chooses, or [`directory::MIGRATING`] if the broker registered none.
+    /// Returns the directory to assign to a new replica. If the broker registered exactly one, that directory
+    /// is used. With several, the result is [`directory::UNASSIGNED`], which lets the broker choose. With
+    /// none, it is [`directory::MIGRATING`].
     pub fn default_directory(&self) -> Uuid {
         match self.directories.as_slice() {
             [] => directory::MIGRATING,

@@ -6,13 +6,13 @@ use imbl::OrdMap;
 pub mod resource_type {
     /// A topic, given by its name.
     pub const TOPIC: i8 = 2;
-    /// A broker, given by its id. The empty name is the default of all brokers.
+    /// A broker, given by its id. The empty name stands for the cluster-wide default.
     pub const BROKER: i8 = 4;
     /// The log levels of a broker. They are never stored.
     pub const BROKER_LOGGER: i8 = 8;
     /// A client metrics subscription (KIP-714).
     pub const CLIENT_METRICS: i8 = 16;
-    /// A consumer or share group (KIP-848).
+    /// A consumer, share or streams group (KIP-848).
     pub const GROUP: i8 = 32;
 }
 
@@ -36,7 +36,7 @@ impl ConfigResource {
         Self { kind: resource_type::BROKER, name: id.to_string() }
     }
 
-    /// The resource for the default of all brokers.
+    /// Returns the resource that holds the cluster-wide broker defaults.
     pub fn cluster_default() -> Self {
         Self { kind: resource_type::BROKER, name: String::new() }
     }

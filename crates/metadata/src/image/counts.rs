@@ -4,44 +4,44 @@ use std::collections::BTreeMap;
 
 use crate::partition::PartitionRegistration;
 
-/// Sums over the partitions of all topics.
+/// Partition counts across all topics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionCounts {
     /// All partitions.
     pub all: usize,
     /// Partitions without a leader.
     pub leaderless: usize,
-    /// Partitions that are not led by their first replica.
+    /// Partitions that are not led by their preferred replica.
     pub imbalanced: usize,
     /// The totals by broker id. An entry is removed when all its counts reach zero.
     brokers: BTreeMap<i32, BrokerCounts>,
 }
 
-/// Sums over the partitions of one broker.
+/// Partition counts for one broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BrokerCounts {
-    /// Its replicas.
+    /// The number of replicas assigned to the broker.
     pub replicas: usize,
-    /// The ISRs that it is in.
+    /// The number of partitions whose ISR includes the broker.
     pub in_sync: usize,
-    /// The partitions that it leads.
+    /// The number of partitions that the broker leads.
     pub leads: usize,
-    /// The partitions that it leads and that are being reassigned.
+    /// The number of partitions that the broker leads and that are being reassigned.
     pub reassigning: usize,
 }
 
 impl PartitionCounts {
-    /// The sums of one broker.
+    /// Returns the counts for one broker.
     pub fn of(&self, broker: i32) -> BrokerCounts {
         self.brokers.get(&broker).copied().unwrap_or_default()
     }
 
-    /// The brokers that are in some ISR.
+    /// Returns the brokers that are in at least one ISR.
     pub fn brokers_in_sync(&self) -> impl Iterator<Item = i32> {
         self.brokers.iter().filter(|(_, counts)| counts.in_sync > 0).map(|(id, _)| *id)
     }
 
-    /// Adds `times` partitions with this state. A negative number takes them away.
+    /// Adds `times` partitions with this state to the counts. A negative `times` subtracts them.
     pub(super) fn add(&mut self, state: &PartitionRegistration, times: isize) {
         let add =
             |sum: &mut usize, applies: bool| *sum = sum.wrapping_add_signed(times * isize::from(applies));

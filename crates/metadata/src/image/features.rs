@@ -4,13 +4,13 @@ use imbl::OrdMap;
 
 use protocol::features::{KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
 
-/// The level that is assumed for a log without one (Kafka's 3.0-IV1).
+/// The `metadata.version` that is assumed if the log does not set one (Kafka's 3.0-IV1).
 const OLDEST: MetadataVersion = MetadataVersion(1);
 
 /// The finalized features: `metadata.version`, and all features above level 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FeaturesImage {
-    /// The level of `metadata.version`; `None` until the log has a record with it.
+    /// The level of `metadata.version`; `None` until a record in the log sets it.
     pub finalized_metadata_version: Option<MetadataVersion>,
     /// The level of `kraft.version`. It comes from control records; the image only has a copy.
     pub kraft_version: i16,

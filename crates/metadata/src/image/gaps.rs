@@ -5,7 +5,8 @@ use imbl::OrdSet;
 
 use super::ConfigResource;
 
-/// Metadata that is missing or unreadable. No records and no committed offsets may be deleted because of it.
+/// Metadata that is missing or unreadable. Such a gap must never cause records or committed offsets to be
+/// deleted.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Gaps {
     /// The topics and brokers whose configuration is not known. The image may have old values for them, or

@@ -1,4 +1,5 @@
-//! The partitions of one topic: a map that is small for a few partitions, and cheap to copy for many.
+//! The partitions of one topic, in a map that uses little memory for small topics and is cheap to clone for
+//! large ones.
 //!
 //! Invariant: the ids are sorted. Each chunk is non-empty, and holds all ids with the same [`chunk_of`].
 
@@ -10,7 +11,7 @@ use crate::partition::PartitionRegistration;
 
 type Entry = (i32, Arc<PartitionRegistration>);
 
-/// The states of partitions by their ids. Clones share the chunks that they have not changed.
+/// A map from partition id to state. It is stored in chunks, which clones share until they modify them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Partitions {
     chunks: Vec<Arc<Vec<Entry>>>,
@@ -94,7 +95,7 @@ impl Partitions {
         PartitionsIter { entries: [].iter(), chunks: self.chunks.iter() }
     }
 
-    /// The partitions from an id on.
+    /// Iterates over the partitions whose id is at least `ids.start`.
     pub fn range(&self, ids: RangeFrom<i32>) -> PartitionsIter<'_> {
         match self.find_chunk(ids.start) {
             Ok(at) => {

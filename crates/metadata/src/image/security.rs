@@ -1,7 +1,7 @@
 //! The entity that a client quota applies to.
 
-/// The parts of a quota entity, sorted by type. Each has a type (`user`, `client-id` or `ip`) and a name;
-/// `None` is the default entity.
+/// A quota entity, as a list of components sorted by type. Each has a type (`user`, `client-id` or `ip`) and
+/// a name. The name `None` stands for the default entity of that type.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QuotaEntity(Vec<(String, Option<String>)>);
 

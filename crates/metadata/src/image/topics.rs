@@ -35,7 +35,7 @@ impl TopicImage {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TopicsImage {
     by_name: OrdMap<StrBytes, Arc<TopicImage>>,
-    /// Clients cannot choose ids, so a cheap hash is enough.
+    /// The topics by id. Clients cannot choose topic ids, so a fast hash with a fixed seed is safe.
     by_id: GenericHashMap<Uuid, Arc<TopicImage>, FixedState, DefaultSharedPtr>,
     counts: Arc<PartitionCounts>,
 }
@@ -101,7 +101,7 @@ impl TopicsImage {
         self.by_name.values()
     }
 
-    /// All topics from the name `from` on, sorted by name.
+    /// Iterates over the topics in name order, starting at `from` (inclusive).
     pub fn iter_from(&self, from: &str) -> impl Iterator<Item = &Arc<TopicImage>> {
         let from = StrBytes::from_string(from.to_owned());
         self.by_name.range(from..).map(|(_, topic)| topic)
@@ -117,7 +117,7 @@ impl TopicsImage {
         self.by_name.is_empty()
     }
 
-    /// Sums over the partitions of all topics.
+    /// Returns the partition counts across all topics.
     pub fn counts(&self) -> &PartitionCounts {
         &self.counts
     }
@@ -128,7 +128,8 @@ impl TopicsImage {
         self.put(topic);
     }
 
-    /// Changes partitions of the topic with this id. `None` if there is no such topic.
+    /// Calls `change` to modify the partitions of the topic with this id, and updates the counts. Returns
+    /// `None` if there is no such topic.
     pub(crate) fn change<T>(
         &mut self,
         id: Uuid,
@@ -158,7 +159,7 @@ impl TopicsImage {
     pub(crate) fn remove(&mut self, id: Uuid) -> Option<Arc<TopicImage>> {
         let topic = self.by_id.remove(&id)?;
         self.count(&topic, -1);
-        // A newer topic may have the same name, and stays.
+        // Keep the entry in `by_name` if a newer topic has reused the name.
         if self.by_name.get(topic.name.as_bytes()).is_some_and(|named| named.id == id) {
             self.by_name.remove(topic.name.as_bytes());
         }

@@ -1,5 +1,5 @@
-//! Rate-limits metadata changes like Kafka's `TokenBucket` (KIP-599). The bucket holds the tokens of one full
-//! window. A change may overdraw it, and the next one must then wait.
+//! Rate-limits controller mutations like Kafka's `TokenBucket` (KIP-599). The bucket's capacity is the quota
+//! for one full window. A mutation may overdraw the bucket, in which case the next one is throttled.
 
 use protocol::throttle::rate::{Window, round};
 

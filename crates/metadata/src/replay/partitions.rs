@@ -11,7 +11,7 @@ use crate::delta::MetadataDelta;
 use crate::image::TopicImage;
 use crate::partition::PartitionRegistration;
 
-/// The topic, if the record creates or changes a partition.
+/// Returns the topic id if the record creates or changes a partition.
 pub(crate) fn topic_of(record: &Record) -> Option<Uuid> {
     match record {
         Record::Partition(record) => Some(record.topic_id),
@@ -46,7 +46,8 @@ impl MetadataDelta {
     }
 }
 
-/// The partition that a record is about, and its state afterwards.
+/// Returns the partition's id and its state after applying `record`, or `None` if this is not a partition
+/// record.
 fn next_state(
     topic: &TopicImage,
     record: &Record,

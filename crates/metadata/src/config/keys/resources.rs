@@ -2,7 +2,7 @@
 
 use super::super::def::{Check, ConfigDef, boolean, int, list, long, same, string};
 
-/// Keys of a group (KIP-848, KIP-932, KIP-1071). The broker key `group.<name>` is the default.
+/// Group configuration keys (KIP-848, KIP-932, KIP-1071). Many default to the broker key `group.<name>`.
 pub(super) const GROUP: &[ConfigDef] = &[
     int("consumer.assignment.interval.ms")
         .newer()

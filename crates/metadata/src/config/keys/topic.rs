@@ -144,8 +144,8 @@ const KEYS = [
 }
 
 impl TopicConfig {
-    /// The effective age at which a new segment begins. A compacted topic begins one before its records
-    /// exceed `max.compaction.lag.ms`.
+    /// Returns the age at which the log rolls a new segment. This is `segment.ms`, capped at
+    /// `max.compaction.lag.ms` for a compacted topic.
     pub fn max_segment_ms(&self) -> i64 {
         if self.cleanup_policy.compact && self.max_compaction_lag_ms > 0 {
             self.segment_ms.min(self.max_compaction_lag_ms)

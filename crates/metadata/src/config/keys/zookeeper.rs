@@ -87,7 +87,7 @@ pub(super) const KEYS: &[ConfigDef] = &[
     string("zookeeper.ssl.truststore.type").does(STORE_TYPE),
 ];
 
-/// Broker keys that have other rules in Apache Kafka 4.
+/// The Kafka 3.9 definitions of broker keys that Kafka 4 defines differently.
 pub(super) const CHANGED: &[ConfigDef] = &[
     string("advertised.listeners").per_broker().does(
         "Addresses that clients and other brokers use to connect, one per listener. Defaults to listeners.",
@@ -108,7 +108,7 @@ const SMALLEST_SEGMENT: i64 = 14;
 const ONLY_KRAFT: &str = "It is invalid to set `remote.log.delete.on.disable` or `remote.log.copy.disable` under \
                           Zookeeper's mode.";
 
-/// Topic keys that Apache Kafka 4 has no longer, or has with other rules.
+/// The Kafka 3.9 definitions of topic keys that Kafka 4 removed or defines differently.
 pub(super) const TOPIC: &[ConfigDef] = &[
     boolean("message.downconversion.enable")
         .or("true")
