@@ -9,8 +9,8 @@ use protocol::{Message, Request, upstream};
 
 /// A request that [`Client::call`](crate::Client::call) can send.
 pub trait Ask: Request + Clone {
-    /// The highest version that is sent unless the caller asks for another. A later one may need more fields,
-    /// such as topic ids.
+    /// The highest API version that the client sends by default. Later versions may require additional
+    /// fields, such as topic ids.
     const DEFAULT_MAX_VERSION: i16 = Self::VERSIONS.max;
 
     /// Calls `see` with each error code of a response, including 0.
@@ -29,7 +29,9 @@ macro_rules! answers {
     };
 }
 
-/// Rows for requests that replace a struct of `kafka-protocol`. Callers can pass either struct.
+/// Implements [`Ask`] for requests that have both a minikafka struct and a `kafka-protocol` struct, so that
+/// callers can pass either. By default, both are capped at the highest version that `kafka-protocol`
+/// supports.
 macro_rules! replaced {
     ($($request:ident, |$answer:ident| $codes:expr;)+) => {
         answers! {$(

@@ -20,7 +20,7 @@ use crate::partition::TopicPartition;
 pub enum Assignor {
     /// Gives each member a contiguous range of each topic's partitions.
     Range,
-    /// All partitions are dealt to the members in turn.
+    /// Assigns the partitions of all topics to the subscribed members in turn.
     RoundRobin,
     /// Balances the assignment while moving as few partitions as it can.
     Sticky,
@@ -147,7 +147,8 @@ fn sticky(members: &[&Member], counts: &BTreeMap<String, i32>, assignment: &mut 
     balance(members, assignment, |_| true);
 }
 
-/// The owner of each partition. If two members claim one, the higher generation wins.
+/// Returns the current owner of each partition. If two members claim the same partition, the member with the
+/// higher generation wins.
 fn owners<'a>(members: &[&'a Member]) -> HashMap<&'a TopicPartition, &'a Member> {
     let mut owners: HashMap<&TopicPartition, &Member> = HashMap::new();
     for member in members {
@@ -170,10 +171,11 @@ struct Move<'a> {
 
 /// Balances the assignment as far as possible, moving only the partitions that `may_move` allows.
 ///
-/// An optimal result ensures that the second cooperative rebalance revokes nothing. That takes chains of
-/// moves, because an intermediate member may have to pass a partition on.
+/// The result must be optimal, so that the second round of a cooperative rebalance revokes nothing. Reaching
+/// the optimum can require a chain of moves, in which a member receives one partition and gives up another.
 fn balance(members: &[&Member], assignment: &mut Assignment, may_move: impl Fn(&TopicPartition) -> bool) {
-    // This terminates: each chain narrows the gap between its two ends, and changes no other member's load.
+    // The loop terminates, because each chain reduces the load difference between its first and last member,
+    // and leaves the load of all other members unchanged.
     while let Some(chain) = fairer(members, assignment, &may_move) {
         for Move { partition, from, to } in chain {
             assignment.entry(from.id.clone()).or_default().remove(&partition);
@@ -192,14 +194,15 @@ fn fairer<'a>(
     let mut emptiest = members.to_vec();
     emptiest.sort_by_key(|member| load(member));
 
-    // All searches share these sets: a dead end for one member is also one for any less loaded member.
+    // The searches share these sets. They run from the most to the least loaded member, so a path that was a
+    // dead end in one search is also a dead end in the later ones.
     let (mut seen_members, mut seen_topics) = (HashSet::new(), HashSet::new());
     for &giver in emptiest.iter().rev() {
         let mut reached_by = HashMap::new();
         let mut next = VecDeque::from_iter(seen_members.insert(&giver.id).then_some(giver));
         while let Some(from) = next.pop_front() {
             let movable = assignment[&from.id].iter().rev().filter(|partition| may_move(partition));
-            // All partitions of a topic have the same subscribers.
+            // One partition per topic is enough, because all its partitions have the same subscribers.
             for partition in movable.filter(|partition| seen_topics.insert(&partition.topic)) {
                 let readers = emptiest.iter().filter(|member| member.topics.contains(&partition.topic));
                 for &to in readers.filter(|member| seen_members.insert(&member.id)) {

@@ -79,7 +79,8 @@ struct Shared {
     bootstrap: Vec<Arc<Node>>,
     metadata: Mutex<Metadata>,
     coordinators: Mutex<HashMap<(i8, String), Arc<Node>>>,
-    /// Set once any node has responded, which proves that `security.protocol` is correct.
+    /// Set once a node has responded to a request other than ApiVersions, which proves that
+    /// `security.protocol` is correct.
     is_understood: AtomicBool,
 }
 
@@ -94,12 +95,12 @@ enum Endpoint {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Absent {
     Stays,
-    /// If the brokers have `auto.create.topics.enable`.
+    /// The topic is auto-created, provided that the brokers have `auto.create.topics.enable=true`.
     IsCreated,
 }
 
 impl Absent {
-    /// A request for the metadata of these topics.
+    /// Builds a Metadata request for these topics. Versions before 4 cannot disable auto-creation.
     pub(crate) fn about(self, version: i16, topics: &[&str]) -> MetadataRequest {
         about(version, Some(topics)).with_allow_auto_topic_creation(self == Absent::IsCreated || version < 4)
     }
@@ -186,19 +187,19 @@ impl Client {
         Ok(Client { link: Link::new(&shared), shared: Arc::new(shared), retries: u32::MAX })
     }
 
-    /// The same client with separate connections, for requests that may wait long. It shares the known
-    /// brokers and coordinators, because the bootstrap brokers may be gone.
+    /// Returns a clone with its own connections, for requests that may block for a long time. The clone
+    /// shares the cached metadata and coordinators, because the bootstrap brokers may no longer be available.
     pub(crate) fn with_own_connections(&self) -> Client {
         Client { link: Link::new(&self.shared), ..self.clone() }
     }
 
-    /// A clone that resends an unanswered request at most `retries` times.
+    /// Returns a clone that resends a request at most `retries` times if no response arrives.
     pub(crate) fn with_retries(&self, retries: u32) -> Client {
         Client { retries, ..self.clone() }
     }
 
-    /// A clone with unlimited retries for a new producer or consumer. Fails if one of its properties is
-    /// invalid.
+    /// Returns a clone with unlimited retries for a new producer or consumer. Fails if [`Config::set_all`]
+    /// deferred an error for a property in `scope`.
     pub(crate) fn for_scope(&self, scope: Scope) -> Result<Client> {
         self.config().later().refusals.check(scope)?;
         Ok(self.with_retries(u32::MAX))
@@ -284,7 +285,8 @@ impl Client {
         }
     }
 
-    /// Like [`Client::call_as`], but `limit` replaces `request.timeout.ms`.
+    /// Sends a request like [`Client::call_as`], except that `limit` replaces `request.timeout.ms` and is
+    /// added to the overall timeout.
     pub(crate) async fn call_within<Q: Ask>(
         &self,
         target: Target<'_>,
@@ -294,7 +296,7 @@ impl Client {
         self.call_in(target, i16::MAX, Some(limit), request).await
     }
 
-    /// Like [`Client::call`], but with this version or an earlier one.
+    /// Sends a request like [`Client::call`], with the API version capped at `version`.
     pub(crate) async fn call_up_to<Q: Ask>(
         &self,
         target: Target<'_>,
@@ -311,8 +313,8 @@ impl Client {
         Ok(answer.body)
     }
 
-    /// Sends a request in version `max` or earlier, and retries on every retriable error code. For example, a
-    /// coordinator briefly rejects changes while it completes the previous transaction.
+    /// Sends a request with the API version capped at `max`, and retries on every retriable error code. For
+    /// example, a coordinator briefly rejects changes while it completes the previous transaction.
     pub(crate) async fn call_until_accepted<Q: Ask>(
         &self,
         target: Target<'_>,
@@ -334,13 +336,14 @@ impl Client {
         Attempts::new(self.config(), self.config().default_api_timeout, Instant::now())
     }
 
-    /// Waits before the next attempt, or returns the error of the call.
+    /// Sleeps for the retry backoff. Returns an error instead if `error` is final or the call has run out of
+    /// time.
     pub(crate) async fn pause(&self, attempts: &mut Attempts, error: Error) -> Result<()> {
         tokio::time::sleep(attempts.after(error, Instant::now(), random())?).await;
         Ok(())
     }
 
-    /// Finds the node for a target. Asks the cluster if it is not known.
+    /// Resolves a target to a node, and queries the cluster on a cache miss.
     pub(crate) async fn find(&self, target: Target<'_>) -> Result<Arc<Node>> {
         match target {
             Target::Any => Ok(self.any()),
@@ -366,8 +369,8 @@ impl Client {
         }
     }
 
-    /// The current connection to a target, for requests that must not be repeated on another one. Only for
-    /// minikafka's own crates.
+    /// Returns the current connection to a target, for requests that must not be retried on a different
+    /// connection. This method is intended only for minikafka's own crates.
     #[doc(hidden)]
     pub async fn connection(&self, target: Target<'_>) -> Result<net::client::Connection> {
         self.link.connections.to(&self.find(target).await?).await
@@ -378,7 +381,7 @@ impl Client {
         Ok(self.connection(target).await?.versions().finalized(name))
     }
 
-    /// Forgets where the target is, so that the next attempt asks again.
+    /// Invalidates the cached node for this target, so that the next attempt looks the target up again.
     pub(crate) fn invalidate(&self, target: Target<'_>) {
         let forget = |kind: i8, name: &str| {
             self.shared.coordinators.lock().remove(&(kind, name.to_owned()));
@@ -392,8 +395,8 @@ impl Client {
         }
     }
 
-    /// Prefers a connected node, and otherwise picks one at random. The bootstrap addresses remain
-    /// candidates, because all discovered nodes may be gone.
+    /// Picks a node for [`Target::Any`]: a connected node if there is one, and otherwise a random one. The
+    /// bootstrap addresses remain candidates, because all discovered nodes may be gone.
     fn any(&self) -> Arc<Node> {
         let known: Vec<Arc<Node>> = self.metadata().nodes().cloned().collect();
         let all: Vec<&Arc<Node>> = known.iter().chain(&self.shared.bootstrap).collect();
@@ -401,7 +404,8 @@ impl Client {
         connected.map_or_else(|| all[random() as usize % all.len()].clone(), |node| Arc::clone(node))
     }
 
-    /// Looks up `known` in the cache. On a miss, refreshes the metadata of `topics` and looks again.
+    /// Runs the cache lookup `known`. On a miss, refreshes the metadata of `topics` and repeats the lookup.
+    /// Returns the error from `missing` if that also finds nothing.
     async fn learn_until<T>(
         &self,
         topics: &[&str],
@@ -432,13 +436,14 @@ impl Client {
         if missing.is_empty() { Ok(()) } else { self.learn(&missing, Absent::Stays).await }
     }
 
-    /// Refreshes topics that have a partition without a known leader. Waits `retry.backoff.ms` unless it
-    /// finds topics that were not cached. Cached entries stay valid, so that other partitions are not
-    /// blocked.
+    /// Refreshes the metadata of topics that have a partition without a known leader. If all the topics are
+    /// cached, waits `retry.backoff.ms` before the refresh. Otherwise, refreshes immediately, and waits
+    /// afterwards if a topic is still missing. Cached entries stay valid meanwhile, so that other partitions
+    /// are not blocked.
     pub(crate) async fn find_leaders(&self, topics: &[impl AsRef<str> + Sync], absent: Absent) -> Result<()> {
         let names: Vec<&str> = topics.iter().map(AsRef::as_ref).collect();
         let are_known = || names.iter().all(|topic| self.metadata().topic(topic, Instant::now()).is_some());
-        // A cached topic may have gained partitions, or may have been recreated.
+        // Refresh cached topics too, because they may have gained partitions or been recreated.
         let was_known = are_known();
         if was_known {
             tokio::time::sleep(self.config().retry_backoff).await;
@@ -493,7 +498,8 @@ impl Client {
         }
     }
 
-    /// Like [`Client::topic`], but the cluster may create the topic. Waits for it, at most `max.block.ms`.
+    /// Fetches a topic's metadata, bypassing the cache and allowing auto-creation. Waits up to `max.block.ms`
+    /// for the topic to exist.
     pub(crate) async fn topic_to_write(&self, name: &str) -> Result<Arc<Topic>> {
         let mut attempts =
             Attempts::new(self.config(), self.config().max_block, Instant::now()).awaiting_topics();
@@ -570,13 +576,14 @@ impl Client {
     }
 }
 
-/// Runs an attempt until the deadline of the call.
+/// Runs one attempt, and cancels it with an error if the call's deadline passes first.
 async fn within<T>(attempts: &Attempts, attempt: impl Future<Output = Result<T>>) -> Result<T> {
     let late = |_| Err(attempts.cut_short());
     tokio::time::timeout_at(attempts.deadline().into(), attempt).await.unwrap_or_else(late)
 }
 
-/// A request for metadata. Version 0 asks for all topics with an empty list, later ones with null.
+/// Builds a Metadata request for these topics, or for all topics with `None`. Version 0 encodes "all topics"
+/// as an empty list, and later versions encode it as null.
 pub(crate) fn about(version: i16, topics: Option<&[&str]>) -> MetadataRequest {
     let named = |name: &&str| MetadataRequestTopic::default().with_name(Some(topic_name(name)));
     let topics = topics.map(|topics| topics.iter().map(named).collect());
@@ -584,7 +591,7 @@ pub(crate) fn about(version: i16, topics: Option<&[&str]>) -> MetadataRequest {
     MetadataRequest::default().with_topics(topics).with_allow_auto_topic_creation(version < 4)
 }
 
-/// The first error in a response.
+/// Fails with the first nonzero error code in the response, if there is one.
 fn checked<Q: Ask>(answer: &Answer<Q::Response>) -> Result<()> {
     let mut first = 0;
     Q::each_error(&answer.body, &mut |code| first = if first == 0 { code } else { first });

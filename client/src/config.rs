@@ -1,8 +1,8 @@
 //! The client's configuration properties, with their types and defaults, in one table.
 //!
-//! Each property is a method of [`ClientBuilder`], and most are a field of [`Config`]. It can also be set by
-//! name, as in a properties file. An unknown property, or a value that would have no effect, is an error. The
-//! Java properties that this client lacks are in `java_keys.rs`.
+//! Each property has a method on [`ClientBuilder`], and most have a field in [`Config`]. Properties can also
+//! be set by name, as in a properties file. An unknown property, or a value that would have no effect, is an
+//! error. The Java properties that this client lacks are in `java_keys.rs`.
 
 pub(crate) mod error;
 pub(crate) mod java_keys;
@@ -425,7 +425,7 @@ keys! {
     Consumer "check.crcs", check_crcs: bool = true,
         "whether a consumer verifies the checksums of batches.";
 
-    // These have no field: see `later_keys.rs`.
+    // The following properties have no field in `Config`: see `later_keys.rs`.
     =>
     "retries", retries: u32,
         "how many times to retry a batch, or an admin request that got no response. By default, only the timeout limits this.";
@@ -472,7 +472,9 @@ impl Config {
     /// The error for an invalid value is deferred until the value is needed.
     /// [`Client::producer`](crate::Client::producer) reports producer properties,
     /// [`Client::consumer`](crate::Client::consumer) consumer properties, and
-    /// [`Client::new`](crate::Client::new) all others.
+    /// [`Client::new`](crate::Client::new) all others. An invalid value for `retries`,
+    /// `partitioner.ignore.keys`, `allow.auto.create.topics` or `exclude.internal.topics` is not deferred,
+    /// but ignored with a warning.
     ///
     /// ```
     /// let mut config = minikafka_client::Config::default();

@@ -32,15 +32,15 @@ impl Connections {
             client_id: config.client_id.clone(),
             connect_timeout: config.socket_connection_setup_timeout,
             request_timeout: config.request_timeout,
-            // A response grows with the cluster and with `fetch.max.bytes`. Memory is only taken for bytes
-            // that arrive.
+            // Response sizes grow with the cluster and with `fetch.max.bytes`, so allow the maximum. Memory
+            // is allocated only for bytes that actually arrive.
             response_bytes: i32::MAX as usize,
             security,
         };
         Self { limits: Arc::new(limits), slots: Mutex::default() }
     }
 
-    /// An open connection to this node.
+    /// Returns the open connection to this node, connecting first if necessary.
     pub(crate) async fn to(&self, node: &Arc<Node>) -> Result<Connection> {
         let slot = self.slots.lock().entry((node.host.clone(), node.port)).or_default().clone();
         let mut slot = slot.lock().await;

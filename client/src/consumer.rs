@@ -93,8 +93,8 @@ pub struct Consumer {
     is_subscribed: bool,
     credentials: Credentials,
     commit_at: Instant,
-    /// The offsets known to be committed, used to skip unchanged ones. A partition is absent while the result
-    /// of its commit is unknown.
+    /// The offsets known to be committed, so that unchanged offsets are not committed again. A partition is
+    /// absent while the result of its commit is unknown.
     committed: Offsets,
     /// The serial number of the latest commit.
     commits: u64,
@@ -112,7 +112,7 @@ enum Event {
     Fetched(Arc<Node>, Vec<Wanted>, Result<FetchResponse>),
     Committed(Vec<Asked>, Result<BTreeMap<TopicPartition, Committed>>),
     Found(Vec<(Asked, OffsetAt)>, Vec<(TopicPartition, Result<FoundOffset>)>),
-    /// The leaders of some topics were looked up. True if one of the topics does not exist.
+    /// A metadata refresh has finished. The value is true if one of the requested topics does not exist.
     MetadataRefreshed(Result<bool>),
     /// The brokers were asked to create the topics of a subscription.
     Created,
@@ -271,7 +271,8 @@ impl Consumer {
         if let Some(group) = self.group.as_ref().filter(|_| self.is_subscribed) {
             // Sending fails only if the membership has already ended.
             let _ = group.commands.send(Command::Subscribe(Subscription::none()));
-            // Release now: the group waits for it, and the application may never poll again.
+            // Release the partitions now, because the group task waits for their release and the application
+            // may never poll again.
             self.release_all_partitions();
         }
 
@@ -367,7 +368,7 @@ impl Consumer {
     /// ```no_run
     /// # async fn example(mut consumer: minikafka_client::Consumer) -> minikafka_client::Result<()> {
     /// consumer.pause(("orders", 0))?;
-    /// // Other partitions go on, and the group still counts this consumer as alive.
+    /// // Other partitions are still fetched, and the consumer stays in its group.
     /// let other = consumer.recv().await?;
     /// consumer.resume(("orders", 0))?;
     /// # Ok(())
@@ -755,7 +756,7 @@ impl Consumer {
     /// Applies an assignment, a revocation or an error from the group task.
     fn handle_group_event(&mut self, event: GroupEvent) {
         match event {
-            // The subscription has ended in the meantime.
+            // Ignore these events if the subscription has ended since they were sent.
             GroupEvent::Assign(..) | GroupEvent::Credentials(_) if !self.is_subscribed => {}
             GroupEvent::Credentials(credentials) => self.credentials = credentials,
             GroupEvent::Assign(partitions, credentials) => {
@@ -860,8 +861,8 @@ impl Consumer {
         }
     }
 
-    /// Forces a metadata refresh before a new position adopts the cached topic id. If that id belonged to a
-    /// deleted topic, the next refresh would reset the position again.
+    /// Invalidates the topic's metadata, so that a new position gets the current topic id. With the old id of
+    /// a recreated topic, the next refresh would reset the position again.
     fn invalidate_topic(&self, partition: &TopicPartition) {
         self.client.metadata().invalidate(&partition.topic);
     }

@@ -79,7 +79,7 @@ pub enum Error {
     Missing {
         /// What is missing, as a sentence.
         what: String,
-        /// Kafka's code for it.
+        /// The corresponding Kafka error code.
         code: ErrorCode,
     },
     /// A record is larger than `max.request.size` or `buffer.memory`.
@@ -125,11 +125,11 @@ pub enum Error {
     },
 }
 
-/// What happened on a connection, without its address.
+/// Describes a connection error without the node's address.
 fn describe(error: &ClientError) -> String {
     match error {
         ClientError::Connect { source, .. } => source.to_string(),
-        // Every broker supports Metadata.
+        // Every broker supports Metadata, so this node must be a controller.
         ClientError::UnsupportedVersion { key: ApiKey::METADATA } => {
             "this is a controller's listener, but the request needs a broker's".to_owned()
         }
@@ -178,7 +178,7 @@ impl Error {
         }
     }
 
-    /// Kafka's error code, if there is one. After a timeout, it is that of the last attempt.
+    /// Returns the Kafka error code, if there is one. For a timeout, returns the code of the last attempt.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             Error::Refused { code, .. } | Error::Missing { code, .. } => Some(*code),

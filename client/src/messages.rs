@@ -1,8 +1,8 @@
 //! The request and response structs for [`Client::call`](crate::Client::call).
 
 pub use protocol::messages::*;
-// The broker has its own structs for these. Applications get those of `kafka-protocol`, which they may also
-// use directly.
+// The broker uses its own structs for the following messages. Export the `kafka-protocol` structs instead,
+// because applications may also use that crate directly.
 pub use protocol::upstream::{
     AddRaftVoterRequest, AddRaftVoterResponse, ApiVersionsRequest, ApiVersionsResponse,
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, DeleteGroupsRequest, DeleteGroupsResponse,

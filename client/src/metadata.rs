@@ -42,9 +42,9 @@ pub struct Partition {
     pub leader_epoch: i32,
     /// All nodes with a replica. The first one is the preferred leader.
     pub replicas: Vec<i32>,
-    /// The nodes whose replicas are in sync.
+    /// The in-sync replicas (ISR).
     pub isr: Vec<i32>,
-    /// The nodes whose replicas are not available.
+    /// The offline replicas.
     pub offline: Vec<i32>,
 }
 
@@ -127,7 +127,7 @@ impl Metadata {
         self.read_at = Some(now);
     }
 
-    /// All nodes that are known, by their ids.
+    /// Returns all known nodes, ordered by id.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.nodes.values()
     }
@@ -153,7 +153,7 @@ impl Metadata {
         known.map(|known| known.topic.clone())
     }
 
-    /// Whether the topic existed when it was last read.
+    /// Returns whether the topic existed at its last metadata refresh.
     pub(crate) fn has_topic(&self, name: &str) -> bool {
         self.topics.contains_key(name)
     }
@@ -240,7 +240,7 @@ fn keep_newer_leaders(known: &Topic, new: &mut Topic) {
     }
 }
 
-/// Converts a topic of a response.
+/// Converts a topic entry of a Metadata response into a [`Topic`].
 pub(crate) fn topic(found: &MetadataResponseTopic) -> Topic {
     let mut partitions: Vec<Partition> = found.partitions.iter().map(partition).collect();
     partitions.sort_unstable_by_key(|partition| partition.index);
@@ -272,7 +272,8 @@ fn known(broker: BrokerId) -> Option<i32> {
     (broker.0 >= 0).then_some(broker.0)
 }
 
-/// Converts a node of a response. An out-of-range port becomes 0, so connecting to it fails.
+/// Builds a [`Node`] from the fields of a response. An out-of-range port becomes 0, so connecting to the node
+/// fails.
 pub(crate) fn node(id: BrokerId, host: &str, port: i32, rack: Option<&str>) -> Node {
     let port = u16::try_from(port).unwrap_or(0);
     Node { id: id.0, host: host.to_owned(), port, rack: rack.map(str::to_owned) }

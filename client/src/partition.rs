@@ -1,4 +1,4 @@
-//! The name of a partition.
+//! [`TopicPartition`], and helpers that group partitions by topic.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -44,7 +44,7 @@ impl fmt::Display for TopicPartition {
     }
 }
 
-/// Groups partitions by topic, in the form that most requests have.
+/// Groups consecutive partitions of the same topic, which is the layout that most requests use.
 pub(crate) fn by_topic<'a, T>(
     partitions: impl IntoIterator<Item = (&'a TopicPartition, T)>,
 ) -> Vec<(&'a str, Vec<(i32, T)>)> {
@@ -58,7 +58,7 @@ pub(crate) fn by_topic<'a, T>(
     topics
 }
 
-/// The indexes of these partitions by topic.
+/// Sorts these partitions and groups their indexes by topic.
 pub(crate) fn indexes(partitions: &[TopicPartition]) -> Vec<(&str, Vec<i32>)> {
     let sorted: BTreeMap<&TopicPartition, ()> = partitions.iter().map(|partition| (partition, ())).collect();
     let topics = by_topic(sorted).into_iter();

@@ -1,8 +1,8 @@
 //! Which partition a record goes to.
 //!
 //! Records with a key go to the partition that Apache Kafka's Java client chooses for the same key, so that
-//! writers in both languages can share a topic. Records without a key stay at one partition for `batch.size`
-//! bytes (KIP-794).
+//! producers in both languages can share a topic. Records without a key stick to one partition for
+//! `batch.size` bytes (KIP-794).
 
 use std::fmt;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ impl fmt::Debug for Partitioner {
     }
 }
 
-/// The partition of a key: the same as that of Apache Kafka's Java client.
+/// Returns the partition for a key. Apache Kafka's Java client chooses the same partition.
 ///
 /// ```
 /// assert_eq!(minikafka_client::partition_for_key(b"order-1", 12), 10);
@@ -86,13 +86,14 @@ pub(crate) struct Chooser {
     current: i32,
     /// The bytes left before the sticky partition changes.
     left: usize,
-    /// The partitions with a leader, in ascending order. Empty if none has one, or if that is not known.
+    /// The partitions that have a leader, in ascending order. Empty if all partitions are leaderless or the
+    /// leaders are unknown.
     led: Vec<i32>,
     random: u32,
 }
 
 impl Chooser {
-    /// `random` seeds the choice of sticky partitions.
+    /// Creates the state for a topic. `random` seeds the choice of sticky partitions.
     pub(crate) fn new(random: u32) -> Self {
         Self { current: 0, left: 0, led: Vec::new(), random: random | 1 }
     }

@@ -1,8 +1,8 @@
 //! Decodes the records of a Fetch response. They point into the response or the decompressed batch, without a
 //! copy.
 //!
-//! With `isolation.level=read_committed`, the response names the transactions that were aborted. Their
-//! records are left out, from the first one up to the marker that ends the transaction.
+//! With `isolation.level=read_committed`, the response lists the aborted transactions. The records of each
+//! are skipped, from the transaction's first offset up to its abort marker.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -117,9 +117,9 @@ pub(crate) struct Chunk {
     pub(crate) partition: Arc<TopicPartition>,
     topic: Arc<str>,
     reading: Reading,
-    /// Batches that were not opened yet.
+    /// The batches that have not been decoded yet.
     batches: Bytes,
-    /// The offset of the next record that the reader wants. Batches may begin before it.
+    /// The offset of the next record to return. A batch may begin before this offset.
     next: i64,
     /// The leader epoch of the last batch that was opened.
     epoch: Option<i32>,
@@ -150,12 +150,13 @@ impl Chunk {
         Self { partition, topic, reading, batches, next: from, epoch: None, open: None, aborted, aborting }
     }
 
-    /// The offset of the next record. After the last one, it is where the next fetch begins.
+    /// Returns the offset of the next record. Once all records have been read, this is the next fetch offset.
     pub(crate) fn position(&self) -> i64 {
         self.next
     }
 
-    /// [`Chunk::position`], and the leader epoch of the record before it if that is in this chunk.
+    /// Returns [`Chunk::position`] and the leader epoch of the last batch opened. The epoch is `None` if no
+    /// batch of this chunk has been opened yet.
     pub(crate) fn reached(&self) -> (i64, Option<i32>) {
         (self.next, self.epoch)
     }
@@ -167,7 +168,7 @@ impl Chunk {
         last.map_or(self.reached(), |last| (last.next_offset(), Some(last.partition_leader_epoch)))
     }
 
-    /// The next record; `None` at the end. After an error there are no more.
+    /// Returns the next record, or `None` at the end of the chunk. An error discards the rest of the chunk.
     pub(crate) fn next(&mut self) -> Result<Option<Received>, RecordError> {
         let next = self.step();
         if next.is_err() {

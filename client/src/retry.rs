@@ -18,7 +18,7 @@ use crate::target::Target;
 /// How long to retry an unknown topic, because a new topic takes a moment to reach all brokers.
 const NEW_TOPIC_GRACE: Duration = Duration::from_secs(2);
 
-/// The longest time that Java's consumers take to close.
+/// The upper limit on a consumer's close timeout, which matches the default of Java's consumers.
 const MAX_CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The total time that a closing consumer waits for brokers.
@@ -35,7 +35,7 @@ pub(crate) fn closed_without_answer(config: &Config) -> Error {
     Error::TimedOut { after: closing_time(config), last: Arc::new(last) }
 }
 
-/// Logs a failed attempt to connect, unless it ends the call.
+/// Logs a failed connection attempt if the error is retriable. Any other error fails the call instead.
 pub(crate) fn log_failed_connection(node: &Node, error: &Error, waited: Duration) {
     if error.is_retriable() {
         let (is_advertised, waited_ms) = (node.id >= 0, waited.as_millis());
@@ -50,14 +50,14 @@ pub(crate) struct Attempts {
     start: Instant,
     limit: Duration,
     deadline: Instant,
-    /// A topic may be created while the call waits.
+    /// Whether an unknown topic is retried until the deadline, because it may be created in the meantime.
     awaits_topics: bool,
     /// Why the previous attempt failed.
     last: Option<Error>,
 }
 
 impl Attempts {
-    /// A call that begins now and ends after `limit`.
+    /// Creates the retry state for a call that starts at `now` and times out after `limit`.
     pub(crate) fn new(config: &Config, limit: Duration, now: Instant) -> Self {
         let backoff = Backoff::new(config.retry_backoff, config.retry_backoff_max);
         Self { backoff, start: now, limit, deadline: now + limit, awaits_topics: false, last: None }
@@ -73,16 +73,16 @@ impl Attempts {
         self.deadline
     }
 
-    /// The error for an attempt that the deadline interrupts. Prefers the previous error, which names a
-    /// cause.
+    /// Returns the error for an attempt that was interrupted by the deadline. Prefers the previous attempt's
+    /// error, because that error names a cause.
     pub(crate) fn cut_short(&self) -> Error {
         self.last
             .clone()
             .unwrap_or_else(|| Error::missing(ErrorCode::BROKER_NOT_AVAILABLE, "no broker answers"))
     }
 
-    /// The error of a request that was sent to `node`. After a timeout, it says what the node may be waiting
-    /// for.
+    /// Returns the error to report for a request that `node` did not respond to. A timeout may be replaced
+    /// with a message that names the request, and says if the request needs the active controller.
     pub(crate) fn unanswered(
         &self,
         error: Error,
@@ -112,7 +112,8 @@ impl Attempts {
         Error::missing(ErrorCode::REQUEST_TIMED_OUT, what)
     }
 
-    /// Whether the call cannot succeed any more.
+    /// Returns whether to stop retrying: either the error is not retriable, or a topic is still unknown after
+    /// the grace period and the call is not waiting for its creation.
     pub(crate) fn is_final(&self, error: &Error, now: Instant) -> bool {
         let is_unknown = error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         !error.is_retriable() || (is_unknown && !self.awaits_topics && now >= self.start + NEW_TOPIC_GRACE)

@@ -80,7 +80,7 @@ pub struct ShareConsumer {
     member_id: String,
     topics: Vec<String>,
     assigned: watch::Receiver<Assigned>,
-    /// Ends the membership when it is dropped.
+    /// Dropping this sender makes the membership task leave the group.
     stop: watch::Sender<()>,
     membership: JoinHandle<()>,
     leaders: BTreeMap<i32, Leader>,
@@ -106,7 +106,7 @@ enum Event {
 struct Fetched {
     records: Vec<SharedRecord>,
     failures: Vec<Error>,
-    /// The whole request has failed, so the broker may be gone.
+    /// Whether the whole request failed, which suggests that the broker may be down.
     is_leader_in_doubt: bool,
 }
 
@@ -235,13 +235,14 @@ impl ShareConsumer {
             results
         };
         let leave = async {
-            // Send the acknowledgements before leaving, but keep half the time for leaving if a broker hangs.
+            // Wait for the acknowledgements to be sent before leaving the group. Wait at most half the
+            // timeout, so that there is still time to leave if a broker hangs.
             let _ = timeout(limit / 2, sessions_closed.changed()).await;
             drop(self.stop);
             self.membership.await
         };
 
-        // If leaving fails, the member's session times out.
+        // If leaving the group fails, the coordinator removes the member after its session timeout.
         let (results, _) = tokio::join!(sessions, timeout(limit, leave));
         let results = results.map_err(|_| closed_without_answer(self.client.config()))?;
         results.into_iter().try_for_each(|result| result.unwrap_or(Err(Error::Closed)))
@@ -288,7 +289,7 @@ impl ShareConsumer {
                 if let Err(error) = client.find_leaders(&topics, Absent::Stays).await {
                     tracing::debug!("refreshing partition leaders: {error}");
                 }
-                // The consumer may be gone.
+                // Sending fails only if the consumer was dropped.
                 let _ = outbox.send(Event::MetadataRefreshed);
             });
         }

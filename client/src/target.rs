@@ -1,4 +1,5 @@
-//! The node that a request must go to, and the error codes that mean it was the wrong node or not ready.
+//! Request targets, and the error codes that mean a request reached the wrong node or a node that is not
+//! ready.
 
 use protocol::ErrorCode;
 

@@ -3,12 +3,12 @@
 use protocol::StrBytes;
 use protocol::messages::TopicName;
 
-/// A string for a message.
+/// Converts a string to the string type of Kafka messages.
 pub(crate) fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-/// The name of a topic, for a message.
+/// Converts a string to the topic name type of Kafka messages.
 pub(crate) fn topic_name(name: &str) -> TopicName {
     TopicName(text(name))
 }

@@ -44,7 +44,7 @@ impl Acl {
         }
     }
 
-    /// Converts an ACL of a response. Returns `None` if it has an unknown code.
+    /// Builds an ACL from the fields of a response. Returns `None` if one of the enum codes is unknown.
     fn read(resource: (i8, &str, i8), principal: &str, host: &str, right: (i8, i8)) -> Option<Self> {
         Some(Self {
             resource_type: ResourceType::from_code(resource.0)?,

@@ -32,7 +32,8 @@ pub enum Resource {
 }
 
 impl Resource {
-    /// `None` for a kind that this library does not know.
+    /// Converts a resource type and name from a response. Returns `None` for an unknown type, or for a broker
+    /// logger whose name is not a broker id.
     fn from_message(kind: i8, name: &str) -> Option<Self> {
         match kind {
             2 => Some(Resource::Topic(name.to_owned())),
@@ -55,7 +56,8 @@ impl Resource {
         }
     }
 
-    /// Only a broker itself knows its configuration.
+    /// Returns the node to query for this resource. A broker's configuration and log levels must be read from
+    /// that broker, because no other node knows them.
     fn target(&self) -> Target<'static> {
         match self {
             Resource::Broker(Some(id)) | Resource::BrokerLogger(id) => Target::Node(*id),
@@ -63,8 +65,9 @@ impl Resource {
         }
     }
 
-    /// Where to send a change. Brokers forward it, but controllers do not, so it must go to the active
-    /// controller unless it changes a node's log levels.
+    /// Returns the node to send a configuration change to. Brokers forward changes to the active controller,
+    /// but controllers do not. A client that connects to controllers therefore sends every change to the
+    /// active controller, except for changes to a node's log levels.
     fn changer(&self, to_controllers: bool) -> Target<'static> {
         if to_controllers && !matches!(self, Resource::BrokerLogger(_)) {
             Target::Controller
@@ -116,7 +119,7 @@ impl Alteration {
     }
 }
 
-/// The most resources in one DescribeConfigs request. Each adds kilobytes to the response.
+/// The maximum number of resources in one DescribeConfigs request. Each adds kilobytes to the response.
 const RESOURCES_PER_REQUEST: usize = 1000;
 
 impl Admin {

@@ -22,7 +22,7 @@ use crate::partition::TopicPartition;
 use crate::target::Target;
 use crate::text::text;
 
-/// The most groups that one call queries concurrently.
+/// The maximum number of groups that one call queries concurrently.
 pub(super) const CONCURRENT_GROUPS: usize = 32;
 
 /// A group, as listed by [`Admin::list_groups`].
@@ -47,7 +47,7 @@ pub struct GroupDescription {
     pub state: String,
     /// The protocol of its members, such as `consumer`.
     pub protocol: String,
-    /// How partitions are assigned, such as `range`.
+    /// The name of the partition assignor, such as `range`.
     pub assignor: String,
     /// The node that coordinates the group.
     pub coordinator: i32,
@@ -62,7 +62,7 @@ pub struct GroupDescription {
 /// A member of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupMember {
-    /// The id that the coordinator or the member chose.
+    /// The member id, which either the coordinator or the member generated.
     pub id: String,
     /// The `group.instance.id` of a static member.
     pub instance_id: Option<String>,
@@ -106,7 +106,7 @@ impl Admin {
         Ok(all)
     }
 
-    /// The groups that one broker coordinates.
+    /// Lists the groups that one broker coordinates.
     ///
     /// ```no_run
     /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
@@ -284,14 +284,15 @@ fn new_member(member: Member) -> GroupMember {
     }
 }
 
-/// Decodes the assignment of a classic consumer. Returns `None` if it uses another protocol.
+/// Decodes the assignment of a classic group member. Returns `None` if the bytes are not a valid consumer
+/// protocol assignment.
 pub(crate) fn assignment(bytes: Bytes) -> Option<Vec<TopicPartition>> {
     let decoded = guard::decode_embedded::<ConsumerProtocolAssignment>(Embedded::ConsumerAssignment, bytes);
     let topics = decoded.ok()?.assigned_partitions.into_iter();
     Some(partitions(topics.map(|t| (t.topic.to_string(), t.partitions))))
 }
 
-/// The partitions of some topics, in order.
+/// Flattens topics and their partition indexes into a sorted list without duplicates.
 pub(super) fn partitions(topics: impl Iterator<Item = (String, Vec<i32>)>) -> Vec<TopicPartition> {
     let mut found = BTreeMap::new();
     for (topic, partitions) in topics {

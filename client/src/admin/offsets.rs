@@ -298,7 +298,7 @@ impl Admin {
     }
 }
 
-/// Builds an OffsetFetch request. From version 8, it holds a list of groups.
+/// Builds an OffsetFetch request for one group. From version 8 on, the group is wrapped in a list.
 pub(crate) fn fetch_request(
     version: i16,
     group: &str,
@@ -325,7 +325,8 @@ pub(crate) fn fetch_request(
     OffsetFetchRequest::default().with_groups(vec![group])
 }
 
-/// The offsets in a response to [`fetch_request`]. Partitions without an offset are left out.
+/// Extracts the committed offsets from the response to a [`fetch_request`]. Partitions without a committed
+/// offset are omitted.
 pub(crate) fn committed(answer: Answer<OffsetFetchResponse>) -> Result<BTreeMap<TopicPartition, Committed>> {
     const API: &str = "OffsetFetch";
     let (mut found, node) = (BTreeMap::new(), answer.node);

@@ -30,7 +30,7 @@ pub struct Quorum {
     pub leader: i32,
     /// The leader epoch, which increases with each election.
     pub leader_epoch: i32,
-    /// The log is committed before this offset.
+    /// The high watermark of the metadata log. All records before this offset are committed.
     pub high_watermark: i64,
     /// The nodes that elect the leader.
     pub voters: Vec<QuorumReplica>,

@@ -41,7 +41,7 @@ pub struct ReplicaInDir {
     pub partition: TopicPartition,
     /// The size of its log in bytes.
     pub size: i64,
-    /// How many records it is behind.
+    /// The number of offsets by which the replica lags.
     pub offset_lag: i64,
     /// Whether it is a future replica, which will replace the one in another directory.
     pub is_future: bool,
@@ -50,16 +50,16 @@ pub struct ReplicaInDir {
 /// The type of a leader election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Election {
-    /// The first replica, if it is in sync.
+    /// Elects the preferred replica (the first in the assignment), if it is in the ISR.
     Preferred = 0,
-    /// Any live replica, if there is no other choice. Records may be lost.
+    /// Elects a live out-of-sync replica if no in-sync replica is available. Records may be lost.
     Unclean = 1,
 }
 
 /// A partition reassignment in progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reassignment {
-    /// The nodes that have a replica now.
+    /// All current replicas, including those being added or removed.
     pub replicas: Vec<i32>,
     /// The replicas being added.
     pub adding: Vec<i32>,
@@ -70,9 +70,9 @@ pub struct Reassignment {
 /// Replicas outside the ISR that can become the leader (KIP-966).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EligibleLeaders {
-    /// The nodes that have all committed records.
+    /// The eligible leader replicas (ELR), which have all committed records.
     pub eligible: Vec<i32>,
-    /// The nodes that were eligible until an unclean shutdown.
+    /// The last known ELR: replicas that were eligible until they shut down uncleanly.
     pub last_known: Vec<i32>,
 }
 
@@ -138,7 +138,7 @@ impl Admin {
         self.client.call_checked(Target::Node(broker), &request).await.map(drop)
     }
 
-    /// The eligible leaders of each partition of a topic, by its index.
+    /// Returns the eligible leader replicas of each partition of a topic, keyed by partition index.
     ///
     /// ```no_run
     /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {

@@ -27,22 +27,22 @@ pub struct StreamsGroupDescription {
     pub target_epoch: i32,
     /// The epoch of the topology.
     pub topology_epoch: i32,
-    /// The parts of the topology.
+    /// The subtopologies of the group's topology.
     pub subtopologies: Vec<StreamsSubtopology>,
     /// The members.
     pub members: Vec<StreamsGroupMember>,
 }
 
-/// A part of a topology.
+/// A subtopology of a Kafka Streams topology.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamsSubtopology {
-    /// Its name.
+    /// The subtopology id.
     pub id: String,
-    /// The topics that it reads, without repartition topics.
+    /// The source topics, excluding repartition topics.
     pub sources: Vec<String>,
     /// The repartition topics that it reads.
     pub repartition_sources: Vec<String>,
-    /// The topics that store its state.
+    /// The changelog topics of its state stores.
     pub changelogs: Vec<String>,
 }
 

@@ -72,7 +72,7 @@ impl Admin {
                 .with_renewers(all.clone().collect())
                 .with_max_lifetime_ms(lifetime_ms.unwrap_or(-1));
             match owner {
-                // Versions before 3 have no owner, so they refuse to encode this request.
+                // Versions before 3 have no owner fields, so encoding this request fails for those versions.
                 Some(owner) => request
                     .with_owner_principal_type(Some(text(&owner.kind)))
                     .with_owner_principal_name(Some(text(&owner.name))),
@@ -112,7 +112,7 @@ impl Admin {
     ///
     /// # Errors
     ///
-    /// There is no such token, or the user of this client may not renew it.
+    /// There is no such token, or this client's principal may not renew it.
     pub async fn renew_delegation_token(&self, hmac: &[u8], period_ms: Option<i64>) -> Result<i64> {
         let request = RenewDelegationTokenRequest::default()
             .with_hmac(Bytes::copy_from_slice(hmac))
@@ -145,7 +145,7 @@ impl Admin {
         Ok(answer.body.expiry_timestamp_ms)
     }
 
-    /// Describes the tokens of these owners, or all that the user of this client may see.
+    /// Describes the tokens of these owners. `None` selects all tokens that this client's principal may see.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! Transactions and producers, as coordinators and leaders know them.
+//! Inspects transactions and producer state, fences producers, and aborts hanging transactions.
 
 use protocol::ErrorCode;
 use protocol::messages::describe_producers_request::TopicRequest;
@@ -42,7 +42,7 @@ pub struct TransactionDescription {
     pub timeout_ms: i32,
     /// When the transaction began (ms since 1970).
     pub started: Option<i64>,
-    /// The partitions in which it is open.
+    /// The partitions that belong to the open transaction.
     pub partitions: Vec<TopicPartition>,
 }
 
@@ -64,7 +64,7 @@ pub struct ActiveProducer {
 }
 
 impl Admin {
-    /// The transactional ids that the brokers know.
+    /// Lists the transactional ids of all transaction coordinators.
     ///
     /// ```no_run
     /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {

@@ -121,7 +121,8 @@ impl Admin {
     ///
     /// # Errors
     ///
-    /// The iterations are out of range. The controller rejects the request, or does not respond in time.
+    /// The iteration count is out of range, or the controller rejects the request or does not respond in
+    /// time.
     pub async fn set_scram_credential(
         &self,
         user: &str,

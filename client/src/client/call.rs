@@ -1,7 +1,7 @@
 //! Sends a request and retries it.
 //!
-//! The client has about 70 request types, so only encoding and decoding are generic. Everything that waits is
-//! compiled once.
+//! The client has about 70 request types, so only encoding and decoding are generic. The async code that
+//! connects, sends and backs off is compiled only once.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,8 +21,8 @@ use crate::retry::Attempts;
 use crate::target::Target;
 
 impl Client {
-    /// Sends a request to its target with retries, in version `max` or an earlier one. `limit` replaces
-    /// `request.timeout.ms`.
+    /// Sends a request with retries. `max` caps the API version, and `i16::MAX` means
+    /// `Q::DEFAULT_MAX_VERSION`. `limit` replaces `request.timeout.ms` and is added to the overall timeout.
     pub(super) async fn call_in<Q: Ask>(
         &self,
         target: Target<'_>,
@@ -53,7 +53,7 @@ impl Client {
         }
     }
 
-    /// Sends one request to one node, once.
+    /// Sends a request to the given node, without retries.
     pub(crate) async fn ask<Q: Ask>(
         &self,
         node: &Arc<Node>,
@@ -103,7 +103,8 @@ struct Call<'a> {
     client: &'a Client,
     target: Target<'a>,
     attempts: Attempts,
-    /// The requests that got no response, and so may have taken effect. Only these count toward `retries`.
+    /// The number of requests that got no response, and so may have taken effect. Only these requests count
+    /// toward `retries`.
     unanswered: u32,
 }
 
@@ -123,7 +124,8 @@ impl Call<'_> {
         }
     }
 
-    /// Waits before the next attempt, or returns the error of the call.
+    /// Invalidates the cached target and sleeps for the retry backoff, or returns an error if the call cannot
+    /// be retried. `unanswered` is the failed exchange, if it produced no usable response.
     async fn back_off(&mut self, mut error: Error, unanswered: Option<&Exchange>) -> Result<()> {
         self.client.invalidate(self.target);
         if let Some(Exchange { node, key, .. }) = unanswered {
@@ -156,14 +158,16 @@ impl Exchange {
         let failed = |error| Error::connection(&self.node, error);
         let response = self.connection.begin(encoded?).await.map_err(failed)?;
 
-        // The request times out even if the caller gives up. Otherwise the connection to a silent node would
-        // stay open, and every later call would choose it.
+        // Await the response in a separate task, so that the request timeout fires even if the caller is
+        // cancelled. Otherwise the connection to an unresponsive node would stay open, and every later call
+        // would choose that node.
         let body = match tokio::spawn(response).await.map_err(|_| Error::Closed)? {
             Ok(body) => body,
             Err(error) => return Err(client.explain(failed(error)).await),
         };
 
-        // A SASL listener responds to ApiVersions without authentication.
+        // An ApiVersions response does not prove that `security.protocol` is correct, because a SASL listener
+        // sends one without authentication.
         client.shared.is_understood.fetch_or(self.key != ApiKey::API_VERSIONS, Ordering::Relaxed);
         Ok(body)
     }
@@ -181,7 +185,8 @@ impl Exchange {
     }
 }
 
-/// The error, if the response says that its target is elsewhere or not ready.
+/// Returns an error if the response says that the request reached the wrong node, or that the node is not
+/// ready.
 fn misdirected<Q: Ask>(target: Target<'_>, response: &Answer<Q::Response>) -> Option<Error> {
     let mut first = None;
     Q::each_error(&response.body, &mut |code| {

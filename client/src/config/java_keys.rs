@@ -1,8 +1,9 @@
 //! The properties of Java's producer, consumer and admin client that this client lacks, and how each is
 //! handled.
 //!
-//! A value that needs no special support is accepted. `Config::set` rejects any other value. In a properties
-//! file, it is an error only if ignoring it would weaken security.
+//! Each property has a list of accepted values, which need no special support from this client. `Config::set`
+//! rejects any other value. In a properties file, an unsupported value is an error only if ignoring it would
+//! weaken security.
 
 use self::Rule::{Refused, Unread, Warned};
 use crate::config::error::ConfigError;
@@ -20,11 +21,12 @@ pub(crate) enum Scope {
 /// How an unsupported value in a properties file is handled.
 #[derive(Clone, Copy)]
 enum Rule {
-    /// It is ignored silently, because Java's tools ignore it too, or another property causes the warning.
+    /// The value is ignored silently, because Java's tools also ignore it, or because a related property
+    /// already produces a warning.
     Unread,
-    /// It is ignored with a warning.
+    /// The value is ignored with a warning.
     Warned,
-    /// It is an error, because ignoring it would weaken security.
+    /// The value is an error, because ignoring it would weaken security.
     Refused(Scope),
 }
 
@@ -87,7 +89,7 @@ const TABLE: &[Group] = &[
         "this client does not collect metrics",
     ),
     (
-        // The console producer has a default of its own.
+        // 102400 is the console producer's default for `send.buffer.bytes`.
         &[("receive.buffer.bytes", "-1 32768 65536"), ("send.buffer.bytes", "-1 131072 102400")],
         Warned,
         "the operating system sizes the socket buffers",
@@ -162,7 +164,7 @@ const TABLE: &[Group] = &[
     ),
 ];
 
-/// The keys of the table.
+/// Returns the names of all Java-only properties.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     TABLE.iter().flat_map(|(keys, ..)| keys.iter().map(|(key, _)| *key))
 }
@@ -186,7 +188,8 @@ pub(crate) fn check(key: &str, value: &str) -> Result<(), ConfigError> {
     Err(unknown())
 }
 
-/// A warning for each provider whose placeholder Java would replace, and this client takes literally.
+/// Returns a warning for each config provider whose placeholder appears in a property that this client reads.
+/// Java would resolve the placeholder, but this client uses it literally.
 pub(crate) fn placeholders(pairs: &[(&str, &str)], is_read: impl Fn(&str) -> bool) -> Vec<ConfigError> {
     let warning = |name: &str| {
         let start = format!("${{{name}:");
@@ -215,7 +218,8 @@ impl Refusals {
         self.0.extend(other.0.iter().filter(|(of, _)| *of == scope).cloned());
     }
 
-    /// Handles the error for a key without a field. Returns the warning, if there is one.
+    /// Defers, ignores or warns about the error for a property that has no field in `Config`. Returns the
+    /// warning, if there is one.
     pub(crate) fn sort_out(&mut self, key: &str, value: &str, error: ConfigError) -> Option<ConfigError> {
         let Some((&(key, _), &(_, rule, reason))) = find(key) else {
             return (!key.starts_with("config.providers.")).then_some(error);

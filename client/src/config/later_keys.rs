@@ -6,7 +6,7 @@
 
 use crate::config::java_keys::Refusals;
 
-/// Each key is described in the table of `config.rs`.
+/// The values of the newer properties. The table in `config.rs` describes each of them.
 #[derive(Clone, Debug)]
 pub(crate) struct LaterKeys {
     pub(crate) retries: u32,

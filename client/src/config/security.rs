@@ -95,7 +95,8 @@ impl fmt::Debug for SecurityConfig {
 impl SecurityConfig {
     /// Sets a property. Returns false if it is not in [`KEYS`].
     pub(crate) fn set(&mut self, key: &str, value: &str) -> bool {
-        // Store the class, but return false so that `java_keys` still warns about an unknown one.
+        // Store the JWT retriever class, but return false so that `java_keys` still warns if the class is
+        // unknown.
         const RETRIEVER: &str = "sasl.oauthbearer.jwt.retriever.class";
         if key == RETRIEVER {
             self.values.insert(RETRIEVER, value.to_owned());

@@ -1,7 +1,7 @@
 //! Detects whether a listener disconnects because its `security.protocol` differs from the client's.
 //!
-//! A broker that is shutting down also disconnects, and then a retry helps. So only a response from the
-//! listener is proof.
+//! A disconnect alone does not prove a mismatch: a broker that is shutting down also disconnects, and that
+//! case should be retried. A mismatch is therefore reported only if the listener responds to a probe.
 
 use std::sync::Arc;
 
@@ -37,7 +37,8 @@ pub(crate) async fn find(config: &Config, security: &ClientSecurity, node: &Arc<
     None
 }
 
-/// Requests an invalid mechanism, which makes a SASL listener list its own. `None` for other listeners.
+/// Returns the listener's enabled SASL mechanisms, which it lists in response to a handshake with an invalid
+/// mechanism. Returns `None` if the listener does not use SASL or the probe fails.
 async fn mechanisms(connections: &Connections, node: &Arc<Node>) -> Option<String> {
     let request = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str("NONE"));
     let (_, answer) = connections.to(node).await.ok()?.request(1..=1, |_| request).await.ok()?;

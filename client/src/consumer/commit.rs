@@ -1,7 +1,7 @@
 //! Tracks uncommitted offsets and commits them.
 //!
-//! Each commit cancels the retries of the previous auto-commit, which would move the group back to older
-//! offsets.
+//! Each commit cancels the previous auto-commit, because a retry of that auto-commit would move the group
+//! back to older offsets.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -36,7 +36,7 @@ impl Consumer {
     /// ```no_run
     /// # async fn example(mut consumer: minikafka_client::Consumer) -> minikafka_client::Result<()> {
     /// let orders = consumer.poll(std::time::Duration::from_secs(1)).await?;
-    /// // Everything is done with them. Then:
+    /// // Process the records, and then commit their offsets.
     /// consumer.commit().await?;
     /// # Ok(())
     /// # }
@@ -128,7 +128,7 @@ impl Consumer {
         }
     }
 
-    /// The positions that were not committed yet.
+    /// Returns the positions that have not been committed yet.
     fn uncommitted(&mut self) -> Offsets {
         self.sync_position();
         let all = self.positions.assignment();
@@ -207,8 +207,9 @@ impl Consumer {
         });
     }
 
-    /// Forgets the committed offsets of these partitions. Until the commit succeeds, the coordinator may hold
-    /// either the old or the new offset, so a later commit of the old one must not be skipped.
+    /// Cancels any running auto-commit, and clears the cached committed offsets of these partitions. Until
+    /// the new commit succeeds, the coordinator may hold either the old or the new offset, so a later commit
+    /// of the old offset must not be skipped.
     fn begin_commit(&mut self, offsets: &Offsets) {
         self.stop_automatic_commit();
         self.committed.retain(|partition, _| !offsets.contains_key(partition));

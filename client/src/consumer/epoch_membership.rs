@@ -28,7 +28,7 @@ const LEAVE_EPOCH: i32 = -1;
 /// The epoch of a static member that leaves, and is expected back.
 const STATIC_LEAVE_EPOCH: i32 = -2;
 
-/// Partitions by the ids of their topics.
+/// A set of partitions, each identified by its topic id and partition index.
 pub(super) type Partitions = BTreeSet<(Uuid, i32)>;
 
 /// What the member must do now.
@@ -39,7 +39,7 @@ pub(super) enum EpochStep {
     Heartbeat(HeartbeatFields),
     /// Send a heartbeat with this epoch, and call [`EpochMembership::left`].
     Leave(i32),
-    /// Find the names of these topics, and call [`EpochMembership::named`].
+    /// Resolve these topic ids to names, and call [`EpochMembership::named`].
     Name(BTreeSet<Uuid>),
     /// Tell the consumer to release these partitions. When it has, call [`EpochMembership::released`].
     Release(BTreeSet<TopicPartition>, Release),
@@ -53,7 +53,7 @@ pub(super) enum EpochStep {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct HeartbeatFields {
     pub(super) epoch: i32,
-    /// Also send the fields that never change.
+    /// Whether this is a full heartbeat, which also includes the fields that never change.
     pub(super) is_full: bool,
     pub(super) subscription: Option<Subscription>,
     /// The partitions that the consumer owns.
@@ -109,12 +109,13 @@ pub(super) struct EpochMembership {
     polled_at: Instant,
     /// Whether the member left after a poll timeout, and the application has not polled since.
     is_idle: bool,
-    /// The coordinator may have handled a heartbeat of this member since it last left.
+    /// Whether the coordinator may have processed a heartbeat from this member since the member last left the
+    /// group.
     may_be_known: bool,
 }
 
 impl EpochMembership {
-    /// A member that is in no group yet. With `is_static`, it has a `group.instance.id`.
+    /// Creates a member that has not joined yet. `is_static` means that it has a `group.instance.id`.
     pub(super) fn new(member_id: String, is_static: bool, max_poll_interval: Duration, now: Instant) -> Self {
         Self {
             member_id,
@@ -143,7 +144,8 @@ impl EpochMembership {
         Credentials { member_id: self.member_id.clone(), generation }
     }
 
-    /// The epoch to leave with on close, or `None` if the coordinator cannot know this member.
+    /// Returns the epoch for the heartbeat that leaves the group on close. Returns `None` if the coordinator
+    /// cannot know this member, so that no such heartbeat is needed.
     pub(super) fn leaving(&self) -> Option<i32> {
         self.may_be_known.then_some(self.leaving)
     }
@@ -212,7 +214,8 @@ impl EpochMembership {
         }
     }
 
-    /// The next step towards the target, if one is possible.
+    /// Returns the next step in reconciling the owned partitions with the target assignment, or `None` if
+    /// there is nothing to do now.
     fn reconcile(&mut self, now: Instant) -> Option<EpochStep> {
         if !self.needs_reconciliation && self.resolve_names_at.is_none_or(|at| now < at) {
             return None;
@@ -255,7 +258,8 @@ impl EpochMembership {
         self.changed.everything || self.epoch == JOIN_EPOCH
     }
 
-    /// The fields that the coordinator does not know yet.
+    /// Builds the fields of the next heartbeat: all of them for a full heartbeat, and otherwise only the
+    /// changed ones.
     fn heartbeat_fields(&self) -> HeartbeatFields {
         let is_full = self.is_full();
         let held = || self.owned.iter().chain(self.releasing.iter().flatten()).copied().collect();
@@ -267,7 +271,8 @@ impl EpochMembership {
         }
     }
 
-    /// Whether a change of the owned partitions is ready to report. It is held back during a revocation.
+    /// Returns whether the next heartbeat must report a change in the owned partitions. The report is delayed
+    /// until any revocation in progress has finished.
     fn reports_partitions(&self) -> bool {
         self.changed.partitions && self.releasing.is_none()
     }

@@ -239,7 +239,8 @@ impl Consumer {
         self.positions.failed(asked, Instant::now(), pause);
     }
 
-    /// Handles a log that diverges at `offset` from what was fetched, as after an unclean leader election.
+    /// Handles log divergence: from `offset` on, the broker's log differs from the records already fetched,
+    /// for example after an unclean leader election.
     fn diverged(&mut self, wanted: &Wanted, offset: i64, epoch: i32) {
         let asked = &wanted.asked;
         // A follower may be lagging, so ask the leader before truncating.

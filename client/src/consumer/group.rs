@@ -156,7 +156,7 @@ impl Group {
     /// Leaves the group.
     pub(super) async fn leave(mut self) {
         self.closed.cancel();
-        // The task only ends early if it panics or the runtime ends.
+        // Ignore a join error, which only means that the task panicked or the runtime is shutting down.
         let _ = (&mut self.task).await;
     }
 }
@@ -187,13 +187,14 @@ struct ConsumerChannel {
 
 impl ConsumerChannel {
     fn tell(&self, event: GroupEvent) {
-        // Without a consumer, the task is about to be cancelled.
+        // Sending fails only if the consumer was dropped, in which case this task is about to be cancelled.
         let _ = self.outbox.send(event);
     }
 
     /// Asks the consumer to give up partitions.
     fn release(&self, partitions: BTreeSet<TopicPartition>, release: Release, credentials: Credentials) {
-        // A commit that waits for the new generation must be able to retry before its partitions are revoked.
+        // Send the credentials first, so that a commit that is waiting for the new generation can retry
+        // before its partitions are revoked.
         if release == Release::InOrder {
             self.tell(GroupEvent::Credentials(credentials.clone()));
         }

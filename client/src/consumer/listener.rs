@@ -20,8 +20,8 @@ use crate::retry::closed_without_answer;
 /// [`Consumer::listen`](crate::Consumer::listen).
 ///
 /// Callbacks run one at a time, in a background task. They start only while the application is receiving or
-/// committing, or when it ends the subscription. An application that processes records between those calls
-/// has therefore finished with them.
+/// committing, or when it ends the subscription. If the application processes its records between those
+/// calls, all returned records have therefore been processed when a callback starts.
 ///
 /// ```no_run
 /// use minikafka_client::{Consumer, Rebalance, RebalanceListener};

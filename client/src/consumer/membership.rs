@@ -23,7 +23,8 @@ pub(super) struct Settings {
     pub(super) assignors: Vec<Assignor>,
     pub(super) heartbeat_interval: Duration,
     pub(super) max_poll_interval: Duration,
-    /// How often the leader looks for new partitions, and a member with a pattern for new topics.
+    /// How often the group leader checks for new partitions, and how often a member with a pattern
+    /// subscription checks for new topics.
     pub(super) recount_interval: Duration,
 }
 
@@ -63,7 +64,7 @@ pub(super) enum Step {
     Join,
     /// Find out how many partitions these topics have, and call [`Membership::counted`].
     Count(BTreeSet<String>),
-    /// Send SyncGroup with this assignment. It is empty if another member leads.
+    /// Send SyncGroup with this assignment, which is empty unless this member is the group leader.
     Sync(Assignment),
     /// Send Heartbeat.
     Heartbeat,
@@ -94,7 +95,7 @@ enum State {
     /// This member is the group leader, and needs partition counts to compute the assignment.
     Counting(Assignor, Vec<Member>),
     Syncing(Assignment),
-    /// The consumer must be told of its partitions.
+    /// The new assignment must be passed to the consumer.
     Assigning,
     Stable,
     /// The consumer must be told to release these partitions.
@@ -159,7 +160,8 @@ impl Membership {
         self.last.as_ref()
     }
 
-    /// Whether the consumer goes on reading during a rebalance.
+    /// Returns whether all configured assignors are cooperative, so that the consumer keeps fetching during a
+    /// rebalance.
     fn is_cooperative(&self) -> bool {
         self.settings.assignors.iter().all(|assignor| *assignor == Assignor::CooperativeSticky)
     }
@@ -291,7 +293,8 @@ impl Membership {
         }
     }
 
-    /// Computes a pending assignment from these partition counts, or starts a rebalance if they have changed.
+    /// Handles fetched partition counts. Computes the assignment if one is pending, and otherwise starts a
+    /// rebalance if the counts have changed.
     pub(super) fn counted(&mut self, mut counts: BTreeMap<String, i32>, now: Instant) {
         if let State::Counting(assignor, members) = &self.state {
             for topic in members.iter().flat_map(|member| &member.topics) {
@@ -345,7 +348,8 @@ impl Membership {
         }
     }
 
-    /// Records a retriable failure of the last step. That may have been a topic listing, so one is due again.
+    /// Records a retriable failure of the last step. With a pattern subscription, schedules an immediate
+    /// topic listing, because the listing may be the step that failed.
     pub(super) fn failed(&mut self) {
         if let Some((_, list_at)) = &mut self.pattern {
             *list_at = None;

@@ -3,8 +3,8 @@
 //! Invariants:
 //! - The position is the offset after the last record returned to the application. Commits use it, never the
 //!   fetch offset.
-//! - A response is ignored unless its partition is still in the same round. A seek, a pause or a new
-//!   assignment starts a new round.
+//! - Each partition has a round number, which changes on a seek, a pause or a new assignment. A response to a
+//!   request from an earlier round is ignored.
 //! - A fetch carries the topic id and the leader epoch of the previous record, so the leader can detect a
 //!   recreated topic or a diverged log (KIP-320).
 
@@ -35,7 +35,7 @@ pub(super) struct Asked {
 #[derive(Debug, Clone)]
 pub(super) struct Wanted {
     pub(super) asked: Asked,
-    /// The id of the topic that the offset belongs to; zero if the brokers have no ids.
+    /// The id of the topic that the offset belongs to; zero if the brokers do not support topic ids.
     pub(super) topic: Uuid,
     pub(super) offset: i64,
     pub(super) leader_epoch: i32,
@@ -50,9 +50,9 @@ pub(super) struct Requests {
     pub(super) committed: Vec<Asked>,
     /// Partitions that need a ListOffsets lookup.
     pub(super) list_offsets: Vec<(Asked, OffsetAt)>,
-    /// The partitions to fetch, sorted, by broker id.
+    /// The partitions to fetch from each broker, keyed by broker id. Each list is sorted by partition.
     pub(super) records: BTreeMap<i32, (Arc<Node>, Vec<Wanted>)>,
-    /// Topics without a known leader.
+    /// Topics that have a partition without a known leader.
     pub(super) lost: BTreeSet<String>,
     /// Partitions whose topic was recreated, so that their positions must be reset.
     pub(super) replaced: Vec<Asked>,
@@ -96,7 +96,8 @@ impl From<i64> for Mark {
 }
 
 impl Mark {
-    /// Moves to a new offset. The epoch is `None` if no batch was read, and then stays unchanged.
+    /// Moves to a new offset and leader epoch. If no batch was read, `epoch` is `None` and the current epoch
+    /// is kept.
     fn advance(&mut self, (offset, epoch): (i64, Option<i32>)) {
         *self = Mark { offset, epoch: epoch.unwrap_or(self.epoch) };
     }
@@ -177,12 +178,12 @@ impl Positions {
         self.partitions.contains_key(partition)
     }
 
-    /// The offset of the next record that the caller gets, if it is known.
+    /// Returns the offset of the next record to deliver to the application, if it is known.
     pub(super) fn position(&self, partition: &TopicPartition) -> Option<i64> {
         self.mark(partition).map(|mark| mark.offset)
     }
 
-    /// The position with its epoch.
+    /// Returns the position together with the leader epoch of the preceding record.
     pub(super) fn mark(&self, partition: &TopicPartition) -> Option<Mark> {
         match self.partitions.get(partition)?.fetch_state {
             FetchState::At { position, .. } => Some(position),
@@ -240,8 +241,9 @@ impl Positions {
             leader(&tracked.name, preferred_replica)
         };
 
-        // Skip brokers that have a partition with a full buffer. A fetch without that partition could wait
-        // for new records, and delay the partition's next fetch.
+        // Skip a broker while one of its partitions has a full buffer. The broker could hold a fetch for its
+        // other partitions while it waits for new records, which would delay the next fetch of the full
+        // partition.
         let full = self
             .partitions
             .values()
@@ -282,9 +284,9 @@ impl Positions {
                         continue;
                     }
 
-                    // A committed epoch above the leader's comes from a different log, as when offsets are
-                    // copied from another cluster. Drop it, or the leader would report a valid offset as out
-                    // of range.
+                    // A committed leader epoch above the current leader epoch comes from a different log, as
+                    // when offsets are copied from another cluster. Drop the epoch, or the leader would
+                    // report a valid offset as out of range.
                     if known.is_nil() && fetch_from.epoch > epoch {
                         (position.epoch, fetch_from.epoch) = (NO_EPOCH, NO_EPOCH);
                     }
@@ -345,7 +347,8 @@ impl Positions {
         self.current(asked).is_some_and(|tracked| tracked.buffered_responses == 0)
     }
 
-    /// Records a completed fetch, with the `end` of its records if it had any. Returns false if it is stale.
+    /// Records a completed fetch. If it returned records, `end` holds the next fetch offset and the last
+    /// batch's leader epoch. Returns false if the response is stale.
     pub(super) fn fetched(&mut self, asked: &Asked, end: Option<(i64, Option<i32>)>) -> bool {
         let Some(tracked) = self.current(asked) else { return false };
         tracked.is_in_flight = false;
@@ -371,8 +374,9 @@ impl Positions {
         }
     }
 
-    /// Clears the preferred read replica. Returns false if the request is current and there was none, in
-    /// which case the response came from the leader.
+    /// Clears the preferred read replica, so that the next fetch goes to the leader. Returns true if the
+    /// response can be ignored, because it is stale or a preferred read replica was set. Returns false if the
+    /// response came from the leader.
     pub(super) fn return_to_leader(&mut self, asked: &Asked) -> bool {
         let Some(tracked) = self.current(asked) else { return true };
         let had_one = tracked.preferred_replica.take().is_some();

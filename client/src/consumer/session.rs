@@ -50,7 +50,7 @@ pub(super) struct Session {
     id: i32,
     /// The session epoch of the next request. Epoch 0 is a full fetch, which starts a new session.
     epoch: i32,
-    /// Sorted by partition.
+    /// The partitions that the broker's session holds, in sorted order.
     sent: Vec<SentPartition>,
 }
 
@@ -110,10 +110,10 @@ impl Session {
         changes
     }
 
-    /// Records a response without a top-level error, which carries this session id.
+    /// Records a response without a top-level error. `id` is the session id in that response.
     pub(super) fn answered(&mut self, id: i32) {
         self.epoch = match id {
-            // The broker has no room for a session at the moment.
+            // The broker did not create a session, for example because its session cache is full.
             0 => 0,
             _ => self.epoch.checked_add(1).unwrap_or(1),
         };

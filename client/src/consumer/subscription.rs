@@ -33,9 +33,10 @@ pub(super) struct Pattern {
 }
 
 impl Pattern {
-    /// Reads a regular expression. Its syntax is that of RE2, which brokers use too.
+    /// Compiles a regular expression in RE2 syntax, which brokers also use.
     pub(super) fn new(text: &str) -> Result<Self, ConfigError> {
-        // The text is checked alone first, because `a)|(b` would be valid inside the group.
+        // Validate the pattern on its own first, because `a)|(b` would become valid once wrapped in
+        // `^(?:…)$`.
         let whole = Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$")));
         let whole = whole
             .map_err(|error| ConfigError::Pattern { text: text.to_owned(), reason: error.to_string() })?;

@@ -24,7 +24,7 @@ const RECORD_OVERHEAD: usize = 32;
 #[derive(Debug)]
 pub(super) struct Rules {
     pub(super) pace: Pace,
-    /// The longest time from the first record of a batch to its result.
+    /// The maximum time from a batch's creation until it succeeds or fails (`delivery.timeout.ms`).
     pub(super) delivery_timeout: Duration,
     /// The maximum size of a request, in bytes.
     pub(super) max_request_size: usize,
@@ -109,7 +109,7 @@ pub(super) struct Taken {
 /// The sender's next actions.
 #[derive(Debug, Default)]
 pub(super) struct Plan {
-    /// The batches of one request for each node.
+    /// The batches to send, keyed by broker id. Each entry becomes one Produce request.
     pub(super) requests: BTreeMap<i32, Vec<Taken>>,
     /// Batches whose delivery timeout has expired.
     pub(super) expired: Vec<Taken>,
@@ -121,7 +121,7 @@ pub(super) struct Plan {
     pub(super) again: bool,
 }
 
-/// Bytes of `buffer.memory` that a record takes.
+/// Returns the number of bytes of `buffer.memory` to reserve for a record.
 pub(super) fn memory_of(record: &RecordData<'_>) -> usize {
     let length = |field: Option<&[u8]>| field.map_or(0, <[u8]>::len);
     let headers = record.headers.iter().map(|(key, value)| key.len() + length(*value) + 10);

@@ -26,7 +26,7 @@ use tokio::sync::oneshot;
 use super::delivery::{Outcome, Receiver, Written, outcome};
 use crate::error::{Error, Result};
 
-/// The minimum capacity of a new batch, in bytes beyond its first record.
+/// The minimum spare capacity of a new batch after its first record, in bytes.
 const MIN_CAPACITY: usize = 256;
 
 /// The id and the epoch of an idempotent producer.
@@ -48,7 +48,7 @@ pub(super) struct Batch {
     pub(super) count: i32,
     /// Bytes of `buffer.memory` that the batch holds.
     pub(super) reserved: usize,
-    /// When it got its first record.
+    /// When the first record was appended.
     pub(super) created: Instant,
     order: Order,
     sequence: Option<(Identity, i32)>,
@@ -129,7 +129,8 @@ impl Batch {
         bytes
     }
 
-    /// Whether the batch can be resent as two halves. If it may have been written, they could be duplicates.
+    /// Returns whether the batch can be split and resent. A batch that may already have been written cannot
+    /// be split, because its halves could be written as duplicates.
     fn can_split(&self) -> bool {
         self.count > 1 && !self.may_be_written
     }
@@ -175,13 +176,13 @@ impl Batch {
     /// Reports a timeout to the deliveries of an in-flight batch. The lane still tracks the batch.
     pub(super) fn give_up(&mut self, error: Error) {
         let (reply, end) = outcome();
-        // The deliveries may have been dropped.
+        // Sending fails only if all receivers were dropped.
         let _ = std::mem::replace(&mut self.reply, reply).send(Outcome::Late { error, end: Arc::new(end) });
     }
 
     /// Reports the outcome to the batch's deliveries.
     pub(super) fn finish(self, outcome: Outcome) {
-        // The deliveries may have been dropped.
+        // Sending fails only if all receivers were dropped.
         let _ = self.reply.send(outcome);
     }
 }
@@ -189,13 +190,13 @@ impl Batch {
 /// The result of one attempt to send a batch.
 #[derive(Debug)]
 pub(super) enum Verdict {
-    /// The broker has written it.
+    /// The broker wrote the batch.
     Written(super::delivery::Written),
     /// A retriable error. The batch may have been written.
     Again(Error),
     /// The batch exceeds the broker's size limit.
     TooLarge(Error),
-    /// The broker expects another sequence number or epoch, and has not written it.
+    /// The broker rejected the batch because it expects a different sequence number or producer epoch.
     OutOfOrder(Error),
     /// A permanent failure.
     Refused(Error),
@@ -207,8 +208,9 @@ pub(super) struct Lane {
     queue: VecDeque<Batch>,
     /// The number of batches awaiting a response.
     in_flight: usize,
-    /// How many in-flight batches are retries. Other batches wait for them, because the broker remembers only
-    /// the last five, and could otherwise forget that it has already written the retried one.
+    /// The number of in-flight batches that are retries. No other batch is sent until the retries complete.
+    /// The broker remembers only a producer's last five batches, so it could otherwise fail to detect a retry
+    /// as a duplicate.
     retries_in_flight: usize,
     /// Batches that failed and will be sent again.
     to_retry: Vec<Batch>,
@@ -228,8 +230,8 @@ pub(super) struct Lane {
     is_known_to_broker: bool,
     /// The first batch after a gap in the sequence. It and all later batches need a new epoch.
     gap: Option<Order>,
-    /// Whether the next batch without a sequence number starts a new epoch. It must wait until all older
-    /// batches have completed.
+    /// Whether the next batch without a sequence number starts a new producer epoch. That batch must wait
+    /// until all older batches have completed.
     is_new_epoch: bool,
     /// Whether a failed batch requires a backoff before the retry.
     needs_backoff: bool,
@@ -297,7 +299,7 @@ impl Lane {
         self.outcomes.iter().map(|(_, outcome)| outcome.clone())
     }
 
-    /// When the next batch got its first record.
+    /// Returns the creation time of the oldest queued batch.
     pub(super) fn oldest(&self) -> Option<Instant> {
         self.queue.front().map(|batch| batch.created)
     }
@@ -469,7 +471,7 @@ impl Lane {
             let behind = self.queue.iter_mut().filter(|batch| batch.order >= gap);
             behind.for_each(|batch| batch.sequence = None);
             (self.next_sequence, self.is_new_epoch) = (0, true);
-            // After the last epoch, the producer needs a new id.
+            // If the producer epoch overflows, a new producer id is needed.
             self.identity = self
                 .identity
                 .and_then(|Identity { id, epoch }| Some(Identity { id, epoch: epoch.checked_add(1)? }));
@@ -477,7 +479,7 @@ impl Lane {
     }
 }
 
-/// Whether the error guarantees that the broker did not write the batch.
+/// Returns whether the producer takes this error to mean that the broker did not write the batch.
 fn is_definitely_unwritten(error: &Error) -> bool {
     matches!(
         error.code(),

@@ -69,7 +69,7 @@ enum Event {
     ReconnectBackoffElapsed,
     MetadataRefreshed(Result<()>),
     ProducerIdReceived(Result<Identity>),
-    /// Partitions were added to the open transaction.
+    /// An attempt to add partitions to the open transaction has finished, successfully or not.
     PartitionsAdded,
 }
 

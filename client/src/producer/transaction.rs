@@ -31,15 +31,15 @@ use crate::partition::{TopicPartition, by_topic};
 use crate::target::Target;
 use crate::text::{text, topic_name};
 
-/// The feature that decides the protocol.
+/// The feature whose finalized level selects the transaction protocol.
 const FEATURE: &str = "transaction.version";
 
 /// How partitions get into a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Protocol {
-    /// The producer adds them.
+    /// The producer adds partitions with AddPartitionsToTxn.
     Explicit,
-    /// The broker that gets the data adds them.
+    /// The broker adds a partition when it receives a write for that partition (KIP-890).
     Implicit,
 }
 
@@ -103,7 +103,7 @@ impl Transactions {
         self.id.clone()
     }
 
-    /// The highest version of Produce.
+    /// Returns the highest Produce version that the current transaction protocol allows.
     pub(super) fn produce_version(&self) -> i16 {
         self.protocol.versions()[0]
     }
@@ -464,7 +464,8 @@ impl Producer {
         let response =
             match self.shared.client.call_until_accepted(Target::Transaction(id), max, &request).await {
                 // Either the coordinator has already aborted the transaction, or another producer has taken
-                // over the id. The InitProducerId request that follows tells which.
+                // over the transactional id. The InitProducerId request that follows distinguishes the two
+                // cases.
                 Err(error) if !is_commit && is_fenced(&error) => return Ok(None),
                 response => response?,
             };
@@ -544,7 +545,7 @@ pub(super) async fn add_partitions(
         .with_v3_and_below_producer_epoch(identity.epoch)
         .with_v3_and_below_topics(topics.collect());
 
-    // Later versions are for brokers.
+    // Versions 4 and later are only for requests between brokers.
     client.call_until_accepted(Target::Transaction(&id), 3, &request).await?;
     transactions.lock().add(partitions);
     Ok(())

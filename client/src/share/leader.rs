@@ -31,7 +31,8 @@ use crate::records::Reading;
 
 /// The versions of ShareFetch and ShareAcknowledge that are used.
 const VERSIONS: std::ops::RangeInclusive<i16> = 1..=1;
-/// How long acknowledgements wait for others, or for a ShareFetch that can carry them.
+/// How long acknowledgements are delayed, so that they can be batched together or piggybacked on a
+/// ShareFetch.
 const ACKNOWLEDGE_LINGER: Duration = Duration::from_millis(100);
 
 /// The result of the acknowledgements for each partition.
@@ -65,7 +66,7 @@ impl Leader {
         Self { session, node: sender, task: tokio::spawn(task.run(updates)) }
     }
 
-    /// Asks for records. One [`Event::Fetched`] follows.
+    /// Asks the task to fetch these partitions. The task reports the result with one [`Event::Fetched`].
     pub(super) fn fetch(&self, node: Arc<Node>, partitions: BTreeSet<Partition>) {
         self.session.lock().wanted = Some(partitions);
         self.node.send_replace(node);
@@ -82,7 +83,8 @@ impl Leader {
         }
     }
 
-    /// Keeps earlier failures, which were logged, out of the result of [`Leader::close`].
+    /// Clears any earlier acknowledgement failure, so that [`Leader::close`] does not return it. The failure
+    /// has already been logged.
     pub(super) fn forget_failure(&self) {
         self.session.lock().failure = None;
     }
@@ -112,7 +114,7 @@ impl Task {
                 Some(request) => self.exchange(request).await,
                 None if is_closing => return self.session.lock().failure.take().map_or(Ok(()), Err),
                 None => {
-                    // An error means that the consumer is closing, which the next round notices.
+                    // An error means that the consumer is closing, which the next loop iteration detects.
                     let _ = updates.changed().await;
                     if self.session.lock().wanted.is_none() {
                         let _ = tokio::time::timeout(ACKNOWLEDGE_LINGER, updates.changed()).await;
@@ -122,7 +124,8 @@ impl Task {
         }
     }
 
-    /// Sends one request, and passes on its results.
+    /// Sends one request, updates the session with the result, and passes any fetched records to the
+    /// consumer.
     async fn exchange(&self, request: Request) {
         let is_awaited = request.fetch.as_ref().is_some_and(|fetch| fetch.max_wait.is_some());
         let mut fetched = Fetched::default();
@@ -243,7 +246,8 @@ impl Task {
         }
     }
 
-    /// Takes the records of a partition that this member has acquired.
+    /// Decodes the records that this member acquired from a partition, tracks their acquisition locks, and
+    /// adds the records to `fetched`.
     fn receive(&self, partition: Partition, part: PartitionData, expiry: Instant, fetched: &mut Fetched) {
         // Accept stale metadata for the name, because the records have already been acquired.
         let Some(name) = self.client.metadata().name_of(partition.0) else { return };
@@ -271,7 +275,7 @@ impl Task {
     }
 }
 
-/// Groups partitions by topic, in the form of the requests.
+/// Groups partitions by topic id, as ShareFetch and ShareAcknowledge requests require.
 fn by_id<'a, T>(
     partitions: impl IntoIterator<Item = &'a Partition>,
     entry: impl Fn(&Partition) -> T,

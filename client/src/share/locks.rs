@@ -1,9 +1,9 @@
 //! The records that one broker has locked for this member, and their acknowledgements until they are sent. No
 //! IO.
 //!
-//! A broker refuses all of a request's acknowledgements for a partition if the member has lost the lock on
-//! one of the records. Records that were acquired together lose their locks together, so only those are
-//! acknowledged together.
+//! A broker rejects all of a request's acknowledgements for a partition if the member has lost the
+//! acquisition lock on any of the records. Records from the same ShareFetch response lose their locks
+//! together, so for each partition a request acknowledges records from only one response.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -11,8 +11,8 @@ use std::time::Instant;
 use super::Partition;
 use super::acknowledgements::{Acknowledge, Acknowledgements};
 
-/// When the locks of one ShareFetch response have certainly expired. `None` for a record that the member does
-/// not hold, because its acknowledgement is late or repeated.
+/// The time by which the acquisition locks from one ShareFetch response have certainly expired. `None` marks
+/// a late or repeated acknowledgement, for a record that the member no longer holds.
 type Expiry = Option<Instant>;
 
 /// The acknowledgements of one request.
@@ -22,7 +22,7 @@ pub(super) type Outgoing = BTreeMap<Partition, (Expiry, Acknowledgements)>;
 pub(super) struct Locks {
     /// The offsets that the application has yet to acknowledge.
     held: BTreeMap<(Partition, i64), Instant>,
-    /// No entry is empty.
+    /// The acknowledgements waiting to be sent, grouped by partition and lock expiry. No entry is empty.
     unsent: BTreeMap<(Partition, Expiry), Acknowledgements>,
 }
 
@@ -33,7 +33,7 @@ impl Locks {
         self.held.insert((partition, offset), expiry);
     }
 
-    /// Queues an acknowledgement. It replaces an earlier one for the record, unless that was already sent.
+    /// Queues an acknowledgement, replacing any unsent acknowledgement of the same record.
     pub(super) fn acknowledge(&mut self, partition: Partition, offset: i64, how: Acknowledge) {
         let expiry = self.held.remove(&(partition, offset)).or_else(|| self.take_unsent(partition, offset));
         self.unsent.entry((partition, expiry)).or_default().add_all(offset, offset, Some(how));
@@ -49,7 +49,8 @@ impl Locks {
         key.1
     }
 
-    /// Queues acknowledgements that the consumer makes by itself, or that must be retried.
+    /// Queues acknowledgements that must be retried, or that the consumer generated for gaps and unreadable
+    /// records.
     pub(super) fn queue(
         &mut self,
         partition: Partition,

@@ -50,7 +50,7 @@ pub(super) struct Member {
     pub(super) id: String,
     pub(super) topics: Vec<String>,
     pub(super) assign: watch::Sender<Assigned>,
-    /// Ends when the consumer is closed or dropped.
+    /// A channel that closes when the consumer is closed or dropped.
     pub(super) stopped: watch::Receiver<()>,
 }
 

@@ -37,8 +37,8 @@ pub(super) struct Request {
 pub(super) struct Fetch {
     pub(super) added: BTreeSet<Partition>,
     pub(super) forgotten: BTreeSet<Partition>,
-    /// A limit in addition to `fetch.max.wait.ms`. `None` if the request only reopens the session, and
-    /// acquires nothing.
+    /// An upper limit on the fetch wait, which applies in addition to `fetch.max.wait.ms`. `None` if the
+    /// request only reopens the session and acquires no records.
     pub(super) max_wait: Option<Duration>,
 }
 
@@ -54,7 +54,8 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// The next request, if one is needed. The caller reports its result before it asks again.
+    /// Returns the next request, if one is needed. The caller must report the request's result before calling
+    /// this again.
     pub(super) fn next(&mut self, is_closing: bool, now: Instant) -> Option<Request> {
         if is_closing {
             self.wanted = None;
@@ -73,16 +74,16 @@ impl Session {
             return Some(request);
         }
 
-        // Combine them with a fetch only if it covers their partitions, because a ShareFetch adds every
-        // partition that it lists to the session.
+        // Piggyback the acknowledgements on a fetch only if the fetch includes all their partitions, because
+        // every partition listed in a ShareFetch is added to the session.
         let covers =
             |wanted: &mut BTreeSet<_>| request.acknowledgements.keys().all(|key| wanted.contains(key));
         if let Some(wanted) = self.wanted.take_if(covers) {
             let max_wait = if self.locks.holds_any(now) { WAIT_WHILE_HOLDING } else { Duration::MAX };
             request.fetch = Some(self.fetch(wanted, Some(max_wait)));
         } else if request.acknowledgements.is_empty() {
-            // The last request carries no acknowledgements, because it releases the locks that a retry would
-            // need.
+            // The request that closes the session carries no acknowledgements. Closing releases the
+            // acquisition locks, so a failed acknowledgement could not be retried.
             return (is_closing && self.epoch != INITIAL_EPOCH)
                 .then_some(Request { epoch: FINAL_EPOCH, ..request });
         }
@@ -113,7 +114,8 @@ impl Session {
     /// Handles the failure of a whole request.
     pub(super) fn failed(&mut self, request: Request, error: &Error, now: Instant) {
         self.epoch = INITIAL_EPOCH;
-        // Acknowledgements that wait for a new session fail with it.
+        // If the request was to open a session, fail the acknowledgements that were next in line for that
+        // session.
         let failed =
             if request.epoch == INITIAL_EPOCH { self.locks.take() } else { request.acknowledgements };
         self.complete_acknowledgements(failed, |_| Err(error.clone()), now);
@@ -145,7 +147,8 @@ impl Session {
     }
 }
 
-/// Whether a retry can succeed. A broker releases the locks when it loses the connection or the leadership.
+/// Returns whether the member may still hold its acquisition locks after this error, so that a retry can
+/// succeed. A broker releases the locks when the connection closes or the partition's leadership moves.
 fn may_keep_locks(error: &Error) -> bool {
     matches!(error, Error::Refused { code, .. } if code.is_retriable() && !has_moved(*code))
 }

@@ -31,7 +31,7 @@ use crate::text::{text, topic_name};
 
 /// The protocol type of consumer groups.
 const PROTOCOL_TYPE: &str = "consumer";
-/// The highest version of subscriptions and assignments.
+/// The highest version of the consumer protocol's subscription and assignment formats, used to encode both.
 const EMBEDDED_VERSION: i16 = 3;
 
 pub(super) struct Task {
@@ -117,7 +117,7 @@ impl Task {
         }
     }
 
-    /// The names of all topics that a pattern can match.
+    /// Lists the topics that a pattern may match, honoring `exclude.internal.topics`.
     async fn list(&self) -> Result<Vec<String>> {
         let topics = self.client.admin().list_topics().await?;
         let excludes = self.client.config().later().exclude_internal_topics;
@@ -206,7 +206,8 @@ impl Task {
         let names: Vec<&str> = topics.iter().map(String::as_str).collect();
         let described = self.client.admin().describe_topics(&names).await?;
 
-        // Report authorization failures here. Such a topic is never assigned, so no fetch would report them.
+        // Report authorization failures here. An unauthorized topic is never assigned, so no fetch would
+        // report the failure.
         for (name, topic) in &described {
             if let Err(error) = topic
                 && error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
@@ -303,7 +304,7 @@ fn embedded(message: &impl Encodable) -> Bytes {
     let mut out = BytesMut::new();
     out.put_i16(EMBEDDED_VERSION);
     if let Err(error) = message.encode(&mut out, EMBEDDED_VERSION) {
-        // Only a name of more than 32 KiB cannot be encoded, and no topic has one.
+        // Encoding fails only for a name longer than 32 KiB, and no topic name is that long.
         tracing::error!("a subscription cannot be encoded: {error}");
     }
     out.freeze()

@@ -181,7 +181,7 @@ impl Task {
         }))
     }
 
-    /// The fields that every heartbeat has.
+    /// Builds a request with only the fields that every heartbeat carries.
     fn named(&self, epoch: i32) -> ConsumerGroupHeartbeatRequest {
         let config = self.client.config();
         let instance: Option<StrBytes> =
@@ -221,7 +221,7 @@ impl Task {
     }
 }
 
-/// An id for a new member (KIP-1082).
+/// Generates a random member id on the client (KIP-1082).
 fn new_id() -> Result<String> {
     let mut random = [0; 16];
     getrandom::fill(&mut random).map_err(|error| ConfigError::Value {

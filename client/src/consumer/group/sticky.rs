@@ -1,7 +1,7 @@
 //! The user data of Apache Kafka's `StickyAssignor`, in which a member reports its previous assignment.
 //!
-//! It has the name and partitions of each topic, followed by the generation. Arrays have an int32 length, and
-//! strings an int16.
+//! The encoding lists the name and partitions of each topic, followed by the generation. Arrays have an int32
+//! length prefix, and strings have an int16 length prefix.
 
 use std::collections::BTreeSet;
 
