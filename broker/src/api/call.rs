@@ -26,7 +26,7 @@ use crate::hooks::results;
 use crate::metrics::error_codes::{self, CodesOf};
 use crate::wire::begin_response;
 
-/// The size of the largest response. The size field of a frame cannot hold much more.
+/// The maximum size of a response body. A frame's size field can express only about twice as much.
 const MAX_RESPONSE_BYTES: usize = 1 << 30;
 
 /// The sender of a request, and the version of the request.
@@ -44,20 +44,20 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// The requester and client id, which determine permissions and quotas. `None` for this node's own
-    /// requests.
+    /// Returns the requester and client id, which determine permissions and quotas, or `None` for this node's
+    /// own requests.
     pub(crate) fn asker(&self) -> Option<(&Requester, &str)> {
         Some((self.access.requester()?, self.client_id.as_str()))
     }
 
-    /// The client's identity, for the group coordinator.
+    /// Returns the client's identity, for the group coordinator.
     pub(crate) fn context(&self) -> ClientContext<'_> {
         let principal = self.access.requester().map_or("", |requester| &requester.principal.name);
         ClientContext { client_id: &self.client_id, peer: self.peer, principal }
     }
 
-    /// The host and port at which this client reaches a broker. `None` if the broker lacks the client's
-    /// listener.
+    /// Returns the host and port at which this client reaches a broker, or `None` if the broker lacks the
+    /// client's listener.
     pub(crate) fn address_of(&self, broker: &BrokerRegistration) -> Option<(String, i32)> {
         let advertised = broker.listener(&self.listener)?;
         let is_advertised =
@@ -88,7 +88,7 @@ impl Client {
     }
 }
 
-/// A request in the connection's buffer. The guard has already validated its structure.
+/// A request in the connection's read buffer. [`guard`] has already validated its structure.
 pub(crate) struct Request<'a> {
     pub(crate) ctx: &'a Arc<Context>,
     pub(crate) connection: &'a mut ConnectionState,
@@ -97,7 +97,7 @@ pub(crate) struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// Copies the request, so that the response may come later.
+    /// Copies the request out of the read buffer, so that it can be completed asynchronously.
     pub(super) fn into_call(self) -> Call {
         let Request { ctx, connection, header, frame } = self;
         Call {
@@ -122,7 +122,7 @@ impl Request<'_> {
     }
 }
 
-/// A request with a copy of its frame. Each method below is one way to get the response.
+/// A request that owns a copy of its frame. Its methods decode, reject or forward it.
 pub(super) struct Call {
     ctx: Arc<Context>,
     responder: Responder,
@@ -136,7 +136,7 @@ pub(super) struct Call {
 /// A decoded request, with its unauthorized parts removed.
 pub(super) struct Decoded<Req, Res> {
     call: Call,
-    /// An error closes the connection.
+    /// The request and its authorization result, or a decoding error, which closes the connection.
     request: Result<(Req, Checked<Res>), String>,
 }
 
@@ -239,7 +239,7 @@ impl<Req, Res> Decoded<Req, Res> {
 }
 
 impl<Req, Res: Encodable> Decoded<Req, Res> {
-    /// The handler returns the response at once.
+    /// Calls a synchronous handler, and writes its response.
     pub(super) fn now(
         self,
         handler: impl FnOnce(&Context, &Client, Req) -> Res,
@@ -255,7 +255,7 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
         }
     }
 
-    /// The handler may have to wait for the response.
+    /// Calls an asynchronous handler. The request is parked if the response is not ready immediately.
     pub(super) fn later<Fut>(
         self,
         handler: impl FnOnce(&Context, Client, Req) -> Fut,
@@ -285,7 +285,8 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
         }
     }
 
-    /// The group coordinator responds, at once or when other members have joined.
+    /// Passes the request to the group coordinator, which responds either immediately or later, for example
+    /// once the other members have joined.
     pub(super) fn group(
         self,
         handler: fn(&GroupCoordinator, i16, ClientContext<'_>, Req) -> Reply<Res>,
@@ -335,9 +336,9 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
 }
 
 impl Call {
-    /// Forwards the unchanged frame to the controller (KIP-590). The response goes to the
-    /// client after this broker has applied the change. So a client that has created a topic
-    /// can use it here at once. If no controller can be reached, the connection is closed.
+    /// Forwards the unchanged frame to the controller (KIP-590). The response is held until this broker has
+    /// applied the metadata change, so that a client can use a topic here as soon as it has created it. If no
+    /// controller can be reached, the connection is closed.
     pub(super) fn controller<Res: Decodable + 'static>(self, codes: CodesOf<Res>) -> RequestOutcome {
         let answer = self.ctx.controller.call(
             self.client.access.requester().cloned().map_or(Origin::Broker, Origin::Client),
@@ -418,8 +419,8 @@ impl Responder {
         }
     }
 
-    /// Polls the response once. Most responses are ready then, and are written at once. Otherwise parks the
-    /// request.
+    /// Polls the response future once, and writes the response if it is ready, as most are. Otherwise the
+    /// request is parked.
     fn answer_when_ready<R, F>(self, response: F, codes: CodesOf<R>, out: &mut Outbox) -> RequestOutcome
     where
         R: Encodable + 'static,
@@ -443,7 +444,7 @@ impl Responder {
         }
     }
 
-    /// Writes the response of a generated message as one frame.
+    /// Encodes a response as one frame. If encoding fails, nothing is added to `out`.
     fn encode<R: Encodable>(self, response: &R, codes: CodesOf<R>, out: &mut Outbox) -> Result<(), String> {
         let Self { key, version, correlation_id } = self;
         error_codes::note_answer(response, codes);

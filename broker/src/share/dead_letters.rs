@@ -30,7 +30,7 @@ use crate::replica::manager::ReplicaManager;
 use crate::replica::own_append::append_for_all;
 use crate::replica::partition::ReadBound;
 
-/// The approximate limit for the bytes that one round reads and writes.
+/// The approximate maximum number of bytes that one call of [`DeadLetterQueues::write`] reads or writes.
 const ROUND_BYTES: usize = 1 << 20;
 
 /// Writes to the dead-letter queues of all groups.
@@ -97,8 +97,8 @@ impl DeadLetterQueues {
         }
     }
 
-    /// Writes one batch, and returns the last original offset in it. On failure, `letters` is narrowed to the
-    /// affected records.
+    /// Writes one batch of dead-letter records, and returns the source offset of the last one. On failure,
+    /// `letters` is narrowed to the affected records.
     async fn try_write(
         &self,
         key: &ShareKey,
@@ -146,7 +146,8 @@ impl DeadLetterQueues {
         }
     }
 
-    /// Checks the name of a queue, and creates it if that is allowed.
+    /// Validates the name of the dead-letter topic, and creates the topic if it is missing and auto-creation
+    /// is enabled.
     async fn prepare(&self, queue: &str) -> Result<(), Failure> {
         let settings = self.settings.load_full();
         let prefix = &settings.dead_letter_queue_prefix;
@@ -180,8 +181,8 @@ impl DeadLetterQueues {
         Err(Failure::Permanent(wrong))
     }
 
-    /// Reads the original records. If they do not fit into one round, `letters` is narrowed to those that
-    /// were read.
+    /// Reads the original records from the source partition. If they exceed [`ROUND_BYTES`], `letters` is
+    /// narrowed to the records that were read.
     async fn read(&self, key: &ShareKey, letters: &mut DeadLetters) -> Result<Vec<Original>, ErrorCode> {
         let partition = self.replicas.by_id(key.topic, key.partition)?;
         let (log_dir, DeadLetters { first, last, .. }) = (partition.log_dir(), *letters);

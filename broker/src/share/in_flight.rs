@@ -1,7 +1,8 @@
-//! The delivery state of the in-flight records of a share partition. The code is pure: time is an argument.
+//! The delivery state of the in-flight records of a share partition. This module does no I/O, and takes the
+//! current time as an argument.
 //!
 //! ```text
-//!                 ┌──────────────── released, or the time is over ────────────────┐
+//!                 ┌──────────────── released, or the lock expired ────────────────┐
 //!                 ▼                                                               │
 //!   (new) ──► available ──acquired──► locked by a member ──acknowledged──► settling ──► accepted or archived
 //!                                          ▲ │ ▲                              │
@@ -18,7 +19,8 @@
 //! - A record that was accepted or archived never becomes available again.
 //! - A record on its final delivery attempt is the only one of its partition in the response. So a poison
 //!   record does not use up the attempts of its neighbours.
-//! - Everything before `start` is finished. An offset without an entry was never delivered.
+//! - All records before the start offset are *finished*, which means accepted or archived. A later offset
+//!   without an entry has never been delivered.
 
 use std::sync::Arc;
 
@@ -29,7 +31,7 @@ use protocol::internal_topics::share_state::StateBatch;
 #[cfg(test)]
 mod tests;
 
-/// The code of the state in which a record waits for the dead-letter queue.
+/// The persisted delivery state of a record that is waiting to be written to the dead-letter queue.
 pub(super) const ARCHIVING: i8 = 3;
 
 /// The limits of a share partition.
@@ -43,15 +45,15 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    /// Whether a record is delivered alone on this attempt. As in Apache Kafka 4.2, that never happens with a
-    /// limit of two.
+    /// Returns whether a record must be delivered alone because this is its final attempt. As in Apache Kafka
+    /// 4.2, this rule applies only if the delivery limit is above two.
     fn is_alone(self, delivery: i16) -> bool {
         self.deliveries > 2 && delivery >= self.deliveries
     }
 
-    /// The maximum number of records to acquire when redelivering this one, or `None` if it is not throttled.
-    /// From half the delivery limit on, each attempt halves the number, so that a poison record uses up the
-    /// attempts of fewer others.
+    /// Returns the maximum number of records to acquire when redelivering this record, or `None` if it is not
+    /// throttled. Once the delivery count reaches half the limit, each attempt halves the maximum, so that a
+    /// poison record uses up the delivery attempts of fewer other records.
     fn portion_of(self, delivery: &Delivery) -> Option<i64> {
         let halvings =
             u32::try_from(delivery.count.saturating_sub((self.deliveries.saturating_add(1) / 2).max(2)))
@@ -78,8 +80,8 @@ pub(crate) struct Portion {
     pub(crate) records: i64,
     /// Whether `records` is a strict limit (KIP-1206). Otherwise the member gets whole batches.
     pub(crate) is_exact: bool,
-    /// An acquired range is not extended once it has this many records. The member acknowledges a range with
-    /// one entry if it can.
+    /// The number of records at which an acquired range stops growing. Where possible, the member
+    /// acknowledges each range with a single acknowledgement batch.
     pub(crate) range: i64,
 }
 
@@ -88,7 +90,7 @@ pub(crate) struct Portion {
 pub(crate) struct AcquiredRange {
     pub(crate) first: i64,
     pub(crate) last: i64,
-    /// How often the records were delivered, this time included.
+    /// The delivery count of the records, including this delivery.
     pub(crate) deliveries: i16,
 }
 
@@ -132,7 +134,7 @@ pub(crate) enum Outcome {
     Released,
     /// The record cannot be processed, and must not be delivered again.
     Rejected,
-    /// The member still works on it, and needs more time (KIP-1222).
+    /// The member is still processing the record, and renews its acquisition lock (KIP-1222).
     Renewed,
     /// There is no record at this offset.
     Gap,
@@ -147,9 +149,9 @@ pub(super) struct Lock {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Delivery {
-    /// How often the record was delivered.
+    /// The delivery count of the record.
     count: i16,
-    /// The size of the range in which it was first delivered.
+    /// The number of records in the range in which this record was first delivered.
     companions: i64,
     phase: Phase,
 }
@@ -163,12 +165,12 @@ impl Delivery {
         self.phase == Phase::Settled(Settled::Available)
     }
 
-    /// Whether the next delivery is the last one.
+    /// Returns whether the record is available and must be delivered alone, as its final attempt.
     fn is_last_chance(&self, limits: Limits) -> bool {
         self.is_available() && limits.is_alone(self.count.saturating_add(1))
     }
 
-    /// Whether the group has finished the record, or will have when a write in progress is committed.
+    /// Returns whether the record is accepted or archived, or will be once a pending write is committed.
     fn is_finished(&self) -> bool {
         let (Phase::Settled(next) | Phase::Settling { next, .. }) = &self.phase else { return false };
         matches!(next, Settled::Accepted | Settled::Archived)
@@ -192,8 +194,8 @@ enum Phase {
 enum Settled {
     Available,
     Accepted,
-    /// Waiting for the dead-letter queue, because it was rejected (`is_rejected`) or reached the delivery
-    /// limit.
+    /// The record is waiting for the dead-letter queue, because it was rejected (`is_rejected`) or reached
+    /// the delivery limit.
     Archiving {
         is_rejected: bool,
     },
@@ -222,7 +224,7 @@ impl Settled {
     }
 }
 
-/// What the share coordinator must write.
+/// A state change for the share coordinator to persist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Write {
     number: u64,
@@ -232,7 +234,7 @@ pub(super) struct Write {
     pub(super) batches: Vec<StateBatch>,
 }
 
-/// The records of a share partition that are not finished yet.
+/// The delivery state of a share partition's records, from its start offset onwards.
 #[derive(Clone, Debug)]
 pub(super) struct InFlight {
     limits: Limits,
@@ -244,7 +246,8 @@ pub(super) struct InFlight {
 }
 
 impl InFlight {
-    /// Restores the state that the share coordinator has persisted. `start` replaces an unknown start offset.
+    /// Restores the state that the share coordinator has persisted. The start offset is passed separately in
+    /// `start`, because the persisted state may not have one yet.
     pub(super) fn new(state: &PartitionState, start: i64, limits: Limits) -> Self {
         let mut records = Ranges::default();
         for batch in &state.batches {
@@ -262,7 +265,8 @@ impl InFlight {
         new
     }
 
-    /// The next offset that can be acquired. `None` if no record is available within the in-flight limit.
+    /// Returns the next offset that can be acquired, or `None` if no record is available within the in-flight
+    /// limit.
     pub(super) fn next_offset(&self) -> Option<i64> {
         let mut next = self.start;
         for (first, last, delivery) in self.records.iter() {
@@ -274,8 +278,8 @@ impl InFlight {
         (next - self.start < self.limits.records).then_some(next)
     }
 
-    /// The number of records from the start offset to the last tracked one, and the number of ranges that
-    /// hold them.
+    /// Returns the number of records from the start offset to the last tracked one, and the number of ranges
+    /// that hold them.
     pub(super) fn size(&self) -> (i64, usize) {
         let end = self.records.last().map_or(self.start, |last| last + 1);
         (end - self.start, self.records.iter().count())
@@ -366,8 +370,8 @@ impl InFlight {
         acquired
     }
 
-    /// The last offset that members can acquire without raising the number of records in flight above the
-    /// limit.
+    /// Returns the last offset that members can acquire without raising the number of records in flight above
+    /// the limit.
     fn last_within_limit(&self) -> i64 {
         self.start.saturating_add(self.limits.records - 1).max(self.records.last().unwrap_or(-1))
     }
@@ -384,7 +388,7 @@ impl InFlight {
         self.advance();
     }
 
-    /// The offset of the `most`-th available record in `first..=last`, or `last` if there are fewer.
+    /// Returns the offset of the `most`-th available record in `first..=last`, or `last` if there are fewer.
     fn end_of(&mut self, first: i64, last: i64, most: i64) -> i64 {
         let (mut end, mut left) = (last, most);
         self.records.update(first, last, |(first, last), old| {
@@ -453,8 +457,8 @@ impl InFlight {
         self.expect_expiry(lock.until_ms);
     }
 
-    /// Releases the records of a member whose session has ended. This counts as a delivery attempt, because
-    /// one of them may have crashed the member or made it close the session.
+    /// Releases the records of a member whose session has ended. The delivery still counts as an attempt,
+    /// because one of the records may have crashed the member or made it close the session.
     pub(super) fn release(&mut self, member: &str) -> Write {
         let mut write = self.begin_write();
         let own = self.records.iter().filter(
@@ -468,15 +472,15 @@ impl InFlight {
         write
     }
 
-    /// A write with only the start offset and the number of finished records. It persists progress that no
-    /// acknowledgement will report.
+    /// Creates a write with only the start offset and the number of finished records, to persist progress
+    /// that was made without an acknowledgement.
     pub(super) fn progress(&mut self) -> Write {
         let mut write = self.begin_write();
         write.finished = self.finished();
         write
     }
 
-    /// Everything before this offset is finished.
+    /// Returns the share partition start offset. All records before it are finished.
     pub(super) fn start(&self) -> i64 {
         self.start
     }
@@ -561,12 +565,12 @@ impl InFlight {
         self.limits = limits;
     }
 
-    /// The next state of a record that is rejected or has reached the delivery limit.
+    /// Returns the next state of a record that is rejected or has reached the delivery limit.
     fn given_up(&self, is_rejected: bool) -> Settled {
         if self.limits.has_dead_letter_queue { Settled::Archiving { is_rejected } } else { Settled::Archived }
     }
 
-    /// The first range of records that waits for the dead-letter queue.
+    /// Returns the first range of records that waits for the dead-letter queue.
     pub(super) fn dead_letters(&self) -> Option<DeadLetters> {
         self.records.iter().find_map(|(first, last, delivery)| match delivery.phase {
             Phase::Settled(Settled::Archiving { is_rejected }) => {
@@ -592,7 +596,7 @@ impl InFlight {
         write
     }
 
-    /// No lock expires before this time.
+    /// Returns a lower bound for the time at which the next acquisition lock expires.
     pub(super) fn next_expiry_ms(&self) -> Option<i64> {
         self.next_expiry_ms
     }

@@ -4,9 +4,10 @@
 //! or the group's last session ends. Acknowledgements are persisted by separate tasks, which continue if the
 //! member disconnects.
 //!
-//! The leader is not notified when an administrator alters a group's offsets or deletes the group, and a
-//! session can outlive its member. Both operations need an empty group, so the leader checks with the share
-//! coordinator when fetching resumes.
+//! The leader is not notified when an administrator alters a group's offsets or deletes the group. Since a
+//! session can outlive its member, the share partition may still be loaded, with stale state. Both operations
+//! require an empty group, so the leader checks its state against the share coordinator whenever fetching
+//! resumes after an idle period.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -49,16 +50,16 @@ const ARCHIVING_TIMEOUT: Duration = Duration::from_secs(30);
 /// The initial and the maximum backoff for retrying a dead-letter write.
 const ARCHIVING_BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(2));
 
-/// A partition, as one share group reads it.
+/// The state of one topic partition for one share group.
 pub(crate) struct SharePartition {
     key: ShareKey,
     /// The state epoch and the leader epoch.
     epochs: (i32, i32),
-    /// `None` after the leadership has ended.
+    /// The in-flight records, or `None` once the share partition has been unloaded.
     records: Mutex<Option<InFlight>>,
     /// When a fetch last began or ended.
     used_ms: AtomicI64,
-    /// The metadata offset at which its limits were last read.
+    /// The metadata offset at which the group's limits were last read.
     limits_of: AtomicI64,
     /// Held while dead-letter records are written.
     archiving: tokio::sync::Mutex<()>,
@@ -83,12 +84,12 @@ pub(crate) struct SharePartitions {
     metadata: Arc<MetadataCache>,
     settings: Arc<SettingsSource>,
     pub(crate) sessions: ShareSessions,
-    /// The sessions whose connection has ended. Only [`SharePartitions::run`] reads it.
+    /// Receives the sessions whose connection has closed. Only [`SharePartitions::run`] uses this receiver.
     abandoned: tokio::sync::Mutex<mpsc::UnboundedReceiver<(Member, u64)>>,
     /// The share partitions by group. A group is removed with its last partition.
     open: DashMap<Arc<str>, OfGroup>,
     started: Instant,
-    /// How far the control API has advanced the clock of the locks.
+    /// How far the control API has advanced the clock that acquisition locks expire by.
     advanced_ms: AtomicI64,
     /// When the next lock of each share partition expires.
     alarms: Mutex<Timers<ShareKey>>,
@@ -96,7 +97,7 @@ pub(crate) struct SharePartitions {
     acknowledged: Acknowledged,
 }
 
-/// What the share partitions need of the broker.
+/// The broker components and settings that the share partitions depend on.
 pub(crate) struct Dependencies {
     pub(crate) persister: Persister,
     pub(crate) dead_letter_queues: DeadLetterQueues,
@@ -108,12 +109,14 @@ pub(crate) struct Dependencies {
 }
 
 impl SharePartition {
-    /// Whether the leadership has ended, or the state was replaced.
+    /// Returns whether the share partition was unloaded, for example because this broker lost the leadership
+    /// or the persisted state was replaced.
     pub(crate) fn is_unloaded(&self) -> bool {
         self.records.lock().is_none()
     }
 
-    /// The next offset that can be acquired. `None` if no record is available within the in-flight limit.
+    /// Returns the next offset that can be acquired, or `None` if no record is available within the in-flight
+    /// limit.
     pub(crate) fn next_offset(&self) -> Result<Option<i64>, ErrorCode> {
         let records = self.records.lock();
         Ok(records.as_ref().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?.next_offset())
@@ -142,13 +145,13 @@ impl SharePartitions {
         })
     }
 
-    /// The client for the share coordinators.
+    /// Returns the client for the share coordinators.
     pub(crate) fn persister(&self) -> &Persister {
         &self.persister
     }
 
-    /// The settings of a group. The broker's bounds take precedence, because they may have changed since the
-    /// group's own values were set.
+    /// Returns a group's configuration. Its overrides are clamped to the broker's minimum and maximum values,
+    /// which may have changed since the overrides were set.
     pub(crate) fn group_config(&self, image: &MetadataImage, group: &str) -> ShareGroupConfig {
         let own = image.configs.of(&ConfigResource { kind: resource_type::GROUP, name: group.to_owned() });
         self.settings.with_layers(image, |layers| {
@@ -196,7 +199,8 @@ impl SharePartitions {
         }
     }
 
-    /// Releases records whose locks expire, and those of members that disconnect. Runs until `cancel`.
+    /// Releases records when their acquisition locks expire or their member disconnects. Runs until `cancel`
+    /// is cancelled.
     pub(crate) async fn run(self: Arc<Self>, cancel: CancellationToken) {
         let mut abandoned = self.abandoned.lock().await;
         loop {
@@ -222,8 +226,8 @@ impl SharePartitions {
         elapsed_ms.saturating_add(self.advanced_ms.load(Ordering::Relaxed))
     }
 
-    /// Ages the locks, and releases the records whose locks have expired. `advanced_ms` is the sum of all
-    /// clock advances.
+    /// Advances the clock for acquisition locks, and releases the records whose locks have expired.
+    /// `advanced_ms` is the total of all advances so far.
     pub(crate) fn age_locks(self: &Arc<Self>, advanced_ms: i64) {
         self.advanced_ms.fetch_max(advanced_ms, Ordering::Relaxed);
         self.expire();
@@ -264,14 +268,14 @@ impl SharePartitions {
         }
     }
 
-    /// A share partition that is loaded already.
+    /// Returns the share partition if it is already loaded.
     pub(crate) fn get(&self, key: &ShareKey) -> Option<Arc<SharePartition>> {
         let partition = self.open.get(&key.group)?.get(&(key.topic, key.partition))?.get()?.clone();
         self.follow_settings(&partition);
         Some(partition)
     }
 
-    /// A share partition, which may have to be loaded first.
+    /// Returns the share partition, loading it first if necessary.
     pub(crate) async fn load(self: &Arc<Self>, key: &ShareKey) -> Result<Arc<SharePartition>, ErrorCode> {
         let place = (key.topic, key.partition);
         let cell = self.open.entry(key.group.clone()).or_default().entry(place).or_default().clone();
@@ -298,9 +302,10 @@ impl SharePartitions {
         if matches!(state, Err(ErrorCode::FENCED_LEADER_EPOCH))
             && let Ok(stored) = self.persister.ask(key, &StateRequest::Summary).await
         {
-            // Usually there is a newer leader. But if the metadata was restored from a backup, its leader
-            // epoch may never reach the stored one, so raise it. After a reset of the group's offsets, the
-            // summary no longer has the fencing epoch, so use at least the next one.
+            // Fencing usually means that there is a newer leader. But if the metadata was restored from a
+            // backup, the partition's leader epoch may never catch up with the coordinator's, so request an
+            // epoch bump. After a reset of the group's offsets, the summary no longer reports the epoch that
+            // fenced this leader, so assume at least the current epoch plus one.
             let fencing = stored.leader_epoch.max(leader_epoch.saturating_add(1));
             self.replicas.raise_epoch_above(partition.clone(), fencing);
         }
@@ -391,8 +396,8 @@ impl SharePartitions {
         self.arm(partition, in_flight);
 
         if acquired.is_empty() && in_flight.start() > start {
-            // There were only markers and aborted records. They are never acknowledged, so persist the new
-            // start offset now.
+            // The fetch found only transaction markers and aborted records. They are never acknowledged, so
+            // persist the new start offset now.
             self.persist_later(partition.clone(), in_flight.progress());
         }
         acquired
@@ -459,7 +464,7 @@ impl SharePartitions {
         }
     }
 
-    /// A snapshot of the sessions and in-flight records, for metrics.
+    /// Returns a snapshot of the sessions and in-flight records, for metrics.
     pub(crate) fn snapshot(&self) -> ShareSnapshot {
         let image = self.metadata.image();
         let cells: Vec<_> =
@@ -497,8 +502,8 @@ impl SharePartitions {
                 let _ = write.await;
             }
 
-            // Archive all of the group's partitions, including those of other sessions, because all may be
-            // unloaded below.
+            // Finish the dead-letter writes for all of the group's partitions, not only this session's,
+            // because all of them may be unloaded below.
             let partitions: Vec<_> = match this.open.get(&group) {
                 Some(open) => open.values().filter_map(|cell| cell.get().cloned()).collect(),
                 None => Vec::new(),
@@ -512,7 +517,8 @@ impl SharePartitions {
             };
             let _ = tokio::time::timeout(ARCHIVING_TIMEOUT, archived).await;
 
-            // Unload an unused group: an administrator can change its offsets, and leaders are not notified.
+            // Unload the group if it has no sessions left, because an administrator can then change its
+            // offsets without this leader being notified.
             this.sessions.if_unused(&group, || this.forget_of(&group, |_| true));
         });
     }
@@ -611,7 +617,8 @@ impl SharePartitions {
                 "cannot write a share state"
             );
             if error == ErrorCode::NOT_LEADER_OR_FOLLOWER {
-                // There is a newer leader, or the state was replaced. The next fetch reloads it.
+                // There is a newer leader, or the state was replaced. The next fetch reloads the share
+                // partition.
                 self.forget(&partition.key);
             }
         }
@@ -663,7 +670,7 @@ fn leader_epoch(partition: &Partition) -> Result<i32, ErrorCode> {
     if state.is_leader() { Ok(state.leader_epoch) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
 }
 
-/// The first offset of a log.
+/// Returns the log start offset of a partition.
 pub(crate) fn log_start(partition: &Partition) -> Result<i64, ErrorCode> {
     let state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     Ok(partition.offsets(&state).log_start)

@@ -88,7 +88,8 @@ impl Persister {
         }
     }
 
-    /// The broker that coordinates a share partition. Creates the share state topic if it does not exist yet.
+    /// Returns the broker that coordinates a share partition. Creates the share state topic if it does not
+    /// exist yet.
     async fn leader(&self, key: &ShareKey) -> Result<i32, ErrorCode> {
         if self.metadata.image().topics.by_name(SHARE_STATE_TOPIC).is_none() {
             self.auto_topics.create(None, &[SHARE_STATE_TOPIC.to_owned()]).await;
@@ -98,7 +99,8 @@ impl Persister {
             .ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
-    /// Fetches the end offsets of partitions from their leader. The result is empty if it does not respond.
+    /// Fetches the end offsets of partitions from their leader. Returns no offsets if the leader does not
+    /// respond.
     pub(crate) async fn ends(&self, broker: i32, partitions: &[(TopicName, i32)]) -> Ends {
         let response = async {
             let peer = self.peers.reach(broker).await?;

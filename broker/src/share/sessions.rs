@@ -1,7 +1,8 @@
-//! Share sessions: which partitions a member fetches from this broker. A request names only what has changed.
+//! Share sessions, which track the partitions that each member fetches from this broker, so that a request
+//! only has to list the changes.
 //!
-//! Invariant: if the connection that opened a session ends, the session ends too, and other members get its
-//! records.
+//! Invariant: a session ends when the connection that opened it closes, and the member's acquired records are
+//! released to other members.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -38,7 +39,7 @@ pub(crate) struct SessionRequest {
     pub(crate) has_acknowledgements: bool,
 }
 
-/// What a request fetches.
+/// The partitions that a ShareFetch should read, according to its session.
 pub(crate) struct Fetching {
     pub(crate) partitions: Vec<TopicPartition>,
     /// Set if the request has opened the session.
@@ -50,7 +51,8 @@ struct Session {
     number: u64,
     /// The epoch of the next request.
     epoch: i32,
-    /// The number of fetches since the first one. The epoch also counts requests that only acknowledge.
+    /// The number of fetches after the first, used to rotate the partition order. The epoch is not suitable,
+    /// because ShareAcknowledge requests also advance it.
     fetches: usize,
     partitions: Vec<TopicPartition>,
 }
@@ -66,7 +68,7 @@ pub(crate) struct ShareSessions {
     abandoned: mpsc::UnboundedSender<(Member, u64)>,
 }
 
-/// Belongs to the connection that has opened a session. When it is dropped, the session ends.
+/// Ends a session when dropped. The connection that opened the session owns this guard.
 pub(crate) struct SessionGuard {
     member: Member,
     number: u64,
@@ -75,13 +77,13 @@ pub(crate) struct SessionGuard {
 
 impl Drop for SessionGuard {
     fn drop(&mut self) {
-        // The receiver ends only together with the broker.
+        // Sending fails only if the broker has shut down.
         let _ = self.abandoned.send((self.member.clone(), self.number));
     }
 }
 
 impl ShareSessions {
-    /// Creates the sessions, and the receiver of those whose connection has ended.
+    /// Creates an empty session cache, and a channel that reports each session whose connection has closed.
     pub(crate) fn new(limit: usize) -> (Self, mpsc::UnboundedReceiver<(Member, u64)>) {
         let (abandoned, receiver) = mpsc::unbounded_channel();
         (
@@ -138,7 +140,8 @@ impl ShareSessions {
             new.remove(known);
         }
         session.partitions.extend(added.into_iter().filter(|partition| new.contains(partition)));
-        // A request can name a partition for its last acknowledgements, and also forget it.
+        // Remove forgotten partitions last, because the same request may also list them to send their final
+        // acknowledgements.
         session.partitions.retain(|partition| !forgotten.contains(partition));
 
         let mut partitions = session.partitions.clone();
@@ -151,7 +154,7 @@ impl ShareSessions {
         Ok(Fetching { partitions, guard: None })
     }
 
-    /// The partitions in the session of a member.
+    /// Returns the partitions in the session of a member.
     pub(crate) fn partitions(&self, member: &Member) -> Vec<TopicPartition> {
         self.open.lock().get(member).map(|session| session.partitions.clone()).unwrap_or_default()
     }
@@ -165,7 +168,7 @@ impl ShareSessions {
         }
     }
 
-    /// The number of sessions, and of partitions in them.
+    /// Returns the number of sessions, and of partitions in them.
     pub(super) fn size(&self) -> (usize, usize) {
         let open = self.open.lock();
         (open.len(), open.values().map(|session| session.partitions.len()).sum())

@@ -1,8 +1,8 @@
-//! Connections that were accepted outside of a listener. This lets a port of `dev` outlive the node that
-//! serves it.
+//! Passes connections that were accepted elsewhere to a listener. This lets `minikafka dev` keep a port open
+//! after the node that serves it has stopped.
 //!
-//! Client connections can outlive the node too: they are recalled from one run of the node, and resumed by
-//! the next.
+//! Client connections can outlive the node too: they are taken back (*recalled*) from the stopping node, and
+//! resumed by the restarted one.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
@@ -12,10 +12,11 @@ use tokio::sync::{Mutex, mpsc};
 
 use crate::tasks::Tasks;
 
-/// A connection that belongs to no runtime, and the address of its peer.
+/// A socket that is not registered with any tokio runtime, and the address of its peer.
 pub type Accepted = (TcpStream, SocketAddr);
 
-/// A connection that waits for the next run of its node. All its handled requests have had their responses.
+/// A connection that is waiting for its node to restart. The responses to all handled requests have been
+/// sent.
 pub struct Recalled {
     /// The address of the client.
     pub peer: SocketAddr,
@@ -24,12 +25,12 @@ pub struct Recalled {
     pub(crate) unread: Vec<u8>,
 }
 
-/// What one run of a node leaves to the next one.
+/// The state that a stopping node hands over to the restarted node.
 #[derive(Default)]
 struct Handover {
-    /// The tasks of the listener that has served last.
+    /// The tasks of the most recent listener.
     serving: Option<Tasks>,
-    /// `Some` during a recall.
+    /// The connections recalled so far, or `None` if no recall is in progress.
     recalled: Option<Vec<Recalled>>,
     resumed: Vec<Recalled>,
 }
@@ -62,9 +63,9 @@ impl Backlog {
         }
     }
 
-    /// Stops the listener's tasks, and returns its plaintext client connections. Those whose parked requests
-    /// do not complete within `grace` are lost. If listeners share their tasks, call this for all of them
-    /// before polling any of the futures.
+    /// Stops the listener's tasks, and returns its plaintext client connections. A connection is lost if its
+    /// parked requests do not complete within `grace`. If several listeners share one task group, call this
+    /// on all of their backlogs before polling any of the returned futures.
     pub fn recall(&self, grace: Duration) -> impl Future<Output = Vec<Recalled>> + '_ {
         let mut between = self.between.lock();
         between.recalled = Some(Vec::new());
@@ -77,7 +78,7 @@ impl Backlog {
         }
     }
 
-    /// The next listener that begins to serve takes these connections first.
+    /// Stores recalled connections for the next listener, which resumes them before it accepts new ones.
     pub fn resume(&self, connections: Vec<Recalled>) {
         self.between.lock().resumed = connections;
     }

@@ -1,14 +1,14 @@
 //! The memory that the requests of all connections share: `queued.max.request.bytes`.
 //!
-//! It has two halves, so that parked requests never keep others from being read:
+//! The budget is split into two halves, so that parked requests never prevent new requests from being read:
 //!
 //! - *frames*: bytes that were read and not yet handled. A connection reserves them before it reads a frame.
 //! - *kept*: parked requests, and responses that the peer has not read. A connection checks for room before
 //!   it handles a request.
 //!
-//! Both follow the rules of [`ledger`]; this file adds only locking and waking. A connection reports its
-//! usage when it yields. What is allocated and freed between two yields is bounded by the number of threads,
-//! so most requests touch no shared counter.
+//! Both halves follow the rules of [`ledger`]; this file adds only locking and waking. A connection reports
+//! its usage when it yields, so most requests touch no shared counter. The unreported memory that is
+//! allocated and freed between two yields is bounded, because each thread runs only one connection at a time.
 //!
 //! For fair sharing, a *client* is a combination of listener, address and principal. A client that holds more
 //! than its share has to release memory as it approaches its ceiling:
@@ -72,34 +72,36 @@ impl Half {
 }
 
 impl MemoryBudget {
-    /// A budget of `limit` bytes.
+    /// Creates a budget of `limit` bytes.
     pub fn new(limit: usize) -> Arc<Self> {
         let (frames, kept) = (Half::new(limit / 2), Half::new(limit / 2));
         Arc::new(Self { frames, kept, limit, connections: AtomicU64::new(0), clients: RandomState::new() })
     }
 
-    /// The limit in bytes.
+    /// Returns the limit in bytes.
     pub fn limit(&self) -> usize {
         self.limit
     }
 
-    /// Bytes in use. This can be above the limit: one connection in each half may exceed it.
+    /// Returns the bytes in use. The result can be above the limit, because one connection in each half is
+    /// allowed to exceed it.
     pub fn used(&self) -> usize {
         self.frames.ledger.lock().total() + self.kept.ledger.lock().total()
     }
 
-    /// Whether parked requests and unread responses use more than a fifth of their half.
+    /// Returns whether parked requests and unread responses use more than a fifth of their half.
     pub fn is_much_kept(&self) -> bool {
         self.kept.fast_path_bytes.load(Ordering::Relaxed) == 0
     }
 
-    /// The accounts of a new connection: one for frames, one for parked requests and unread responses.
+    /// Opens the two accounts of a new connection: one for frames, and one for parked requests and unread
+    /// responses.
     pub(crate) fn open(&self, info: &ConnectionInfo) -> (Account, Account) {
         let account = |half| self.account(half, &info.listener, info.peer.ip(), &info.principal);
         (account(&self.frames), account(&self.kept))
     }
 
-    /// An empty reservation for a response to this client.
+    /// Creates an empty reservation for a response to this client.
     pub fn reservation(&self, listener: &str, address: IpAddr, principal: &Principal) -> Reservation {
         Reservation(self.account(&self.kept, listener, address, principal))
     }
@@ -124,7 +126,7 @@ impl Reservation {
         half.change(|ledger| ledger.take_if_it_fits(holding, bytes))
     }
 
-    /// Gives the memory back.
+    /// Releases the reserved memory.
     pub fn release(&mut self) {
         self.0.set(0);
     }
@@ -137,39 +139,41 @@ pub(crate) struct Account {
 }
 
 impl Account {
-    /// Whether it holds more than [`OWN_BYTES`].
+    /// Returns whether the connection counts against the budget, because it holds more than [`OWN_BYTES`].
     pub(crate) fn is_counted(&self) -> bool {
         self.holding.bytes() > 0
     }
 
-    /// Whether this is the one connection that may exceed the limit.
+    /// Returns whether this is the one connection that may exceed the limit.
     pub(crate) fn is_beyond(&self) -> bool {
         self.holding.is_beyond()
     }
 
-    /// Whether the connection is queued for memory after [`Account::ask`] has failed.
+    /// Returns whether the connection is queued for memory after [`Account::ask`] has failed.
     pub(crate) fn is_waiting(&self) -> bool {
         self.holding.is_waiting()
     }
 
-    /// Whether so much memory is free that a request of this size may skip the ledger.
+    /// Returns whether so much memory is free that a request of this size may skip the ledger.
     pub(crate) fn has_free_pass(&self, size: usize) -> bool {
         size < self.half.fast_path_bytes.load(Ordering::Relaxed) && !self.is_waiting() && !self.is_beyond()
     }
 
-    /// Reserves the memory for a request. If there is none, `waker` is woken when it is worth trying again.
+    /// Tries to reserve memory for a request. If too little is free, returns false and queues the connection,
+    /// and `waker` is woken when a retry may succeed.
     pub(crate) fn ask(&mut self, size: usize, waker: &Waker) -> bool {
         self.half.change(|ledger| ledger.ask(&mut self.holding, size, waker))
     }
 
-    /// Leaves the queue. A connection that could not use the memory must not block those behind it.
+    /// Leaves the queue for memory, so that a connection that cannot use memory now does not block the
+    /// waiters behind it.
     pub(crate) fn stop_waiting(&mut self) {
         if self.is_waiting() {
             self.half.change(|ledger| ledger.leave_queue(&mut self.holding));
         }
     }
 
-    /// Reports how much the connection holds.
+    /// Reports how many bytes the connection holds.
     #[inline]
     pub(crate) fn set(&mut self, bytes: usize) {
         if self.holding.differs_from(bytes) {
@@ -177,7 +181,7 @@ impl Account {
         }
     }
 
-    /// How urgently others need this connection's memory.
+    /// Returns how urgently others need this connection's memory.
     pub(crate) fn pressure(&self) -> Pressure {
         if self.is_counted() { self.half.ledger.lock().pressure(&self.holding) } else { Pressure::None }
     }

@@ -58,7 +58,8 @@ pub const MAX_QUEUED_REQUESTS: usize = 64;
 /// The buffer grows by at least this many bytes. This is enough to read several batches of
 /// a follower's fetch at once.
 const READ_BUFFER_BYTES: usize = 64 * 1024;
-/// A new buffer has room for twice the last response, up to this size, because growing it later means a copy.
+/// The maximum initial size of a read buffer. A new buffer is twice as large as the previous response,
+/// because growing it later requires a copy.
 const EXPECTED_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The highest version of ApiVersions that is used.
 const API_VERSIONS_MAX: i16 = 4;
@@ -90,7 +91,7 @@ impl Default for ClientLimits {
     }
 }
 
-/// Why there is no connection, or no response.
+/// An error from opening a connection or sending a request.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     /// The host has no address, or the connection is refused.
@@ -141,24 +142,24 @@ pub struct PeerVersions {
 }
 
 impl PeerVersions {
-    /// The highest version of an API that both sides know.
+    /// Returns the highest version of an API that both sides know.
     pub fn best(&self, key: i16, own: RangeInclusive<i16>) -> Option<i16> {
         let (min, max) = self.apis.get(&key)?;
         let best = *own.end().min(max);
         (best >= *own.start() && best >= *min).then_some(best)
     }
 
-    /// The key of each API that the peer supports, with the lowest and the highest version.
+    /// Returns the key of each API that the peer supports, with the lowest and the highest version.
     pub fn apis(&self) -> impl Iterator<Item = (i16, (i16, i16))> {
         self.apis.iter().map(|(key, versions)| (*key, *versions))
     }
 
-    /// The levels of a feature that the peer supports.
+    /// Returns the levels of a feature that the peer supports.
     pub fn feature(&self, name: &str) -> Option<(i16, i16)> {
         self.features.get(name).copied()
     }
 
-    /// The finalized level of a feature when the connection was opened, or 0 if it had none.
+    /// Returns the finalized level of a feature when the connection was opened, or 0 if it had none.
     pub fn finalized(&self, name: &str) -> i16 {
         self.finalized.get(name).copied().unwrap_or(0)
     }
@@ -184,13 +185,13 @@ struct Closed {
 }
 
 impl Closed {
-    /// The error for a caller that gets no response.
+    /// Returns the error for a caller that gets no response.
     fn error(&self) -> ClientError {
         self.refusal.get().map_or(ClientError::Disconnected, |reason| ClientError::Tls(reason.clone()))
     }
 }
 
-/// A request that waits for the socket.
+/// A request that is waiting to be written to the socket.
 #[derive(Debug)]
 struct Queued {
     frame: Frame,
@@ -216,16 +217,16 @@ struct Waiting {
 }
 
 impl Connection {
-    /// Opens a connection and asks for the peer's versions. The work of the connection runs on the caller's
-    /// runtime.
+    /// Opens a connection, and requests the peer's API versions. The connection's task is spawned on the
+    /// caller's runtime.
     ///
     /// # Errors
     ///
     /// The peer cannot be reached in time, or does not speak the Kafka protocol.
     pub async fn open(host: &str, port: u16, limits: Arc<ClientLimits>) -> Result<Self, ClientError> {
         let mut opened = Self::open_once(host, port, limits.clone()).await;
-        // The peer may know a non-ASCII password only in the form that Java reads from the same properties
-        // file.
+        // Java decodes a non-ASCII password in a properties file differently, and the peer may know only that
+        // form. Retry with it.
         if matches!(opened, Err(ClientError::Authentication(_)))
             && let Some(security) = limits.security.with_java_password()
         {
@@ -261,7 +262,7 @@ impl Connection {
         Self { queue, closed, limits, versions: Arc::default(), traffic: None }
     }
 
-    /// The versions that the peer supports.
+    /// Returns the versions that the peer supports.
     pub fn versions(&self) -> &PeerVersions {
         &self.versions
     }
@@ -280,7 +281,8 @@ impl Connection {
         Self { traffic: Some(traffic), ..self }
     }
 
-    /// False if the connection is known to be broken. A later call may still find that it is.
+    /// Returns false if the connection is known to be closed. A result of true does not guarantee that the
+    /// next request succeeds.
     pub fn is_open(&self) -> bool {
         !self.closed.is_closed.is_cancelled()
     }
@@ -376,8 +378,8 @@ impl Connection {
         Outgoing::new(key, version, &self.limits.client_id)
     }
 
-    /// Queues a request, and returns a future for its response. Requests are sent in the order in which this
-    /// function returns.
+    /// Queues a request, and returns a future for its response. Requests are sent in the order in which the
+    /// calls to this function complete.
     ///
     /// # Errors
     ///
@@ -438,8 +440,8 @@ impl Connection {
         self.queue.send(Queued { frame, awaited }).await.map_err(|_| self.closed.error())
     }
 
-    /// Asks for the peer's versions, first with the highest known version. If the peer does not support it,
-    /// asks again with a version that the peer names. Kafka's clients do the same.
+    /// Sends ApiVersions in the highest version that this client knows. If the peer rejects that version,
+    /// retries with one that the peer's response lists, as Kafka's clients do.
     async fn ask_versions(&self) -> Result<PeerVersions, ClientError> {
         let key = ApiKey::API_VERSIONS;
         let mut version = API_VERSIONS_MAX;
@@ -517,7 +519,7 @@ async fn drive(mut stream: Transport, link: Option<Link>, mut work: Work, closed
     if let Err(error) = &ended {
         tracing::debug!("outgoing connection ended: {error}");
         if let ClientError::Tls(reason) = login::lost(error) {
-            // Only this task sets it.
+            // This cannot fail, because only this task sets `refusal`.
             let _ = closed.refusal.set(reason);
         }
     }
@@ -545,7 +547,7 @@ async fn drive(mut stream: Transport, link: Option<Link>, mut work: Work, closed
 
 /// The read half of a connection.
 trait Incoming: AsyncRead + Unpin {
-    /// Waits for bytes without a buffer.
+    /// Waits until the socket is readable, so that the caller needs no buffer while it waits.
     async fn readable(&self) -> io::Result<()>;
 }
 
@@ -627,7 +629,8 @@ async fn write_requests(
             return Err(io::ErrorKind::TimedOut.into());
         }
 
-        // A dead connection can also block a login, or a write once the socket's buffer is full.
+        // Apply the deadline to sending too, because a dead connection can block re-authentication, or a
+        // write once the socket's buffer is full.
         let deadline = if let Awaited::Answer(waiting) = &queued.awaited { waiting.deadline } else { None };
         let written = async {
             if work.session.is_near() {

@@ -1,16 +1,16 @@
-//! The current time in milliseconds, by the system clock or by a clock that never jumps.
+//! The current time in milliseconds, from the system clock or from a monotonic clock.
 
 use std::sync::OnceLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// Milliseconds since 1970 by the system clock.
+/// Returns the milliseconds since the Unix epoch, according to the system clock.
 pub fn wall_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Milliseconds since 1970 by a clock that never jumps: the first call takes the time of day, later calls add
-/// the time that has passed.
+/// Returns the milliseconds since the Unix epoch, according to a monotonic clock. The first call reads the
+/// system clock, and later calls add the elapsed time.
 pub fn steady_ms() -> i64 {
     static START: OnceLock<(Instant, i64)> = OnceLock::new();
     let (start, start_ms) = START.get_or_init(|| (Instant::now(), wall_ms()));

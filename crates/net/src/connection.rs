@@ -9,7 +9,7 @@
 //! [`ConnectionLimits::parked`], and their responses wait for their turn. If it is
 //! [`RequestOutcome::Exclusive`], the requests after it wait, so that they see its effect.
 //!
-//! [`crate::budget`] has the rules about memory, and [`timeouts`] those about slow peers.
+//! See [`crate::budget`] for the memory limits, and [`timeouts`] for the handling of slow peers.
 //!
 //! Invariants: responses are sent in request order. A connection that waits for its next request holds no
 //! read buffer. Nothing is read while the socket's send buffer is full, or while an exclusive request is
@@ -45,10 +45,10 @@ use crate::read_buffer::{Front, ReadBuffer};
 use crate::service::{ConnectionInfo, Kept, PendingResponse, Reception, RequestOutcome, Service};
 use crate::transport::Transport;
 
-/// Requests that are handled before the task yields to others.
+/// The maximum number of requests handled in one *turn*, after which the task yields to other tasks.
 const TURN_REQUESTS: usize = 64;
-/// A connection that has not had to wait for this long yields to others. Tokio would make it yield only after
-/// 128 reads, which is a quarter of a second if each read brings compressed batches.
+/// How long a connection may run without waiting before it yields to other tasks. Tokio would force a yield
+/// only after 128 reads, which take a quarter of a second if each contains compressed batches.
 const TURN_TIME: Duration = Duration::from_micros(500);
 /// Once this many bytes of responses are waiting, they are written.
 const FLUSH_BYTES: usize = 64 * 1024;
@@ -56,16 +56,16 @@ const FLUSH_BYTES: usize = 64 * 1024;
 const IDLE_OUTBOX_BYTES: usize = 256;
 /// How long a connection waits for its remaining responses after the peer has closed its sending side.
 const HALF_CLOSED_TIMEOUT: Duration = Duration::from_secs(1);
-/// While a request is parked, the responses after it take memory. No more requests are
-/// handled once they are this large.
+/// The memory limit for responses that are queued behind a parked request. At this limit, the connection
+/// stops handling requests.
 const PARKED_BYTES: usize = 256 * 1024;
-/// Used instead of an idle time that is too long for an `Instant`.
+/// The idle timeout to use if the configured one would overflow an `Instant`.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The reason for closing a connection when the service produces no response.
 const UNANSWERED: &str = "cannot respond to the request";
 
-/// The limits for the connections of a role's listeners.
+/// The connection limits that all listeners of a broker or controller share.
 pub struct Bounds {
     /// The limits of each connection.
     pub limits: ConnectionLimits,
@@ -108,7 +108,7 @@ pub(crate) struct ListenerContext<S> {
     /// Serves HTTP clients. If it is `None`, their connections are closed.
     pub(crate) site: Option<Arc<dyn Site>>,
     pub(crate) cancel: CancellationToken,
-    /// Holds connections during a reset, until the restarted node takes them over.
+    /// Holds connections during a cluster reset, until the restarted node takes them over.
     pub(crate) backlog: Option<Arc<Backlog>>,
 }
 
@@ -133,7 +133,7 @@ pub(crate) async fn run<S: Reception>(
             )
             .await
         }
-        // Boxed, because it is larger than a plain connection.
+        // Boxed, because this future is larger than that of a plaintext connection.
         _ => Box::pin(serve_protected(socket, info.clone(), admission, &context)).await,
     };
 
@@ -250,7 +250,7 @@ enum Parked {
 enum End {
     Refused(String),
     Io(io::Error),
-    /// The client does not speak Kafka's protocol.
+    /// The client sent HTTP instead of the Kafka protocol.
     Http(Box<Visit>),
 }
 
@@ -277,7 +277,7 @@ struct Connection<S: Service> {
     /// When the connection last resumed after a wait or a yield.
     busy_since: Option<Instant>,
     admission: Admission,
-    /// Bytes of the parked responses.
+    /// The memory of the responses that are queued behind a parked request.
     parked_bytes: usize,
     /// The memory of the read buffer.
     frames: Account,
@@ -285,7 +285,7 @@ struct Connection<S: Service> {
     granted: usize,
     /// The memory of parked requests and unsent responses.
     kept: Account,
-    /// The first frame has waited for room in `kept`, and has it now.
+    /// Whether the first buffered frame has been granted the memory in `kept` that it was waiting for.
     is_admitted: bool,
     link: link::ClientLink,
     timeouts: Timeouts,
@@ -321,7 +321,7 @@ impl<S: Service> Connection<S> {
             let handled = self.handle_frames();
             self.service.turn_ended(&mut self.session);
             if self.frames.is_counted() && !self.frames.has_free_pass(0) {
-                // A peer that sends without a pause would keep its large buffer for ever.
+                // Shrink now, or a peer that sends continuously would keep its large buffer forever.
                 self.read.shrink();
                 self.account();
             }
@@ -342,7 +342,8 @@ impl<S: Service> Connection<S> {
             self.take_ready();
             if !self.out.is_empty() {
                 let began = (!self.out.labels().is_empty()).then(Instant::now);
-                // A frame that waits for memory leaves the queue during a slow send, so it must ask again.
+                // A slow send removes this connection from the queue for memory, so a frame that was waiting
+                // must request its memory again.
                 more |= self.kept.is_waiting();
                 self.flush(&mut cancelled).await?;
                 if let Some(began) = began {
@@ -404,8 +405,8 @@ impl<S: Service> Connection<S> {
         self.check_memory(now, 1.0)?;
 
         let deadline = self.deadline();
-        // Wait for the idle timeout first: a producer with `acks=0` may disconnect while its records are
-        // still queued.
+        // Close an abandoned connection only after the idle timeout, because a producer with `acks=0` may
+        // disconnect while its records are still queued.
         if now >= deadline && !self.parked.is_empty() && self.is_abandoned() {
             return Err(End::Refused("the peer disconnected while its requests were pending".to_owned()));
         }
@@ -427,8 +428,8 @@ impl<S: Service> Connection<S> {
         let (frame, kept) = (held(&self.frames, received), held(&self.kept, sent));
 
         // If this node is delaying the frame, the peer is not at fault, and closing could lose records. The
-        // timeout still applies to the one connection that may exceed the limit, because others need that
-        // slot.
+        // timeout still applies to the one connection that may exceed the memory limit, because other
+        // connections need their turn to exceed it.
         let frame = frame.filter(|_| self.has_room() || self.frames.is_beyond());
         let frame = self.timeouts.check_frame(now, self.missing(), frame);
         frame.and(self.timeouts.check_kept(now, kept)).map_err(|reason| End::Refused(reason.to_owned()))?;
@@ -437,13 +438,13 @@ impl<S: Service> Connection<S> {
         Ok(())
     }
 
-    /// Whether the peer has disconnected. A muted connection is never abandoned, because its throttle time is
-    /// finite.
+    /// Returns whether the peer has disconnected. A muted connection is never abandoned, because its throttle
+    /// time is finite.
     fn is_abandoned(&self) -> bool {
         self.stream.has_peer_closed() && self.service.muted_until(&self.session).is_none()
     }
 
-    /// Whether the unread bytes are an HTTP request.
+    /// Returns whether the unread bytes are an HTTP request.
     fn is_http(&self) -> bool {
         matches!(self.read.front(self.bounds.limits.request_bytes), Front::BadSize(size) if is_http(size.to_be_bytes()))
     }
@@ -454,14 +455,14 @@ impl<S: Service> Connection<S> {
         self.admission.touch(self.last_active);
     }
 
-    /// The time at which the connection has been idle for too long.
+    /// Returns the time at which the idle timeout expires.
     fn deadline(&self) -> Instant {
         self.last_active
             .checked_add(self.bounds.limits.idle)
             .unwrap_or_else(|| Instant::now() + MAX_IDLE_TIME)
     }
 
-    /// Whether another request may be handled.
+    /// Returns whether another request may be handled.
     fn has_room(&self) -> bool {
         !self.is_held && self.parked.len() < self.bounds.limits.parked && self.parked_bytes < PARKED_BYTES
     }
@@ -476,7 +477,7 @@ impl<S: Service> Connection<S> {
         }
     }
 
-    /// How often the timeouts must be checked in the current state.
+    /// Returns how often the timeouts must be checked in the current state.
     fn wanted_period(&self) -> Option<Duration> {
         match self.missing() {
             _ if self.frames.is_counted() || self.kept.is_counted() => Some(self.timeouts.short_period()),
@@ -492,7 +493,7 @@ impl<S: Service> Connection<S> {
         })
     }
 
-    /// The memory of the parked requests, and of the responses behind them.
+    /// Returns the memory of the parked requests, and of the responses behind them.
     fn parked_memory(&self) -> usize {
         self.parked_bytes + self.pending().map(|kept| kept.bytes).sum::<usize>()
     }
@@ -527,9 +528,9 @@ impl<S: Service> Connection<S> {
         }
     }
 
-    /// Handles the whole frames in the buffer. Returns true if frames are left when the turn ends. After the
-    /// last frame it returns false: a yield with nothing left to do would only make the runtime wake another
-    /// thread.
+    /// Handles the complete frames in the read buffer. Returns true if the turn ended with frames left, in
+    /// which case the caller yields and calls again. Returns false after the last frame, because yielding
+    /// with no work left would needlessly wake another thread.
     fn handle_frames(&mut self) -> Result<bool, End> {
         for _ in 0..TURN_REQUESTS {
             if !self.has_room() {
@@ -579,7 +580,7 @@ impl<S: Service> Connection<S> {
                     self.read.put_back(size);
                     self.hold(wait);
                     if let Some(Parked::Pending(_, kept)) = self.parked.back_mut() {
-                        // The service may want to know if the peer leaves meanwhile.
+                        // Keep the service's handle, to notify it if the peer disconnects during the wait.
                         kept.wait = self.service.kept(&mut self.session).wait;
                     }
                     return Ok(false);
@@ -611,8 +612,9 @@ impl<S: Service> Connection<S> {
         self.parked.push_back(Parked::Pending(answer, self.service.kept(&mut self.session)));
     }
 
-    /// Closes the connection. Parked requests have already taken effect, so their responses are sent first.
-    /// In that case it returns `Ok(false)`, which ends the turn.
+    /// Closes the connection by returning an error. If requests are parked, it defers the close and returns
+    /// `Ok(false)` to end the turn, because those requests have already taken effect and their responses must
+    /// be sent first.
     fn refuse(&mut self, reason: String) -> Result<bool, End> {
         if self.service.closes_with_reset(&self.session) {
             socket2::SockRef::from(self.stream.socket()).set_linger(Some(Duration::ZERO))?;
@@ -625,7 +627,7 @@ impl<S: Service> Connection<S> {
         Ok(false)
     }
 
-    /// Reads and handles nothing until `wait` completes.
+    /// Pauses reading and request handling until `wait` completes.
     fn hold(&mut self, wait: impl Future<Output = ()> + Send + 'static) {
         let nothing = Box::pin(async move {
             wait.await;
@@ -636,8 +638,9 @@ impl<S: Service> Connection<S> {
         self.holds += 1;
     }
 
-    /// If the connection is muted, releases its spare memory and leaves the rest of the next request in the
-    /// socket. It keeps reading until that request begins, so that it notices a disconnect.
+    /// Releases a muted connection's spare memory, and pauses the connection once part of the next request
+    /// has arrived, leaving the rest in the socket. Until then, reading continues so that a disconnect is
+    /// noticed.
     fn pause_if_muted(&mut self) {
         let Some(until) = self.service.muted_until(&self.session) else { return };
         self.read.shrink();
@@ -666,7 +669,7 @@ impl<S: Service> Connection<S> {
         }
     }
 
-    /// Sends the rest of the outbox, which is charged to the memory budget until then.
+    /// Sends the rest of the outbox, which counts against the memory budget until it has been sent.
     async fn flush_slowly(&mut self, mut sent: Sent, cancelled: &mut Cancellation) -> Result<(), End> {
         let (all, mut next_check) = (self.out.unsent(), Instant::now() + self.timeouts.short_period());
         while !matches!(sent, Sent::All) {
@@ -790,7 +793,7 @@ impl<S: Service> Connection<S> {
         wake
     }
 
-    /// Gets space for more bytes. Returns false if the connection must wait for memory.
+    /// Makes room in the read buffer. Returns false if the connection must wait for memory.
     fn make_room(&mut self, cx: &Context<'_>) -> io::Result<bool> {
         let frame = self.read.first_frame_bytes();
         if self.read.memory() < BUFFER_BYTES && self.frames.has_free_pass(0) {
@@ -811,8 +814,7 @@ impl<S: Service> Connection<S> {
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Wake>> {
-        // The buffer is taken only when there are bytes to read. So a connection that waits for
-        // its next request holds none.
+        // Acquire a buffer only when the socket is readable, so that an idle connection holds none.
         if self.stream.poll_read_ready(cx)?.is_pending() {
             self.read.shrink();
             if self.out.is_empty() && self.out.memory() > IDLE_OUTBOX_BYTES {

@@ -1,4 +1,4 @@
-//! Host names with the rules of a JVM: IPv4 comes before IPv6, and this machine has a canonical name.
+//! Resolves host names as a JVM does, preferring IPv4 to IPv6, and finds this machine's canonical host name.
 
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, ToSocketAddrs};
@@ -12,8 +12,8 @@ pub(crate) async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>
     Ok(ipv4_first(tokio::net::lookup_host((host, port)).await?))
 }
 
-/// The addresses to listen at for `host:port`, the best one first. An empty host means all
-/// addresses. The lookup may block.
+/// Resolves `host:port` to the addresses to bind, in order of preference. An empty host means all interfaces.
+/// The lookup may block.
 ///
 /// # Errors
 ///
@@ -48,7 +48,8 @@ fn ipv4_first(addresses: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
     addresses
 }
 
-/// The full name of this machine, such as `kafka-0.kafka.default.svc.cluster.local`. The lookup may block.
+/// Returns this machine's fully qualified name, such as `kafka-0.kafka.default.svc.cluster.local`. The lookup
+/// may block.
 pub fn canonical_host_name() -> String {
     let name = dns_lookup::get_hostname().unwrap_or_default();
     let addresses_of = |name: &str| {
@@ -60,15 +61,15 @@ pub fn canonical_host_name() -> String {
     })
 }
 
-/// The gateway of the default route, if known. In a container, connections from the host come from this
-/// address.
+/// Returns the gateway of the default route, if known. In a container, connections from the host come from
+/// this address.
 pub fn default_gateway() -> Option<IpAddr> {
     platform::default_gateway()
 }
 
-/// Finds the host name that belongs to the first address of `name`. If that host name does not lead back
-/// to the address, the result is the address, as in a JVM. If `name` is unknown, the result is `name`
-/// itself; a JVM fails in this case.
+/// Does a reverse lookup of the first address of `name`. If the resulting host name does not resolve back to
+/// that address, returns the address instead, as a JVM does. If `name` cannot be resolved, returns it
+/// unchanged, whereas a JVM fails.
 fn canonical(
     name: &str,
     addresses_of: impl Fn(&str) -> Vec<IpAddr>,
@@ -79,7 +80,7 @@ fn canonical(
     full.unwrap_or_else(|| address.to_string())
 }
 
-/// Connects to a host. Tries all its addresses.
+/// Connects to a host, trying each of its addresses in turn.
 pub(crate) async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, "unresolved address");
     for address in resolve(host, port).await? {

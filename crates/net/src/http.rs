@@ -1,8 +1,8 @@
 //! The HTTP client, with one connection for each request. [`Endpoint`] adds TLS and redirects to [`send`],
 //! for OAuth token endpoints, JWKS servers and Schema Registries.
 //!
-//! Invariants: credentials go only to the scheme, host and port that the operator has named. No redirect
-//! leads from `https:` to `http:`.
+//! Invariants: credentials are sent only to the configured scheme, host and port. A redirect from `https:` to
+//! `http:` is never followed.
 
 mod location;
 pub(crate) mod site;
@@ -35,11 +35,11 @@ const MAX_LOGGED_CHARACTERS: usize = 300;
 /// The maximum number of redirects for one request.
 const MAX_REDIRECTS: usize = 10;
 
-/// An address of a server.
+/// The URL of an HTTP server, with the TLS settings and the timeout for requests to it.
 #[derive(Clone)]
 pub struct Endpoint {
     location: Location,
-    /// `None` for `http:`.
+    /// The TLS client, or `None` for an `http:` URL.
     tls: Option<TlsClient>,
     /// The TLS settings after a redirect to another origin. They have no client certificate.
     elsewhere: Arc<TlsSettings>,
@@ -76,7 +76,7 @@ impl HttpError {
 #[derive(Clone, Copy, Default)]
 struct RequestOptions<'a> {
     authorization: Option<&'a str>,
-    /// `None` for a GET.
+    /// The URL-encoded body of a POST, or `None` for a GET.
     form: Option<&'a str>,
 }
 
@@ -110,8 +110,8 @@ impl Endpoint {
         self.ask(RequestOptions { authorization, form: Some(form) }).await
     }
 
-    /// Sends a request whose path is relative to this address. Returns a response with any status, and
-    /// follows no redirect.
+    /// Sends a request whose path is relative to this endpoint's URL. Returns the response whatever its
+    /// status, and does not follow redirects.
     ///
     /// # Errors
     ///
@@ -162,8 +162,8 @@ impl Endpoint {
             if status == StatusCode::SEE_OTHER {
                 options.form = None;
             }
-            // Drop the credentials for good. Even if a later redirect returns to this origin, another server
-            // has chosen the path.
+            // Drop the credentials permanently when the origin changes. Even if a later redirect returns to
+            // the original origin, another server will have chosen the path.
             if !next.has_origin_of(&at) {
                 (options.authorization, note) = (None, " (after a redirect, so without credentials)");
                 tls = if next.has_tls { Some(self.tls_elsewhere().await?) } else { None };
@@ -181,7 +181,7 @@ impl Endpoint {
     }
 }
 
-/// Whether a retry may succeed after this status.
+/// Returns whether a retry may succeed after this status.
 fn is_retriable(status: StatusCode) -> bool {
     match status {
         StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => true,
@@ -239,7 +239,7 @@ pub async fn send(
     request: Request<Bytes>,
     max_body_bytes: usize,
 ) -> io::Result<Response<Bytes>> {
-    // Like curl, this also works with simple servers that do not follow the standard exactly.
+    // Be as lenient as curl, to support simple servers that do not follow the standard exactly.
     let (mut sender, connection) = http1::Builder::new()
         .title_case_headers(true)
         .allow_spaces_after_header_name_in_responses(true)
@@ -257,7 +257,8 @@ pub async fn send(
         Ok(Response::from_parts(head, body.to_bytes()))
     };
     let drive_connection = async {
-        // A failure also reaches the response, whose body may still be unread when the connection ends.
+        // Ignore the result, because `response` sees any error too. Keep waiting, because the body may still
+        // be unread when the connection ends.
         let _ = connection.await;
         std::future::pending().await
     };

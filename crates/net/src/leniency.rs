@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-/// What the nodes wait for, where Apache Kafka would fail over or return a retriable error.
+/// The situations in which nodes wait, whereas Apache Kafka would fail over or return a retriable error.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Waits {
     /// A node that is connected but silent is assumed to be short of CPU time, and keeps its session.
@@ -14,11 +14,11 @@ pub struct Waits {
     pub for_auto_created_topics: bool,
 }
 
-/// What the nodes of a cluster share.
+/// The leniency state that all nodes of a cluster share.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     pub(crate) waits: Waits,
-    /// When [`Waits::for_slow_nodes`] was last turned off, on the steady clock.
+    /// When [`Waits::for_slow_nodes`] was last turned off, on the monotonic clock.
     turned_off_ms: Option<i64>,
 }
 
@@ -31,7 +31,7 @@ impl Shared {
     }
 }
 
-/// A node's view of its cluster's [`Waits`]. The default is that of `minikafka start`, and never changes.
+/// A node's view of its cluster's [`Waits`]. The default value has the fixed settings of `minikafka start`.
 #[derive(Clone, Debug, Default)]
 pub struct Leniency(pub(crate) Option<watch::Receiver<Shared>>);
 
@@ -46,9 +46,9 @@ impl Leniency {
         self.0.as_ref().is_none_or(|shared| shared.borrow().waits.for_auto_created_topics)
     }
 
-    /// The time up to which a broker's silence does not count against its session. Brokers send few
-    /// heartbeats while the cluster waits for slow nodes, so they need a full session from the moment that it
-    /// stops.
+    /// Returns the time up to which missed heartbeats do not count against a broker's session. Brokers send
+    /// few heartbeats while [`Waits::for_slow_nodes`] is on, so they need a full session timeout after it is
+    /// turned off.
     pub fn silence_excused_until(&self, now_ms: i64) -> Option<i64> {
         let shared = self.0.as_ref()?.borrow();
         if shared.waits.for_slow_nodes { Some(now_ms) } else { shared.turned_off_ms }
@@ -61,9 +61,9 @@ impl Leniency {
         }
     }
 
-    /// How long a client's request waits for another node before it gets a retriable error. Later requests on
-    /// its connection wait too, so this is short in production: a producer must not stop because no
-    /// controller responds.
+    /// Returns how long a client's request may wait for another node before failing with a retriable error.
+    /// The wait also blocks later requests on the connection, so it is short in production, where an
+    /// unresponsive controller must not stall a producer.
     pub fn request_wait(&self) -> Duration {
         match self.0 {
             None => Duration::from_millis(100),

@@ -1,8 +1,8 @@
 //! Applies injected network faults to connections, and tracks which node of the process has opened each one.
 //!
 //! A connection checks a [`Gate`] before it transfers bytes. Between nodes, the connecting side checks one
-//! gate for requests and one for responses. For a client, the listener checks. Under `minikafka start` no
-//! thread belongs to a node of a [`Network`], and there are no gates.
+//! gate for requests and one for responses. For a client connection, the accepting side checks the gate.
+//! Under `minikafka start`, nodes are not part of a [`Network`], so there are no gates.
 //!
 //! Invariant: when [`Network::set`] returns, every gate reports the new state, and the tasks that polled one
 //! have been woken.
@@ -24,8 +24,8 @@ pub use crate::network::{Cut, Cuts, Network, Node, Way};
 use crate::process::Process;
 use crate::transport::has_peer_closed;
 
-/// How often a connection on a cut link checks whether its peer has disconnected. It must poll, because
-/// unread bytes hide that event.
+/// How often a connection on a cut link checks whether its peer has disconnected. Polling is needed because a
+/// socket with unread bytes is already readable, which hides the disconnect event.
 const PEER_CHECK: Duration = Duration::from_secs(1);
 
 /// The node that opened each connection, keyed by its local address and the listener's address.
@@ -38,17 +38,18 @@ impl PartialEq for Node {
 }
 
 impl Node {
-    /// The node of this thread.
+    /// Returns the node that the current thread belongs to.
     pub(crate) fn current() -> Option<Self> {
         Process::current().map(|process| process.place().clone())
     }
 
-    /// The node that opened an accepted connection. This is reliable only after the first bytes have arrived.
+    /// Returns the node that opened an accepted connection. This is reliable only after the first bytes have
+    /// arrived.
     pub fn behind(socket: &TcpStream) -> Option<Self> {
         OPEN.lock().get(&canonical([socket.peer_addr().ok()?, socket.local_addr().ok()?])).cloned()
     }
 
-    /// Whether this direction is currently cut.
+    /// Returns whether this direction is currently cut.
     pub fn is_cut(&self, way: Way) -> bool {
         self.network.state.lock().0.contains_key(&(self.id, way))
     }
@@ -70,7 +71,7 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// The current fault, if any. The task is woken when it may have changed.
+    /// Returns the current fault, if any. The task is woken when it may have changed.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Option<Cut> {
         while Pin::new(&mut self.changed).poll(cx).is_ready() {
             *self = self.node.gate(self.way);
@@ -148,7 +149,7 @@ pub struct Link {
 }
 
 impl Link {
-    /// `None` if this thread belongs to no [`Process`].
+    /// Registers an outgoing connection. Returns `None` if this thread does not belong to a [`Process`].
     pub fn of(socket: &TcpStream) -> Option<Self> {
         let node = Node::current()?;
         let ends = canonical([socket.local_addr().ok()?, socket.peer_addr().ok()?]);
@@ -183,13 +184,13 @@ impl Drop for Link {
     }
 }
 
-/// The node that opened the connection from `peer` to the listener at `local`. This is reliable only after
-/// the first bytes have arrived.
+/// Returns the node that opened the connection from `peer` to the listener at `local`. This is reliable only
+/// after the first bytes have arrived.
 pub fn node_at(peer: SocketAddr, local: SocketAddr) -> Option<i32> {
     OPEN.lock().get(&canonical([peer, local])).map(|node| node.id)
 }
 
-/// Completes when the link is cut. Without a gate it never does.
+/// Waits until the link is cut, or forever if `gate` is `None`.
 pub async fn until_cut(gate: Option<&mut Gate>) {
     let Some(gate) = gate else { return pending().await };
     poll_fn(|cx| gate.poll(cx).map_or(Poll::Pending, |_| Poll::Ready(()))).await;

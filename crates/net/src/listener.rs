@@ -19,10 +19,10 @@ use crate::quotas::{Admission, Rejection};
 use crate::service::{ConnectionInfo, Reception};
 use crate::tasks::{Tasks, contained};
 
-/// Connections that may wait to be accepted. With the usual 128, clients waited a second when many connected
-/// at once. The system may allow fewer: macOS takes 128, unless `kern.ipc.somaxconn` is raised.
+/// The length of the kernel's accept queue. With the usual 128, clients waited a second when many connected
+/// at once. The OS may apply a lower limit: macOS allows 128 unless `kern.ipc.somaxconn` is raised.
 const BACKLOG: u32 = 4096;
-/// Pause after a failed accept, for example with "too many open files".
+/// The backoff after a failed accept, caused for example by "too many open files".
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The maximum number of throttled connections whose close is delayed. Any more are closed at once, since
@@ -76,13 +76,14 @@ impl Listener {
         Self { protection, ..self }
     }
 
-    /// Sets the site for browsers.
+    /// Sets the handler for HTTP clients, such as browsers.
     #[must_use]
     pub fn with_site(self, site: Option<Arc<dyn Site>>) -> Self {
         Self { site, ..self }
     }
 
-    /// The backlog that supplies its connections, if it has no socket of its own.
+    /// Returns the backlog that supplies this listener's connections, or `None` if the listener has its own
+    /// socket.
     pub fn backlog(&self) -> Option<Arc<Backlog>> {
         match &self.source {
             Source::Socket(_) => None,
@@ -90,7 +91,7 @@ impl Listener {
         }
     }
 
-    /// The address of the socket.
+    /// Returns the address of the socket.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -103,7 +104,7 @@ impl Listener {
         }
     }
 
-    /// The next connection, and the bytes that were read from it already.
+    /// Returns the next connection, and the bytes that were read from it already.
     async fn next(&self, name: &str, resumed: &mut Vec<Recalled>) -> ((TcpStream, Vec<u8>), SocketAddr) {
         while let Some(Recalled { peer, socket, unread }) = resumed.pop() {
             if let Ok(socket) = TcpStream::from_std(socket) {
@@ -192,7 +193,8 @@ async fn retrying<T, F: Future<Output = io::Result<T>>>(name: &str, accept: impl
     }
 }
 
-/// Listens at `host:port` as [`Listener::bind`] does, with a socket that belongs to no runtime.
+/// Listens at `host:port` as [`Listener::bind`] does, but returns a socket that is not registered with a
+/// tokio runtime.
 pub async fn bind(host: &str, port: u16) -> Result<std::net::TcpListener, BindError> {
     let addresses = match host {
         "" => addresses_to_bind(host, port),
@@ -231,8 +233,8 @@ pub struct Reserved {
 }
 
 impl Reserved {
-    /// Reserves the port on Linux, which refuses connections to a bound socket that is not listening. On
-    /// other systems the port is left free.
+    /// On Linux, binds the port without listening, so that it stays reserved and connections are refused.
+    /// Elsewhere, this does nothing.
     pub fn at(address: SocketAddr) -> Self {
         Self { _socket: cfg!(target_os = "linux").then(|| bound(address).ok()).flatten() }
     }

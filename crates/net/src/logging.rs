@@ -1,4 +1,4 @@
-//! Helpers for the log of the process.
+//! Logging helpers: dynamic log levels and rate limiting.
 
 pub mod levels;
 pub(crate) mod pause;

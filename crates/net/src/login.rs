@@ -44,14 +44,14 @@ const MAX_MESSAGE_BYTES: usize = 40 * 1024;
 pub struct Protection {
     /// TLS, with or without client certificates.
     pub tls: Option<Arc<TlsListener>>,
-    /// SASL.
+    /// The SASL configuration, if SASL is enabled.
     pub sasl: Option<SaslListener>,
 }
 
-/// SASL on a listener.
+/// The SASL configuration of a listener.
 #[derive(Clone, Debug)]
 pub struct SaslListener {
-    /// The mechanisms.
+    /// The enabled mechanisms and their settings.
     pub rules: Arc<SaslRules>,
     /// `connection.failed.authentication.delay.ms`.
     pub failure_delay: Duration,
@@ -60,7 +60,7 @@ pub struct SaslListener {
 }
 
 impl SaslListener {
-    /// The maximum frame size during authentication and re-authentication.
+    /// Returns the maximum frame size during authentication and re-authentication.
     fn frame_limit(&self) -> usize {
         self.max_message_bytes.min(MAX_MESSAGE_BYTES)
     }
@@ -70,8 +70,8 @@ impl SaslListener {
 pub(crate) enum Refused {
     /// Authentication failed or timed out.
     Unproven(String),
-    /// It does not speak the listener's protocol. Usually its `security.protocol` is not set, and it gets no
-    /// error that says so.
+    /// The client does not use the listener's security protocol. Usually `security.protocol` is not set, and
+    /// the client receives no error that explains the problem.
     OtherProtocol(String),
     /// The connection ended.
     Lost(io::Error),
@@ -82,7 +82,7 @@ impl Refused {
     /// immediately, so those warnings are rate-limited for each listener.
     pub(crate) fn log(&self, info: &ConnectionInfo) {
         const LOG: &str = "org.apache.kafka.common.network.Selector";
-        /// By the port of the listener.
+        /// The rate limiter of each listener, keyed by port.
         static PAUSES: Mutex<BTreeMap<u16, LogPause>> = Mutex::new(BTreeMap::new());
 
         let line = |reason: &str| {
@@ -105,7 +105,7 @@ impl Refused {
     }
 }
 
-/// Whether a handshake failed because the client sent something other than TLS.
+/// Returns whether a handshake failed because the client sent something other than TLS.
 fn is_plain_text(error: &io::Error) -> bool {
     matches!(
         error.get_ref().and_then(|error| error.downcast_ref()),
@@ -255,7 +255,7 @@ fn step<S: Reception>(login: &mut Login, service: &S, frame: &[u8]) -> io::Resul
     Ok(login.step(frame, &at))
 }
 
-/// Lets the service answer a request. Returns the response with its size field.
+/// Passes a request to the service, and returns the response, including its size field.
 async fn ask<S: Service>(service: &S, state: &mut S::ConnectionState, frame: &mut [u8]) -> Option<Vec<u8>> {
     loop {
         let mut out = Outbox::new();

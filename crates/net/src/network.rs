@@ -37,7 +37,7 @@ pub type Cuts = BTreeMap<(i32, Way), Cut>;
 /// The links of one cluster.
 #[derive(Debug, Default)]
 pub struct Network {
-    /// The token is cancelled when the cuts change.
+    /// The current cuts, and a token that is cancelled when they change.
     pub(crate) state: Mutex<(Cuts, CancellationToken)>,
     settings: watch::Sender<Shared>,
     has_faults: AtomicBool,
@@ -50,35 +50,35 @@ impl Network {
         changed.cancel();
     }
 
-    /// Notes that a test has injected a node, link, disk or ZooKeeper fault. The test expects a failover, so
-    /// the cluster stops waiting for slow nodes.
+    /// Records that a test has injected a node, link, disk or ZooKeeper fault. The test expects a failover,
+    /// so the cluster stops waiting for slow nodes.
     pub fn note_fault(&self) {
         self.has_faults.store(true, Ordering::SeqCst);
         self.change_waits(|waits| Waits { for_slow_nodes: false, ..waits });
     }
 
-    /// Whether a test has injected such a fault since the last [`Network::restore`].
+    /// Returns whether [`Network::note_fault`] has been called since the last [`Network::restore`].
     pub fn has_faults(&self) -> bool {
         self.has_faults.load(Ordering::SeqCst)
     }
 
-    /// Replaces the settings, and forgets that there was a fault.
+    /// Replaces the leniency settings, and clears the flag that records an injected fault.
     pub fn restore(&self, waits: Waits) {
         self.has_faults.store(false, Ordering::SeqCst);
         self.change_waits(|_| waits);
     }
 
-    /// The settings that all nodes share.
+    /// Returns the leniency settings that all nodes share.
     pub fn waits(&self) -> Waits {
         self.settings.borrow().waits
     }
 
-    /// Changes those settings atomically.
+    /// Updates the leniency settings atomically.
     pub fn change_waits(&self, change: impl FnOnce(Waits) -> Waits) {
         self.settings.send_modify(|shared| shared.set(change(shared.waits), steady_ms()));
     }
 
-    /// A view of the settings that follows their changes.
+    /// Returns a live view of the leniency settings.
     pub fn leniency(&self) -> Leniency {
         Leniency(Some(self.settings.subscribe()))
     }

@@ -15,8 +15,8 @@ use crate::transport::{TlsStream, Transport};
 
 /// File ranges of this size and above are sent with `sendfile`. Smaller ones are read into the buffer.
 ///
-/// Measured: below 4 to 8 KiB the additional system call costs more than the copy. This applies to a single
-/// range. While the outbox is small, the caller may read larger ranges into it.
+/// In measurements with a single range, the extra system call cost more than the copy below 4 to 8 KiB. While
+/// the outbox is small, the caller may also copy larger ranges into it.
 pub const SENDFILE_MIN_BYTES: usize = 8 * 1024;
 /// Bytes per `sendfile` call. The limit keeps one response from blocking the other tasks of a worker.
 const SENDFILE_STEP_BYTES: usize = 1024 * 1024;
@@ -31,15 +31,15 @@ const FIRST_BYTES: usize = 256;
 
 /// A file that is the source of a response.
 pub trait FileSource: Send + Sync {
-    /// Calls `read` with the open file. It is read by position, so many responses can share it.
+    /// Calls `read` with the open file. Reads are positional, so many responses can share the file.
     fn with_file(&self, read: &mut dyn FnMut(&File) -> io::Result<usize>) -> io::Result<usize>;
 
-    /// Called when the kernel could not read the file. The disk has failed, not the connection. The
-    /// connection is closed after this.
+    /// Reports that the kernel could not read the file, which is a disk failure rather than a network
+    /// failure. The connection is closed afterwards.
     fn failed(&self, error: &io::Error);
 }
 
-/// A plain file. Nothing needs to know about its failures.
+/// A plain file, whose read failures need not be reported.
 impl FileSource for File {
     fn with_file(&self, read: &mut dyn FnMut(&File) -> io::Result<usize>) -> io::Result<usize> {
         read(self)
@@ -88,7 +88,7 @@ enum Piece {
 pub(crate) enum Sent {
     /// Everything is sent, and the outbox is empty.
     All,
-    /// The socket could take more, but other connections get their turn.
+    /// The socket can accept more, but the connection has sent [`TURN_BYTES`] and must yield.
     Step,
     /// The socket's send buffer is full.
     Blocked,
@@ -98,10 +98,10 @@ pub(crate) enum Sent {
 #[derive(Default)]
 pub struct Outbox {
     buffer: Vec<u8>,
-    /// The closed pieces. Bytes after the end of the last `Bytes` piece belong to the last
-    /// piece, which is still open.
+    /// The completed pieces, in sending order. The bytes in `buffer` after the last `Bytes` piece form a
+    /// final piece that can still grow.
     pieces: SmallVec<[Piece; 1]>,
-    /// End of the bytes in `pieces`.
+    /// The position in `buffer` at which the last `Bytes` piece ends.
     closed: usize,
     /// Bytes of all file pieces.
     file_bytes: usize,
@@ -116,27 +116,27 @@ pub struct Outbox {
 }
 
 impl Outbox {
-    /// An empty outbox. It allocates nothing until something is written to it.
+    /// Creates an empty outbox, which allocates nothing until it is written to.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Whether there is nothing to send.
+    /// Returns whether there is nothing to send.
     pub fn is_empty(&self) -> bool {
         self.buffer.is_empty() && self.pieces.is_empty()
     }
 
-    /// Number of bytes in the outbox, including files.
+    /// Returns the number of bytes in the outbox, including files.
     pub fn len(&self) -> usize {
         self.buffer.len() + self.file_bytes
     }
 
-    /// Bytes of memory that the outbox takes.
+    /// Returns the memory that the outbox's buffer occupies, in bytes.
     pub(crate) fn memory(&self) -> usize {
         self.buffer.capacity()
     }
 
-    /// The buffer for responses. The caller may only append to it, or change bytes that it has
+    /// Returns the buffer for responses. The caller may only append to it, or change bytes that it has
     /// appended since the last call.
     pub fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.buffer
@@ -152,7 +152,7 @@ impl Outbox {
         self.pieces.push(Piece::File(range));
     }
 
-    /// Copies all bytes, which reads the file ranges. Nothing may have been sent yet.
+    /// Copies the contents into a vector, reading the file ranges. Must be called before any bytes are sent.
     pub fn to_vec(&self) -> io::Result<Vec<u8>> {
         let (mut bytes, mut from) = (Vec::with_capacity(self.len()), 0);
         for piece in &self.pieces {
@@ -174,7 +174,7 @@ impl Outbox {
         self.labels.push(label);
     }
 
-    /// The labels so far.
+    /// Returns the labels so far.
     pub(crate) fn labels(&mut self) -> &mut Vec<i16> {
         &mut self.labels
     }
@@ -236,7 +236,7 @@ impl Outbox {
         }
     }
 
-    /// Number of bytes that are not sent yet.
+    /// Returns the number of bytes that are not sent yet.
     pub(crate) fn unsent(&self) -> usize {
         self.len() - self.sent_bytes
     }
@@ -353,8 +353,8 @@ fn try_send_file(socket: &TcpStream, range: &mut FileRange) -> io::Result<usize>
         .file
         .with_file(&mut |file| platform::try_send_file(socket, file, range.position, len, failed))?;
     if sent == 0 {
-        // The size field is already sent, so the response cannot become complete. The only correct way out
-        // is to close the connection.
+        // The size field has already been sent, and the response cannot be completed, so the connection must
+        // be closed.
         return Err(io::Error::new(
             io::ErrorKind::UnexpectedEof,
             "a segment file ended in the middle of a response",

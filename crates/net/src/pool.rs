@@ -6,8 +6,9 @@ use parking_lot::Mutex;
 /// default, so they share one read, one write, and one fetch of each follower. For a larger frame, the buffer
 /// grows.
 ///
-/// It stays below 128 KiB. From there on, `malloc` returns memory that starts 16 bytes into a page, and on
-/// some AMD processors the kernel's copy to such an address is several times slower.
+/// The size must stay below 128 KiB. For allocations of 128 KiB or more, `malloc` returns memory that starts
+/// 16 bytes into a page, and on some AMD processors the kernel copies to such an address several times more
+/// slowly.
 pub(crate) const BUFFER_BYTES: usize = 120 * 1024;
 /// A buffer larger than this is freed and does not return to the pool.
 const KEEP_BYTES: usize = 2 * 1024 * 1024;

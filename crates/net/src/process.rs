@@ -1,8 +1,9 @@
 //! Emulates a process for each node of an in-process cluster: a group of threads that are frozen and killed
 //! together.
 //!
-//! A node creates its runtimes and threads here. They belong to the [`Process`] of the creating thread. Under
-//! `minikafka start` there is none, and each function just calls tokio or the standard library.
+//! A node creates its runtimes and threads through this module, and they join the [`Process`] of the creating
+//! thread. Under `minikafka start` there is no emulated process, so each function just calls tokio or the
+//! standard library.
 //!
 //! A process is frozen by giving each worker a task that blocks. Other tasks need not cooperate, and polling
 //! has no extra cost.
@@ -29,7 +30,7 @@ thread_local! {
     static CURRENT: RefCell<Option<Member>> = const { RefCell::new(None) };
 }
 
-/// One run of a node, from its start to its end.
+/// The emulated process of a node. Each start of the node has its own.
 pub struct Process {
     node: Node,
     state: Mutex<State>,
@@ -46,7 +47,7 @@ struct State {
     threads: usize,
 }
 
-/// Counts as a thread of a process until it is dropped.
+/// A guard that counts a thread as part of a process until the guard is dropped.
 struct Member(Arc<Process>);
 
 impl Member {
@@ -63,7 +64,7 @@ impl Drop for Member {
 }
 
 impl Process {
-    /// A process without threads, for this node.
+    /// Creates a process for this node, with no threads yet.
     pub fn new(node: Node) -> Arc<Self> {
         Arc::new(Self {
             node,
@@ -73,17 +74,17 @@ impl Process {
         })
     }
 
-    /// The process of this thread.
+    /// Returns the process of this thread.
     pub fn current() -> Option<Arc<Self>> {
         CURRENT.try_with(|member| member.borrow().as_ref().map(|member| member.0.clone())).ok().flatten()
     }
 
-    /// The id of its node.
+    /// Returns the id of the node that this process runs.
     pub fn node(&self) -> i32 {
         self.node.id
     }
 
-    /// Its node in the network of the cluster.
+    /// Returns this process's node in the cluster's network.
     pub fn place(&self) -> &Node {
         &self.node
     }
@@ -103,7 +104,8 @@ impl Process {
         })
     }
 
-    /// Like SIGSTOP: sockets stay open, and timers fire after [`Process::thaw`]. Blocks until no task runs.
+    /// Freezes the process, like SIGSTOP. Sockets stay open, and timers fire only after [`Process::thaw`].
+    /// Blocks until all workers have stopped, for at most one second.
     pub fn freeze(self: &Arc<Self>) {
         let mut state = self.state.lock();
         state.is_frozen = true;
@@ -122,24 +124,25 @@ impl Process {
         self.changed.wait_while_for(&mut self.state.lock(), |state| state.still < workers, FREEZE_TIMEOUT);
     }
 
-    /// Like SIGCONT.
+    /// Resumes a frozen process, like SIGCONT.
     pub fn thaw(&self) {
         self.change(|state| state.is_frozen = false);
     }
 
-    /// Like SIGKILL: each [`block_on`] drops its future, and its caller drops the runtime with all tasks.
+    /// Kills the process, like SIGKILL. Each [`block_on`] drops its future, and its caller then drops the
+    /// runtime with all its tasks.
     pub fn kill(&self) {
         self.killed.cancel();
         self.thaw();
     }
 
-    /// Whether the process was killed. If so, the results and errors of its remaining threads are
+    /// Returns whether the process was killed. If so, the results and errors of its remaining threads are
     /// meaningless.
     pub fn is_killed(&self) -> bool {
         self.killed.is_cancelled()
     }
 
-    /// Blocks until all threads have ended. False if some are left after `timeout`.
+    /// Blocks until all threads have ended. Returns false if some are left after `timeout`.
     pub fn wait_for_end(&self, timeout: Duration) -> bool {
         let mut state = self.state.lock();
         self.changed.wait_while_for(&mut state, |state| state.threads > 0, timeout);
@@ -152,7 +155,8 @@ impl Process {
         self.changed.notify_all();
     }
 
-    /// Blocks a worker during `wait`, and after it for as long as the process is frozen.
+    /// Runs `wait`, and then blocks for as long as the process is frozen. The worker counts as stopped
+    /// throughout.
     fn stand_still(&self, wait: impl FnOnce()) {
         self.change(|state| state.still += 1);
         wait();
@@ -162,8 +166,8 @@ impl Process {
     }
 }
 
-/// Builds a runtime with all drivers, as a part of this thread's process. It must live as long as that
-/// process.
+/// Builds a runtime with all drivers enabled, as part of the current thread's process. The runtime must live
+/// as long as that process.
 pub fn runtime(builder: &mut Builder) -> io::Result<Runtime> {
     builder.enable_all();
     let Some(process) = Process::current() else { return builder.build() };
@@ -176,7 +180,7 @@ pub fn runtime(builder: &mut Builder) -> io::Result<Runtime> {
     Ok(runtime)
 }
 
-/// Starts a thread of this thread's process.
+/// Starts a thread in the same process as the current thread.
 pub fn thread<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,
@@ -187,11 +191,11 @@ pub fn thread<T: Send + 'static>(
     }
 }
 
-/// Runs the main future of a thread. `None` if its process is killed.
+/// Runs the main future of a thread. Returns `None` if its process is killed.
 pub fn block_on<F: Future>(runtime: &Runtime, work: F) -> Option<F::Output> {
     let Some(process) = Process::current() else { return Some(runtime.block_on(work)) };
-    // A current-thread runtime is frozen by the blocking task of `freeze`. Otherwise this thread is not a
-    // worker, and must check for itself.
+    // A current-thread runtime is frozen by the blocking task that `freeze` spawns. In a multi-thread
+    // runtime, this thread is not a worker, so it must check for a freeze itself.
     let is_worker = runtime.handle().runtime_flavor() == tokio::runtime::RuntimeFlavor::CurrentThread;
     let (mut work, mut killed) = (pin!(work), pin!(process.killed.cancelled()));
     runtime.block_on(poll_fn(|cx| {
@@ -205,15 +209,15 @@ pub fn block_on<F: Future>(runtime: &Runtime, work: F) -> Option<F::Output> {
     }))
 }
 
-/// The number of processors that this program may use. The system is asked once, because that reads several
-/// files.
+/// Returns the number of CPUs that this program may use. The result is cached, because the lookup reads
+/// several files.
 pub fn processors() -> usize {
     static PROCESSORS: LazyLock<usize> =
         LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
     *PROCESSORS
 }
 
-/// Blocks a worker that is out of service. A freeze does not wait for it.
+/// Suspends a spare worker until `wait` returns. A freeze treats the worker as already stopped.
 pub(crate) fn rest(wait: impl FnOnce()) {
     match Process::current() {
         Some(process) => process.stand_still(wait),

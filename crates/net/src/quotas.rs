@@ -1,11 +1,11 @@
 //! Limits for the number of connections, in total and per address, and for the rate of new ones.
 //!
-//! The rules are those of Kafka's `ConnectionQuotas`. If a listener or the broker has reached its
-//! `max.connections`, the accept loop keeps the next connection waiting until another one ends. The
-//! inter-broker listener is exempt from the limits of the broker, but not from its own. If it takes a
-//! connection above the broker's limit, the connection with the longest idle time on the other listeners is
-//! closed. A connection above `max.connections.per.ip` is closed at once. If an address opens connections too
-//! fast, the next one is closed after a pause.
+//! The rules follow Kafka's `ConnectionQuotas`. If a listener or the broker has reached `max.connections`,
+//! the accept loop keeps the next connection waiting until another one closes. The inter-broker listener is
+//! exempt from the broker-wide limits, but not from its own. If it accepts a connection above the broker-wide
+//! limit, the least recently used connection on the other listeners is closed. A connection above
+//! `max.connections.per.ip` is closed immediately. If an address exceeds its connection creation rate, the
+//! new connection is closed after the throttle time.
 //!
 //! The brokers of one process also share a limit, because they share its file descriptors.
 //!
@@ -44,12 +44,12 @@ pub struct ListenerQuota {
     pub creation_rate: u32,
 }
 
-/// The limits for all listeners of a role.
+/// The connection quotas for all listeners of a broker or controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuotaSettings {
     /// `max.connections`, or less if the process's open file limit is too low.
     pub connections: usize,
-    /// The combined limit for all roles in this process that set it.
+    /// The process-wide connection limit, shared by all brokers and controllers that set this field.
     pub shared_connections: Option<usize>,
     /// `max.connection.creation.rate`, per second.
     pub creation_rate: u32,
@@ -91,7 +91,7 @@ pub(crate) enum Rejection {
     TooFast(Duration),
 }
 
-/// Counts the connections on the listeners of one role.
+/// Enforces the connection quotas on the listeners of one broker or controller.
 pub struct ConnectionQuotas {
     state: Mutex<State>,
     started: Instant,
@@ -187,7 +187,7 @@ impl ConnectionQuotas {
         });
     }
 
-    /// The current number of connections.
+    /// Returns the current number of connections.
     pub fn connections(&self) -> usize {
         self.state.lock().connections.len()
     }
@@ -260,7 +260,7 @@ impl ConnectionQuotas {
         Some(Ok(Admission { quotas: self.clone(), id, ip, is_shared, last_active_ms }))
     }
 
-    /// Milliseconds since these quotas were created.
+    /// Returns the milliseconds since these quotas were created.
     fn now_ms(&self) -> u64 {
         Instant::now().duration_since(self.started).as_millis() as u64
     }
@@ -293,7 +293,8 @@ impl State {
             && (self.is_exempt(listener) || self.connections.len() < self.limit())
     }
 
-    /// How many connections this role may have, given those of the others in the process.
+    /// Returns the connection limit of this broker or controller: its own limit, or what the others leave of
+    /// the process-wide limit if that is less.
     fn limit(&self) -> usize {
         let others = SHARED.load(Ordering::SeqCst).saturating_sub(self.connections.len());
         let left = self.settings.shared_connections.map_or(usize::MAX, |all| all.saturating_sub(others));
@@ -340,7 +341,7 @@ impl Admission {
         self.id
     }
 
-    /// Notes that the connection was used just now.
+    /// Records that the connection was used just now.
     pub(crate) fn touch(&self, now: Instant) {
         let ms = now.duration_since(self.quotas.started).as_millis() as u64;
         self.last_active_ms.store(ms, Ordering::Relaxed);

@@ -20,20 +20,21 @@ use tokio::net::TcpStream;
 use crate::dns;
 use crate::links::{self, Link};
 
-/// The pauses before retries, if a connection is accepted but closed without a response. A dying node may
-/// close its listener a little later than its connections.
+/// The retry backoffs for a connection that is accepted but closed without a response. A dying node may close
+/// its listener slightly later than its connections.
 const RETRY_BACKOFFS_MS: [u64; 3] = [1, 10, 50];
 
-/// The result of a check.
+/// The result of a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// The process answers.
+    /// The process responded.
     Answering,
     /// The host refuses connections at this port, so no process listens there.
     Refused,
     /// No response came in time. The process hangs, or the network does not reach it.
     Silent,
-    /// The host name is unknown, or connections are closed at once. This proves nothing.
+    /// The probe was inconclusive, for example because the host name is unknown or connections are closed
+    /// immediately.
     Unknown,
 }
 

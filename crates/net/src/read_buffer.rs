@@ -32,7 +32,7 @@ pub(crate) struct ReadBuffer {
 }
 
 impl ReadBuffer {
-    /// A buffer with bytes that were read before.
+    /// Creates a buffer that holds bytes already read from the socket.
     pub(crate) fn of(unread: Vec<u8>) -> Self {
         Self { start: 0, end: unread.len(), data: unread }
     }
@@ -41,7 +41,7 @@ impl ReadBuffer {
         self.start == self.end
     }
 
-    /// The number of unread bytes.
+    /// Returns the number of unread bytes.
     pub(crate) fn len(&self) -> usize {
         self.end - self.start
     }
@@ -60,7 +60,8 @@ impl ReadBuffer {
         self.data.len()
     }
 
-    /// The size that the first frame claims, with its size field.
+    /// Returns the declared size of the first frame, including its size field, or 0 if that field is
+    /// incomplete or negative.
     pub(crate) fn first_frame_bytes(&self) -> usize {
         let size = self.data[self.start..self.end].first_chunk().map_or(-1, |size| i32::from_be_bytes(*size));
         usize::try_from(size).map_or(0, |size| size.saturating_add(4))
@@ -74,7 +75,7 @@ impl ReadBuffer {
         &mut self.data[at..at + size]
     }
 
-    /// A copy of all unread bytes.
+    /// Returns a copy of all unread bytes.
     pub(crate) fn unread(&self) -> Vec<u8> {
         self.data[self.start..self.end].to_vec()
     }
@@ -84,7 +85,7 @@ impl ReadBuffer {
         self.start -= 4 + size;
     }
 
-    /// The free space to read into. If there is none, the unread bytes move to the front first.
+    /// Returns the free space to read into. If there is none, the unread bytes move to the front first.
     pub(crate) fn room(&mut self) -> &mut [u8] {
         if self.start > 0 && (self.is_empty() || self.end == self.data.len()) {
             self.data.copy_within(self.start..self.end, 0);
@@ -94,13 +95,14 @@ impl ReadBuffer {
         &mut self.data[self.end..]
     }
 
-    /// Takes a buffer from the pool, and copies the bytes of the small buffer into it.
+    /// Replaces the current, smaller buffer with one from the pool, preserving its contents.
     pub(crate) fn take_pooled(&mut self) {
         let small = std::mem::replace(&mut self.data, pool::take());
         self.data[..self.end].copy_from_slice(&small[..self.end]);
     }
 
-    /// Doubles a full buffer, or grows it straight to `wanted` bytes if that is at most slightly more.
+    /// Grows a full buffer to `wanted` bytes. If that would be much more than doubling, the buffer is only
+    /// doubled, counting its current size as at least [`BUFFER_BYTES`].
     pub(crate) fn grow(&mut self, wanted: usize) -> io::Result<()> {
         let (len, step) = (self.data.len(), self.data.len().max(BUFFER_BYTES));
         let grown = if wanted <= 2 * step + step / 4 { wanted.max(len + 1) } else { 2 * step };
@@ -109,7 +111,7 @@ impl ReadBuffer {
         Ok(())
     }
 
-    /// Notes the number of bytes that were read into [`ReadBuffer::room`].
+    /// Records the number of bytes that were read into [`ReadBuffer::room`].
     pub(crate) fn filled(&mut self, bytes: usize) {
         self.end += bytes;
         assert!(self.end <= self.data.len(), "more bytes filled than there was room");

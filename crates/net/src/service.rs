@@ -1,4 +1,4 @@
-//! What a listener needs to know about its requests: the two traits that a broker and a controller implement.
+//! The two traits that a broker or controller implements to handle a listener's connections and requests.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::outbox::Outbox;
 
-/// A response that is not ready yet. It becomes one whole frame, or `None` to close the connection.
+/// A response that is not ready yet. It resolves to one complete frame, or to `None` to close the connection.
 pub type PendingResponse = Pin<Box<dyn Future<Output = Option<Outbox>> + Send>>;
 
 /// The result of [`Service::call`]: what happens with a request and its response.
@@ -21,10 +21,10 @@ pub enum RequestOutcome {
     Answered,
     /// The request gets no response (Produce with acks=0).
     Unanswered,
-    /// The request must wait until this completes, and nothing was changed. The connection then passes the
-    /// same frame again.
+    /// The request cannot be handled yet, and has had no effect. Once this future completes, the connection
+    /// passes the same frame to the service again.
     Early(Pin<Box<dyn Future<Output = ()> + Send>>),
-    /// The response comes later. The requests after this one may be handled before that
+    /// The response is not ready yet. Later requests may be handled in the meantime
     /// ([`Service::may_overtake`]).
     Pending(PendingResponse),
     /// The response comes later. The requests after this one are not handled until then.
@@ -44,23 +44,25 @@ pub trait EarlyResponse: Send + Sync {
     /// more.
     fn peer_left(&self);
 
-    /// Whether the wait was ended.
+    /// Returns whether the request has already been told to stop waiting.
     fn is_ended(&self) -> bool;
 }
 
 /// The resources that a request holds while it is parked.
 #[derive(Default)]
 pub struct Kept {
-    /// Its memory. If other requests need it, this one completes early or its connection is closed.
+    /// The memory that the request holds. If other requests need the memory, this request completes early or
+    /// its connection is closed.
     pub bytes: usize,
     /// The handle for completing the request early, if it supports that.
     pub wait: Option<Arc<dyn EarlyResponse>>,
-    /// Whether it has records that are not in the log yet. If so, it continues after the peer disconnects.
+    /// Whether the request has records that are not in the log yet. If so, it continues after the peer
+    /// disconnects.
     pub has_records: bool,
 }
 
 impl Kept {
-    /// A request that keeps only memory.
+    /// Describes a request that holds only memory.
     pub fn bytes(bytes: usize) -> Self {
         Self { bytes, ..Self::default() }
     }
@@ -80,53 +82,55 @@ pub trait Service: Send + Sync + 'static {
     fn call(&self, session: &mut Self::ConnectionState, frame: &mut [u8], out: &mut Outbox)
     -> RequestOutcome;
 
-    /// Whether this frame may be handled while an earlier request is pending. Responses are still sent in
-    /// request order, so its response may reflect an older state than the one before it.
+    /// Returns whether this frame may be handled while an earlier request is pending. Responses are still
+    /// sent in request order, so this frame's response may reflect an older state than the preceding response
+    /// does.
     fn may_overtake(&self, _frame: &[u8]) -> bool {
         true
     }
 
-    /// The resources that the last request holds. Called once for each request that is parked.
+    /// Returns the resources that the last request holds. Called once for each request that is parked.
     fn kept(&self, _session: &mut Self::ConnectionState) -> Kept {
         Kept::default()
     }
 
-    /// Whether [`RequestOutcome::Close`] for the last request sends a TCP reset, as a port without a server
-    /// does.
+    /// Returns whether [`RequestOutcome::Close`] for the last request sends a TCP reset, as a port without a
+    /// server does.
     fn closes_with_reset(&self, _session: &Self::ConnectionState) -> bool {
         false
     }
 
-    /// Whether the last request was so much work that its response should be sent before the next request is
-    /// handled.
+    /// Returns whether the last request was so much work that its response should be sent before the next
+    /// request is handled.
     fn is_turn_over(&self, _session: &Self::ConnectionState) -> bool {
         false
     }
 
-    /// The time until which this connection is muted. It does not read the rest of its next request before
-    /// then, so it uses none of the shared memory budget.
+    /// Returns the time until which the connection is muted. A muted connection does not read the rest of its
+    /// next request, so it uses none of the shared memory budget.
     fn muted_until(&self, _session: &Self::ConnectionState) -> Option<Instant> {
         None
     }
 
-    /// Called after all requests that were read are handled, or enough of them for one turn. The service can
-    /// now notify others about the changes.
+    /// Tells the service that the connection has handled all buffered requests, or as many as one turn
+    /// allows. The service can now notify other tasks of the changes that the requests made.
     fn turn_ended(&self, _session: &mut Self::ConnectionState) {}
 
-    /// Called after responses with these labels ([`Outbox::label`]) were sent, with the time that sending
+    /// Reports that the responses with these labels ([`Outbox::label`]) have been sent, and how long sending
     /// took.
     fn sent(&self, _labels: &[i16], _took: Duration) {}
 }
 
 /// A [`Service`] that also sets up the state of new connections and supports their authentication.
 pub trait Reception: Service {
-    /// Called when a connection is opened.
+    /// Creates the state for a new connection.
     fn open(&self, info: &ConnectionInfo) -> Self::ConnectionState;
 
-    /// Called when the client has logged in with SASL. Before that, it can only ask for API versions.
+    /// Reports that the client has authenticated with SASL. Until then, the service receives only its
+    /// ApiVersions requests.
     fn logged_in(&self, session: &mut Self::ConnectionState, principal: &Arc<Principal>);
 
-    /// The credentials of users who log in with SCRAM.
+    /// Returns the credentials for SCRAM authentication.
     fn credentials(&self) -> &dyn Credentials;
 }
 

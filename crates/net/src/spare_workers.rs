@@ -1,12 +1,12 @@
-//! Worker threads in addition to one per processor. They serve clients while other workers hang.
+//! Spare worker threads, beyond the usual one per CPU, which serve clients while other workers hang.
 //!
 //! A tokio runtime has a fixed number of workers, and only one of them polls the sockets. A worker that
 //! hangs in a system call is lost until the call returns. If it is the one that polls, the other workers
 //! sleep, and no client is served. So a runtime gets more workers than there are processors.
 //!
-//! More threads than processors slow each other down: the system preempts a thread that holds a lock, and the
-//! others wait for it. So the additional workers are suspended while nothing hangs: each is blocked
-//! in a task. Before that it hands over all tasks that no other worker can reach.
+//! Running more threads than CPUs is slow, because the OS preempts a thread that holds a lock while the
+//! others wait for that lock. So as long as no worker hangs, each spare worker is suspended by a task that
+//! blocks. Before blocking, the worker hands over the tasks that other workers cannot steal.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -26,7 +26,8 @@ const MAX_MISSED_PROBES: u32 = 10;
 pub struct SpareWorkers {
     runtime: Handle,
     count: usize,
-    /// Each worker is suspended until its sender is dropped. Empty while the spare workers serve.
+    /// One sender per suspended worker, which resumes when its sender is dropped. Empty while the spare
+    /// workers are active.
     resting: Vec<Sender<()>>,
     /// Whether the runtime has run the last probe task.
     is_alive: Arc<AtomicBool>,
@@ -49,7 +50,7 @@ impl SpareWorkers {
         }
     }
 
-    /// Takes the spare workers out of service. Call this method in another runtime, while no worker hangs.
+    /// Suspends the spare workers. Call this from another runtime, and only while no worker hangs.
     pub fn rest(&mut self) {
         if !self.resting.is_empty() {
             return;
@@ -69,19 +70,20 @@ impl SpareWorkers {
         }
     }
 
-    /// Puts the spare workers into service. One of them looks for work at once.
+    /// Resumes the spare workers, and wakes one worker to look for work immediately.
     pub fn serve(&mut self) {
         self.resting.clear();
         nudge(&self.runtime);
     }
 
-    /// Whether all active workers seem to hang. Call this periodically, at intervals longer than a worker is
-    /// usually busy.
+    /// Returns whether all active workers seem to hang. Call this periodically, at intervals longer than a
+    /// worker is usually busy.
     pub fn workers_hang(&mut self) -> bool {
         let metrics = self.runtime.metrics();
         let parks = (0..metrics.num_workers()).map(|worker| metrics.worker_park_count(worker)).sum();
         if std::mem::replace(&mut self.parks, parks) != parks {
-            // A worker has parked since, so it does not hang. A probe task would wake another one needlessly.
+            // A worker has parked since the last check, so it is not hung. A probe task would wake another
+            // worker needlessly.
             self.missed = 0;
         } else if self.is_alive.swap(false, Ordering::Relaxed) {
             let is_alive = self.is_alive.clone();
@@ -93,7 +95,7 @@ impl SpareWorkers {
         self.missed >= MAX_MISSED_PROBES
     }
 
-    /// Whether the probe task of [`SpareWorkers::workers_hang`] has not run yet.
+    /// Returns whether the probe task of [`SpareWorkers::workers_hang`] has not run yet.
     pub fn may_be_missed(&self) -> bool {
         !self.is_alive.load(Ordering::Relaxed)
     }
@@ -114,7 +116,7 @@ async fn rest(begins: oneshot::Sender<()>, woken: Receiver<()>) {
     crate::process::rest(|| woken.recv().unwrap_or_default());
 }
 
-/// Whether this thread is a worker. After [`block_in_place`], another thread may be the worker.
+/// Returns whether this thread is a worker. After [`block_in_place`], another thread may be the worker.
 fn is_worker() -> bool {
     struct Woken(AtomicBool);
     impl Wake for Woken {
@@ -125,8 +127,8 @@ fn is_worker() -> bool {
 
     let woken = Arc::new(Woken(AtomicBool::new(false)));
     let waker = Waker::from(woken.clone());
-    // A worker first finishes its task, and then wakes those that have yielded. Other threads wake them at
-    // once.
+    // On a worker, `yield_now` defers the wakeup until the current poll has finished. On any other thread, it
+    // wakes the task immediately.
     let _ = pin!(yield_now()).poll(&mut Context::from_waker(&waker));
     !woken.0.load(Ordering::Relaxed)
 }

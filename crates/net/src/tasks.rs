@@ -1,4 +1,4 @@
-//! Starts tasks. All tasks are started here, so that each can be cancelled and waited for.
+//! Groups of tasks that can be cancelled and awaited together, and helpers for blocking work.
 
 pub mod changes;
 pub mod lock;
@@ -17,7 +17,7 @@ thread_local! {
     static IS_CONTAINED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `work` on a thread for blocking calls, and waits for its result. A panic in `work` continues in the
+/// Runs `work` on the blocking thread pool, and waits for its result. A panic in `work` propagates to the
 /// caller.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await {
@@ -54,7 +54,7 @@ pub async fn contained<F: Future>(future: F) -> F::Output {
     .await
 }
 
-/// Whether the code that runs on this thread is [`contained`].
+/// Returns whether the code that runs on this thread is [`contained`].
 pub fn is_contained() -> bool {
     IS_CONTAINED.get()
 }
@@ -76,17 +76,17 @@ pub struct Tasks {
 }
 
 impl Tasks {
-    /// An empty group.
+    /// Creates an empty group.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// A child group. It is cancelled with this group, but can also be stopped alone.
+    /// Creates a child group, which is cancelled with this group but can also be stopped on its own.
     pub fn child(&self) -> Self {
         Self { cancel: self.cancel.child_token(), tracker: TaskTracker::new() }
     }
 
-    /// A token that is cancelled when the group must stop.
+    /// Returns a token that is cancelled when the group must stop.
     pub fn cancelled(&self) -> CancellationToken {
         self.cancel.clone()
     }
@@ -111,7 +111,7 @@ impl Tasks {
         self.tracker.spawn_on(future, runtime)
     }
 
-    /// Runs blocking file work on the runtime's pool for blocking calls.
+    /// Runs blocking file I/O on the runtime's blocking thread pool.
     pub fn spawn_blocking<F, T>(&self, work: F) -> JoinHandle<T>
     where
         F: FnOnce() -> T + Send + 'static,

@@ -1,4 +1,4 @@
-//! TLS for listeners and for outgoing connections, from Kafka's `ssl.*` keys.
+//! TLS for listeners and outgoing connections, configured by Kafka's `ssl.*` properties.
 
 pub mod java_options;
 mod settings;
@@ -33,7 +33,8 @@ struct Current {
     identity: Identity,
 }
 
-/// What must not change with new certificates, unless the operator allows it.
+/// The subject and subject alternative names of a certificate. A replacement certificate must keep them,
+/// unless the configuration allows changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Identity {
     subject: Option<String>,
@@ -78,11 +79,11 @@ impl TlsListener {
         Ok(())
     }
 
-    /// Whether [`TlsListener::replace`] would take these certificates.
+    /// Checks that [`TlsListener::replace`] would accept these certificates.
     ///
     /// # Errors
     ///
-    /// Those of [`TlsListener::replace`].
+    /// The same as for [`TlsListener::replace`].
     pub fn check(&self, settings: &TlsSettings) -> Result<(), String> {
         self.load_replacement(settings).map(drop)
     }
@@ -106,7 +107,7 @@ impl TlsListener {
         Ok(Current { config, identity })
     }
 
-    /// Accepts a client of a protocol other than Kafka's.
+    /// Runs the server side of the TLS handshake, for protocols other than Kafka's.
     ///
     /// # Errors
     ///
@@ -169,11 +170,12 @@ impl TlsClient {
         Ok(Self { config: Arc::new(RwLock::new(settings::client(settings)?)) })
     }
 
-    /// Takes new certificates for new connections. Sessions that began with the old ones are not resumed.
+    /// Reloads the certificates for new connections. TLS sessions that used the old certificates are not
+    /// resumed.
     ///
     /// # Errors
     ///
-    /// Those of [`TlsClient::new`]. The old certificates stay.
+    /// The same as for [`TlsClient::new`]. The old certificates stay in use.
     pub fn replace(&self, settings: &TlsSettings) -> Result<(), String> {
         let new = settings::client(settings)?;
         *self.config.write() = new;

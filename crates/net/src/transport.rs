@@ -1,4 +1,4 @@
-//! The bytes of a connection, plain or in TLS.
+//! The byte stream of a connection, either plaintext or TLS.
 //!
 //! A plain connection sends file ranges with `sendfile`. With TLS, this process reads and encrypts them. TLS
 //! support costs a plain connection one branch for each read and each send.
@@ -18,9 +18,9 @@ pub(crate) use self::stream::TlsStream;
 /// How long a refused peer may take to read the reason and to close the connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Waits briefly for a rejected peer to close the connection. If this node closed it first, the peer could
-/// miss the error: unread data causes a TCP reset that discards it, and some clients notice the disconnect
-/// first.
+/// Waits briefly for a rejected peer to close the connection. If this node closed first, the peer could miss
+/// the error response: closing with unread data causes a TCP reset, which discards the response, and some
+/// clients notice the disconnect before they read it.
 pub(crate) async fn wait_for_close(socket: &TcpStream) {
     let is_open = |read: io::Result<usize>| match read {
         Ok(bytes) => bytes > 0,
@@ -45,7 +45,7 @@ pub(crate) fn has_peer_closed(socket: &TcpStream) -> bool {
 pub(crate) enum Transport {
     /// A plaintext connection.
     Plain(TcpStream),
-    /// The bytes are encrypted.
+    /// A TLS connection.
     Tls(Box<TlsStream>),
 }
 
@@ -65,7 +65,7 @@ impl Transport {
         }
     }
 
-    /// The memory of the encrypted bytes that the socket has not taken yet.
+    /// Returns the memory of the encrypted bytes that the socket has not taken yet.
     pub(crate) fn unsent_memory(&self) -> usize {
         match self {
             Self::Plain(_) => 0,
@@ -80,7 +80,8 @@ impl Transport {
         }
     }
 
-    /// Whether the peer has closed its sending side, even if unread bytes remain. This needs no system call.
+    /// Returns whether the peer has closed its sending side, even if unread bytes remain. This needs no
+    /// system call.
     pub(crate) fn has_peer_closed(&self) -> bool {
         has_peer_closed(self.socket())
     }

@@ -1,4 +1,4 @@
-//! The requests to a share coordinator on another broker. Each has one partition.
+//! The persister's requests to other brokers: share state requests, each for one partition, and ListOffsets.
 
 use coordinator::share::{PartitionState, ShareKey, StateRequest};
 use net::client::{ClientError, Connection};

@@ -1,13 +1,13 @@
 //! The rules for which connection gets memory, and which must release it:
 //!
-//! 1. Each connection has [`OWN_BYTES`] that are not counted. So small requests have a reserve that nobody
-//!    can take.
+//! 1. A connection that holds at most [`OWN_BYTES`] is not counted, so small requests have a reserve that
+//!    other connections cannot use up.
 //! 2. A client's own memory counts twice against it: its *load* is the total usage plus its own. So one
 //!    client gets at most half, two get a third each, and there is always room for one more.
 //! 3. A request gets all its memory at once, if the load stays below the *ceiling* for its size. Larger
 //!    requests have lower ceilings, so they never block smaller ones, not even those of the same client.
-//! 4. One connection at a time may exceed the limit, and is not counted either. So a request of any size is
-//!    served eventually.
+//! 4. One connection at a time may exceed the limit, and its memory is not counted in the load. So a request
+//!    of any size is served eventually.
 //! 5. A client that holds its fair share or more comes under [`Pressure`] when its load nears the ceiling.
 
 use std::collections::{HashMap, VecDeque};
@@ -24,11 +24,11 @@ const SMALL_PART: usize = 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Pressure {
     None,
-    /// It should release memory that it does not need.
+    /// The connection should release memory that it does not need.
     Some,
-    /// It is closed unless it makes steady progress.
+    /// The connection is closed unless it makes steady progress.
     Much,
-    /// Another client waits for memory. It is closed unless it makes fast progress.
+    /// Another client is waiting for memory, so the connection is closed unless it makes fast progress.
     High,
 }
 
@@ -37,7 +37,7 @@ pub(crate) enum Pressure {
 pub(super) struct Holding {
     connection: u64,
     client: u64,
-    /// 0, or more than [`OWN_BYTES`].
+    /// The counted bytes: either 0, or more than [`OWN_BYTES`].
     bytes: usize,
     is_beyond: bool,
     is_waiting: bool,
@@ -60,7 +60,7 @@ impl Holding {
         self.is_waiting
     }
 
-    /// Whether [`Ledger::set`] would change anything.
+    /// Returns whether [`Ledger::set`] would change anything.
     pub(super) fn differs_from(&self, bytes: usize) -> bool {
         counted(bytes) != self.bytes || self.is_beyond && self.bytes == 0
     }
@@ -107,12 +107,12 @@ impl Ledger {
         self.used + self.beyond.unwrap_or(0)
     }
 
-    /// The size below which a request fits whichever client sends it, and may skip the ledger.
+    /// Returns the size below which a request may skip the ledger, because it would fit for any client.
     pub(super) fn fast_path_bytes(&self) -> usize {
         if self.used <= self.limit / 5 { (self.limit / SMALL_PART).max(OWN_BYTES + 1) } else { 0 }
     }
 
-    /// Gives `holding` the memory for a request, or queues it.
+    /// Reserves memory for a request in `holding`. Returns false if the request was queued instead.
     pub(super) fn ask(&mut self, holding: &mut Holding, size: usize, waker: &Waker) -> bool {
         let Holding { connection, client, .. } = *holding;
         let more = size.saturating_sub(holding.bytes);
@@ -138,8 +138,8 @@ impl Ledger {
         true
     }
 
-    /// Gives `holding` the memory if it fits, without queueing. The size is capped at what always fits a
-    /// single client.
+    /// Reserves memory in `holding` if it fits, without queueing. The size is capped at a quarter of the
+    /// limit, which always fits if no other memory is in use.
     pub(super) fn take_if_it_fits(&mut self, holding: &mut Holding, size: usize) -> bool {
         let (Holding { connection, client, .. }, size) = (&*holding, size.min(self.limit / 4));
         let more = size.saturating_sub(holding.bytes);
@@ -194,11 +194,11 @@ impl Ledger {
         self.limit - self.limit / CEILING_STEPS * doublings.min(CEILING_STEPS / 2)
     }
 
-    /// Whether there is room for a request after `promised` bytes go to earlier waiters, which are assumed to
-    /// belong to the same client.
+    /// Returns whether there is room for a request after `promised` bytes go to earlier waiters, which are
+    /// assumed to belong to the same client.
     fn fits(&self, waiter: &Waiter, promised: usize) -> bool {
         if waiter.size <= OWN_BYTES {
-            // Its response can be large. So even small requests must leave room for other clients.
+            // A small request can have a large response, so it must also leave room for other clients.
             return self.used <= self.limit && self.held_by(waiter.client) <= self.limit / 8 * 5;
         }
         // The new bytes count twice: in the total usage, and in the client's own (rule 2).
@@ -206,13 +206,13 @@ impl Ledger {
         (self.used + self.held_by(waiter.client)).saturating_add(more) <= self.ceiling(waiter.size)
     }
 
-    /// The waiter that may exceed the limit next.
+    /// Returns the waiter that may exceed the limit next.
     fn next_beyond(&self) -> Option<&Waiter> {
         let first = self.waiters.front().filter(|_| self.beyond.is_none())?;
         self.waiters.iter().find(|waiter| Some(waiter.client) != self.last_beyond).or(Some(first))
     }
 
-    /// Wakes as many waiters as fit.
+    /// Wakes the waiters whose requests now fit, and the waiter that may exceed the limit next.
     fn wake(&self) {
         let mut promised = 0;
         for waiter in &self.waiters {

@@ -26,7 +26,8 @@ pub(super) struct Signer {
 }
 
 impl AssertionSource {
-    /// `None` if another grant is configured.
+    /// Reads the `sasl.oauthbearer.assertion.*` properties. Returns `None` if another grant type is
+    /// configured.
     pub(super) fn read(get: Lookup<'_>) -> Result<Option<Self>, String> {
         if !get("sasl.oauthbearer.jwt.retriever.class")
             .is_some_and(|class| class.trim().ends_with(".JwtBearerJwtRetriever"))
@@ -60,7 +61,7 @@ impl AssertionSource {
         }))))
     }
 
-    /// A current assertion. This blocks on file operations.
+    /// Reads the assertion from its file, or signs a new one. This does blocking file I/O.
     pub(super) fn create(&self) -> Result<String, String> {
         let signer = match self {
             Self::File(path) => return read_text(path),
@@ -80,7 +81,7 @@ impl AssertionSource {
     }
 }
 
-/// The text of a small file in any common encoding, without surrounding white space.
+/// Reads a small text file in any common encoding, and trims the surrounding whitespace.
 pub(super) fn read_text(path: &str) -> Result<String, String> {
     let text = read_small_file(path).and_then(|bytes| text::Text::read(&*bytes));
     text.map(|text| text.content.trim().to_owned()).map_err(|error| format!("{path}: {error}"))

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-/// Computes the pauses between attempts to reach a peer (`reconnect.backoff.ms`, `reconnect.backoff.max.ms`).
-/// Each consecutive failure doubles the pause. A jitter of up to 20 % keeps nodes from all reconnecting at
-/// the same moment.
+/// Computes the backoff between attempts to reach a peer (`reconnect.backoff.ms`,
+/// `reconnect.backoff.max.ms`). Each consecutive failure doubles the backoff. A jitter of up to 20 % keeps
+/// nodes from all reconnecting at the same moment.
 #[derive(Clone, Debug)]
 pub struct Backoff {
     min: Duration,
@@ -18,12 +18,12 @@ impl Backoff {
         Self { min, max, failures: 0 }
     }
 
-    /// Begins again with the shortest pause.
+    /// Resets the backoff to its minimum.
     pub fn reset(&mut self) {
         self.failures = 0;
     }
 
-    /// Notes a failure and returns the pause before the next attempt. `random` is any random number.
+    /// Records a failure, and returns the backoff before the next attempt. `random` determines the jitter.
     pub fn pause(&mut self, random: u32) -> Duration {
         self.pause_without_jitter().mul_f64(0.8 + 0.4 * f64::from(random) / f64::from(u32::MAX))
     }
@@ -35,7 +35,7 @@ impl Backoff {
         doubled
     }
 
-    /// The longest pause, before jitter is applied.
+    /// Returns the maximum backoff, before jitter is applied.
     pub fn max(&self) -> Duration {
         self.max
     }

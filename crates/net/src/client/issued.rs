@@ -32,23 +32,23 @@ const URLENCODE: &str = "sasl.oauthbearer.header.urlencode";
 const JWT_BEARER: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
 /// The request timeout if none is configured.
 const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a login waits for a new token, if the old one is still valid. Heartbeats and votes may wait
-/// behind it.
+/// How long authentication waits for a new token while the old one is still valid. This is short because
+/// heartbeats and votes may be waiting for the connection.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Where tokens come from. `Debug` shows no secret.
+/// A source of OAUTHBEARER tokens. Its `Debug` output contains no secrets.
 pub struct TokenIssuer {
     cache: Arc<TokenCache>,
     /// The SASL extensions, from the login module's `extension_*` options.
     extensions: Vec<(String, String)>,
 }
 
-/// What logins share with the task that fetches a token.
+/// The state that authenticating connections share with the task that fetches tokens.
 struct TokenCache {
     source: Source,
     renewal: Renewal,
     current: Mutex<Option<Token>>,
-    /// The result of the newest task. Its channel is open as long as the task runs.
+    /// The result of the most recent fetch task. The channel stays open while that task is running.
     newest: Mutex<Option<PendingToken>>,
 }
 
@@ -60,7 +60,7 @@ enum Source {
     Server { endpoint: Endpoint, grant: Grant, scope: Option<String>, backoff: Backoff },
 }
 
-/// How this side proves its identity to the token endpoint.
+/// The OAuth grant with which this client authenticates to the token endpoint.
 enum Grant {
     ClientCredentials { authorization: String },
     JwtBearer(Arc<AssertionSource>),
@@ -95,8 +95,8 @@ struct Renewal {
 }
 
 impl Renewal {
-    /// When to refresh a token that was fetched at `now_ms`. If its lifetime is too short to satisfy both
-    /// minimums, they are ignored.
+    /// Returns when to refresh a token that was fetched at `now_ms`. If its lifetime is too short to satisfy
+    /// both minimums, they are ignored.
     fn of(self, now_ms: i64, ends_ms: i64) -> i64 {
         let usual = now_ms + (ends_ms.saturating_sub(now_ms) as f64 * self.factor) as i64;
         let (earliest, latest) = (now_ms + self.least_ms, ends_ms.saturating_sub(self.buffer_ms));
@@ -181,11 +181,12 @@ impl TokenIssuer {
         })
     }
 
-    /// The login with a valid token. Connections that need one at the same time wait for the same response.
+    /// Returns SASL credentials with a valid token, fetching one if necessary. Concurrent callers share a
+    /// single token request.
     ///
     /// # Errors
     ///
-    /// There is no token.
+    /// No valid token is cached, and fetching one failed.
     pub(super) async fn login(&self) -> Result<ClientLogin, String> {
         let token = match self.cache.valid() {
             Some(token) if wall_ms() < token.renewed_ms => token,
@@ -210,12 +211,12 @@ async fn wait_for_token(mut coming: PendingToken) -> Result<Token, String> {
 }
 
 impl TokenCache {
-    /// The cached token, unless it has expired.
+    /// Returns the cached token, unless it has expired.
     fn valid(&self) -> Option<Token> {
         self.current.lock().clone().filter(|token| token.ends_ms > wall_ms())
     }
 
-    /// Starts a task that fetches a token, unless one runs.
+    /// Starts a task that fetches a token, unless such a task is already running.
     fn start_refresh(self: &Arc<Self>) -> PendingToken {
         let mut newest = self.newest.lock();
         if let Some(running) = newest.as_ref().filter(|coming| coming.has_changed().is_ok()) {
@@ -232,7 +233,7 @@ impl TokenCache {
         coming
     }
 
-    /// Fetches a token, and keeps it.
+    /// Fetches a token, and caches it.
     async fn renew(&self) -> Result<Token, String> {
         let begun = Instant::now();
         let fetched = self.fetch().await;

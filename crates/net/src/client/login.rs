@@ -1,7 +1,7 @@
 //! TLS and SASL authentication of outgoing connections.
 //!
-//! If the server limits the session lifetime, the connection re-authenticates between two requests before it
-//! expires (KIP-368).
+//! If the server limits the session lifetime, the connection re-authenticates between two requests, before
+//! the session expires (KIP-368).
 
 use std::io;
 use std::sync::Arc;
@@ -55,18 +55,18 @@ impl ClientSecurity {
         Self { tls: tls.map(Arc::new), sasl: sasl.map(Arc::new), warned: Arc::default() }
     }
 
-    /// The TLS configuration, if TLS is enabled.
+    /// Returns the TLS configuration, if TLS is enabled.
     pub fn tls(&self) -> Option<&TlsClient> {
         self.tls.as_deref()
     }
 
-    /// Whether SASL is enabled.
+    /// Returns whether SASL is enabled.
     pub fn has_sasl(&self) -> bool {
         self.sasl.is_some()
     }
 
-    /// The principal that this side authenticates as. `None` if the peer derives it from a certificate or a
-    /// token.
+    /// Returns the principal that this side authenticates as, or `None` if the peer derives it from a
+    /// certificate or a token.
     pub fn principal(&self) -> Option<String> {
         match self.sasl.as_deref() {
             Some(Ok(Login::Known(login))) => login.user().map(|user| format!("User:{user}")),
@@ -75,8 +75,8 @@ impl ClientSecurity {
         }
     }
 
-    /// Reads `security.protocol`, `sasl.mechanism`, `sasl.jaas.config` and the `ssl.*` keys. Without a
-    /// protocol, connections are plain.
+    /// Reads `security.protocol`, `sasl.mechanism`, `sasl.jaas.config` and the `ssl.*` properties. The
+    /// default protocol is `PLAINTEXT`.
     ///
     /// # Errors
     ///
@@ -124,7 +124,7 @@ pub enum Login {
 }
 
 impl Login {
-    /// Reads the options of a login module, and the keys `sasl.oauthbearer.*` and `sasl.login.*`.
+    /// Reads the options of a login module, and the `sasl.oauthbearer.*` and `sasl.login.*` properties.
     ///
     /// # Errors
     ///
@@ -163,7 +163,7 @@ impl SessionEnd {
         Self(lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime.mul_f64(RENEWAL))))
     }
 
-    /// Whether it is time to log in again.
+    /// Returns whether it is time to re-authenticate.
     pub(super) fn is_near(&self) -> bool {
         self.0.is_some_and(|renewal| Instant::now() >= renewal)
     }
@@ -204,8 +204,8 @@ pub(super) fn lost(error: &io::Error) -> ClientError {
 #[error("the listener uses TLS, but this client sends plaintext. Set security.protocol=SSL or SASL_SSL")]
 struct ListenerHasTls;
 
-/// Fails if the peer's first bytes are a TLS alert, which is how a TLS listener responds to plaintext. They
-/// cannot be a real first response, because as a frame size they mean 352 MB.
+/// Fails if the peer's first bytes are a TLS alert, which is how a TLS listener responds to plaintext. A real
+/// first response cannot start with these bytes, because they would give a frame size of 352 MB.
 pub(super) fn expect_no_tls(first: &[u8]) -> io::Result<()> {
     if first.starts_with(&TLS_ALERT) { Err(io::Error::other(ListenerHasTls)) } else { Ok(()) }
 }

@@ -1,7 +1,8 @@
 //! Logs warnings about unreachable nodes.
 //!
-//! Short outages are normal during startup and restarts, so an address is logged only after failing for
-//! several seconds, and then rarely, however many connections try it. A reachable peer costs nothing here.
+//! Short outages are normal during startup and restarts, so an address is logged only after it has been
+//! unreachable for several seconds. The warning repeats at most once a minute, however many connections try
+//! the address. No state is kept for reachable peers.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -13,7 +14,7 @@ use tokio::time::Instant;
 
 use super::{ClientError, ClientLimits, Connection};
 
-/// How long an address fails before the first warning.
+/// How long an address must be unreachable before the first warning.
 const FIRST_WARNING_DELAY: Duration = Duration::from_secs(5);
 /// The time between two warnings about one address.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -23,7 +24,7 @@ const OUTAGE_EXPIRY: Duration = Duration::from_secs(15);
 
 static OUTAGES: Mutex<Outages> = Mutex::new(Outages(BTreeMap::new()));
 
-/// The addresses that fail.
+/// The current outages, by address.
 struct Outages(BTreeMap<String, Outage>);
 
 struct Outage {
@@ -33,7 +34,8 @@ struct Outage {
 }
 
 impl Outages {
-    /// Notes an attempt that has failed. If a warning is due, returns how long the address has failed.
+    /// Records a failed connection attempt. If a warning is due, returns how long the address has been
+    /// unreachable.
     fn failed(&mut self, address: &str, began: Instant, now: Instant) -> Option<Duration> {
         self.0.retain(|_, outage| now.duration_since(outage.last_failure) < WARNING_INTERVAL);
         let new = Outage { since: began, last_failure: now, warned: None };
@@ -63,7 +65,7 @@ struct Attempt<P: Display> {
     peer: P,
     address: String,
     began: Instant,
-    /// `None` if the peer has answered.
+    /// The reason for the failure, or `None` if the peer has responded.
     failure: Option<String>,
 }
 
@@ -94,7 +96,7 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// Those of [`Connection::open`].
+    /// The same as for [`Connection::open`].
     pub async fn open_to_peer(
         peer: impl Display,
         host: &str,
@@ -106,7 +108,7 @@ impl Connection {
         let mut attempt = Attempt { peer, address, began: Instant::now(), failure };
         let opened = Self::open(host, port, limits).await;
         attempt.failure = match &opened {
-            // A peer that refuses the login has answered, and the refusal has its own warning.
+            // A peer that rejects authentication is reachable, and that failure is logged separately.
             Ok(_) | Err(ClientError::Authentication(_) | ClientError::Tls(_)) => None,
             Err(ClientError::Connect { source, .. }) => Some(source.to_string()),
             Err(error) => Some(error.to_string()),

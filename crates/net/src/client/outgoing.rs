@@ -1,7 +1,7 @@
 //! A request made of several buffers: newly encoded fields, and existing bytes such as record batches.
 //! Existing bytes are sent without being copied.
 //!
-//! Invariant: the first piece has the size field and the whole header.
+//! Invariant: the first buffer contains the size field and the whole request header.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -14,14 +14,14 @@ const CORRELATION_ID_AT: usize = 8;
 /// Most requests fit into a buffer of this size.
 const INITIAL_BUFFER_BYTES: usize = 256;
 
-/// A request that is being written.
+/// An encoded request, held as a sequence of buffers.
 #[derive(Debug)]
 pub struct Outgoing {
     pub(super) key: i16,
     pub(super) version: i16,
     done: VecDeque<Bytes>,
     done_bytes: usize,
-    /// The piece that is being written, which is always the last one.
+    /// The last buffer, to which newly encoded fields are appended.
     open: BytesMut,
     first: Option<BytesMut>,
 }
@@ -35,7 +35,7 @@ impl Outgoing {
         Self { key, version, done: VecDeque::new(), done_bytes: 0, open, first: None }
     }
 
-    /// The buffer to append the next bytes of the body to.
+    /// Returns the buffer to append the next bytes of the body to.
     pub fn out(&mut self) -> &mut BytesMut {
         &mut self.open
     }
@@ -52,7 +52,8 @@ impl Outgoing {
         self.done.push_back(bytes);
     }
 
-    /// Writes the size. `None` if the request is larger than the protocol allows.
+    /// Completes the frame by filling in its size field. Returns `None` if the request is larger than the
+    /// protocol allows.
     pub(super) fn finish(mut self) -> Option<Frame> {
         let size = i32::try_from(self.done_bytes + self.open.len() - 4).ok()?;
         let mut first = match self.first.take() {
@@ -67,7 +68,7 @@ impl Outgoing {
     }
 }
 
-/// A whole request.
+/// A complete request frame that only lacks its correlation id.
 #[derive(Debug)]
 pub(super) struct Frame {
     first: BytesMut,

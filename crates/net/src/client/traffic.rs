@@ -21,17 +21,17 @@ pub(super) struct Messages {
 pub struct MessageCounts {
     /// The number of messages.
     pub count: u64,
-    /// Their bytes, without the headers.
+    /// The total size of the messages in bytes, excluding their headers.
     pub bytes: u64,
 }
 
 impl Traffic {
-    /// The requests that were sent so far.
+    /// Returns the requests that were sent so far.
     pub fn requests(&self) -> MessageCounts {
         self.requests.counts()
     }
 
-    /// The responses that were received so far.
+    /// Returns the responses that were received so far.
     pub fn responses(&self) -> MessageCounts {
         self.responses.counts()
     }

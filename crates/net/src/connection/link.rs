@@ -20,7 +20,7 @@ pub(super) enum ClientLink {
 }
 
 impl ClientLink {
-    /// Whether the link is cut. The task is woken when that may have changed.
+    /// Returns whether the link is cut. The task is woken when that may have changed.
     pub(super) fn is_cut(&mut self, cx: &mut Context<'_>) -> bool {
         self.gate().is_some_and(|gate| gate.poll(cx).is_some())
     }

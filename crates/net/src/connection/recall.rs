@@ -1,5 +1,5 @@
-//! Ends a connection whose listener stops. During a reset it is *recalled* instead: handed to the restarted
-//! node.
+//! Closes a connection when its listener stops. During a cluster reset, the connection is *recalled* instead,
+//! which means that it is handed to the restarted node.
 //!
 //! Invariant: a connection is handed over only between requests. Each request either gets its response or is
 //! not handled at all.
@@ -26,7 +26,7 @@ impl<S: Service> Connection<S> {
             return Ok(());
         }
 
-        // Drop the pauses, and complete the parked requests.
+        // Discard the pauses that `hold` has queued, and complete the parked requests.
         self.parked.truncate(self.parked.len() - self.holds);
         self.pending().filter_map(|kept| kept.wait.as_ref()).for_each(|wait| wait.answer_now());
         // No cancellation is needed, because the recall has its own timeout.

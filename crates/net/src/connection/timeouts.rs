@@ -1,11 +1,12 @@
-//! Decides when to close the connection of a slow peer, from the time and the memory that the connection
-//! holds.
+//! Decides when to close the connection of a slow peer, based on how long the connection has waited and on
+//! the memory that it holds.
 //!
 //! The rest of a request, and the memory for it, must arrive within
 //! [`ConnectionLimits::frame`](super::ConnectionLimits::frame). Memory may be held indefinitely unless it is
 //! under [`Pressure`]. Then the peer must send or read at a minimum rate.
 //!
-//! Each timeout starts at the first check that sees the state. So a fast connection never reads the clock.
+//! Each timeout starts at the first periodic check that observes the wait, so a fast connection never reads
+//! the clock for these timeouts.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use tokio::time::Instant;
 
 use crate::budget::Pressure;
 
-/// The timeout restarts if the peer has sent at least this many bytes when it expires.
+/// The timeout for an incomplete frame restarts instead of expiring if the peer has sent at least this many
+/// bytes since it started.
 const PROGRESS_BYTES: usize = 4 * 1024;
 /// The fraction of the allowed time that a peer gets before it must show any progress.
 const HEAD_START: f64 = 0.04;
@@ -26,7 +28,7 @@ pub(super) enum Missing {
     Memory,
 }
 
-/// Memory that a connection holds until some work is done.
+/// The memory pressure on a connection, and the progress of the transfer that holds the memory.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Held {
     pub(super) pressure: Pressure,
@@ -52,12 +54,13 @@ impl Timeouts {
         Self { limit, missing: None, received: 0, frame_since: None, kept_since: None }
     }
 
-    /// The time between two checks while the connection holds memory or waits for it.
+    /// Returns the interval between checks while the connection's memory counts against the budget.
     pub(super) fn short_period(&self) -> Duration {
         self.limit / 150
     }
 
-    /// The time between two checks while only the rest of a small frame is missing.
+    /// Returns the interval between checks while the connection is waiting for bytes or memory, but holds too
+    /// little to count against the budget.
     pub(super) fn long_period(&self) -> Duration {
         self.limit / 30
     }
@@ -66,13 +69,14 @@ impl Timeouts {
         self.received = self.received.saturating_add(bytes);
     }
 
-    /// Restarts the frame's timeouts: it was handled, or got its memory. The wait so far was not the peer's
-    /// fault.
+    /// Restarts the frame timeouts after a frame was handled, was granted its memory, or was paused by
+    /// throttling. The wait so far was not the peer's fault.
     pub(super) fn frame_moved_on(&mut self) {
         (self.missing, self.frame_since) = (None, None);
     }
 
-    /// Restarts the timeout for kept memory: a parked request has completed, or all responses were sent.
+    /// Restarts the timeout for parked requests and unsent responses, after a parked request has completed or
+    /// all responses have been sent.
     pub(super) fn answered(&mut self) {
         self.kept_since = None;
     }

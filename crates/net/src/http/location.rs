@@ -1,4 +1,4 @@
-//! An `http:` or `https:` URL, and where a redirect leads from it (RFC 3986, section 5.2).
+//! Parses `http:` and `https:` URLs, and resolves redirects against them (RFC 3986, section 5.2).
 
 use std::fmt;
 
@@ -41,7 +41,7 @@ impl Location {
         })
     }
 
-    /// Whether scheme, host and port are the same.
+    /// Returns whether scheme, host and port are the same.
     pub(super) fn has_origin_of(&self, other: &Self) -> bool {
         (self.has_tls, self.port) == (other.has_tls, other.port)
             && self.host.eq_ignore_ascii_case(&other.host)

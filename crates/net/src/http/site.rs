@@ -13,9 +13,9 @@ use tokio::net::TcpStream;
 
 use crate::transport::Transport;
 
-/// Answers clients that speak HTTP.
+/// Serves the HTTP clients that connect to a Kafka listener.
 pub trait Site: Send + Sync {
-    /// Takes over a connection. It no longer counts toward the listener's quotas.
+    /// Takes over a connection, which then no longer counts toward the listener's connection quotas.
     fn welcome(&self, visit: Visit);
 }
 
@@ -34,12 +34,12 @@ pub struct Visit {
 pub struct Visitor {
     /// The address of the client.
     pub peer: SocketAddr,
-    /// The address that the client has reached.
+    /// The local address that the client connected to.
     pub local: SocketAddr,
 }
 
 impl Visitor {
-    /// Whether the client has one of this machine's own addresses.
+    /// Returns whether the client has one of this machine's own addresses.
     pub fn is_local(&self) -> bool {
         let ip = self.peer.ip().to_canonical();
         ip.is_loopback()
@@ -47,8 +47,9 @@ impl Visitor {
             || self.source_for_peer().is_ok_and(|source| source == ip)
     }
 
-    /// The address that the routing table selects for reaching the peer. No packet is sent. Binding the
-    /// peer's address would prove nothing, because a system can allow binding any address.
+    /// Returns the source address that the routing table selects for the peer, without sending a packet.
+    /// Binding the peer's address would not prove that it is local, because a system can allow binding any
+    /// address.
     fn source_for_peer(&self) -> io::Result<IpAddr> {
         let mut peer = self.peer;
         peer.set_ip(peer.ip().to_canonical());
@@ -61,7 +62,7 @@ impl Visitor {
 }
 
 impl Visit {
-    /// A connection from which nothing was read.
+    /// Wraps a socket from which nothing has been read yet.
     pub fn new(socket: TcpStream) -> io::Result<Self> {
         socket.set_nodelay(true)?;
         Self::after(Vec::new(), Transport::Plain(socket))
@@ -73,17 +74,18 @@ impl Visit {
         Ok(Self { transport, received, taken: 0, visitor })
     }
 
-    /// The peer and local addresses.
+    /// Returns the peer and local addresses.
     pub fn visitor(&self) -> Visitor {
         self.visitor
     }
 
-    /// Whether the client has closed the connection, or at least its sending side.
+    /// Returns whether the client has closed the connection, or at least its sending side.
     pub fn has_peer_closed(&self) -> bool {
         self.transport.has_peer_closed()
     }
 
-    /// Makes a plain connection independent of the runtime that has accepted it.
+    /// Moves a plaintext connection from the runtime that accepted it to the current runtime. A TLS
+    /// connection is left unchanged.
     pub fn on_this_runtime(self) -> io::Result<Self> {
         let transport = match self.transport {
             Transport::Plain(socket) => Transport::Plain(TcpStream::from_std(socket.into_std()?)?),
@@ -93,7 +95,7 @@ impl Visit {
     }
 }
 
-/// Whether an HTTP request begins with these bytes.
+/// Returns whether an HTTP request begins with these bytes.
 pub fn is_http(first: [u8; 4]) -> bool {
     [b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"OPTI", b"PATC", b"TRAC", b"QUER"].contains(&&first)
 }

@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The same task must read and write.
+/// Delays reads until the first write. One task must do both, because only the writing task is woken.
 pub(super) struct WriteFirst<S> {
     stream: S,
     has_written: bool,

@@ -13,11 +13,11 @@ use tracing::level_filters::LevelFilter;
 pub const ROOT: &str = "root";
 const LEVELS: [&str; 6] = ["DEBUG", "ERROR", "FATAL", "INFO", "TRACE", "WARN"];
 
-/// The filter of the log.
+/// Reads and changes the log levels of the process.
 pub trait LogLevels: Send + Sync {
-    /// Each known logger with its effective level, sorted by name.
+    /// Lists each known logger with its effective level, sorted by name.
     fn list(&self) -> Vec<(String, LevelFilter)>;
-    /// Checks that the levels of these loggers can be set. The error is a logger for which they cannot.
+    /// Checks that the levels of these loggers can be set. On failure, returns the name of a rejected logger.
     fn check<'a>(&self, loggers: &[&'a str]) -> Result<(), &'a str>;
     /// Sets a level. With `None`, the logger inherits its parent's level again.
     fn set(&self, logger: &str, level: Option<LevelFilter>);
@@ -30,7 +30,7 @@ pub fn install(levels: impl LogLevels + 'static) {
     let _ = INSTALLED.set(Box::new(levels));
 }
 
-/// The name and the level of each logger, as DescribeConfigs shows them.
+/// Returns the name and the level of each logger, as DescribeConfigs shows them.
 pub fn describe() -> Vec<(String, String)> {
     let all = INSTALLED
         .get()
@@ -42,7 +42,7 @@ pub fn describe() -> Vec<(String, String)> {
 ///
 /// # Errors
 ///
-/// The code and the message for the resource.
+/// Returns the error code and message to report for the resource.
 pub fn alter(
     node_id: i32,
     resource: &AlterConfigsResource,
@@ -71,7 +71,7 @@ pub fn alter(
     Ok(())
 }
 
-/// The level that an operation sets, or `None` if it removes one.
+/// Returns the level that an operation sets, or `None` if it removes one.
 fn level_of(config: &AlterableConfig) -> Result<Option<LevelFilter>, (ErrorCode, String)> {
     let (logger, level) = (config.name.as_str(), config.value.as_deref().unwrap_or("null"));
     let message = match config.config_operation {

@@ -17,7 +17,7 @@ impl LogPause {
         Self(Mutex::new(None))
     }
 
-    /// Whether a line may be written now. If so, the next pause begins.
+    /// Returns whether a line may be logged now, and if so, starts the next suppression interval.
     pub fn is_over(&self, now: Instant) -> bool {
         let mut last = self.0.lock();
         let is_over = last.is_none_or(|last| now.duration_since(last) >= MIN_LOG_INTERVAL);

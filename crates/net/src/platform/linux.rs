@@ -9,7 +9,8 @@ use rustix::net::SendFlags;
 use tokio::io::Interest;
 use tokio::net::{TcpSocket, TcpStream};
 
-/// Sends as many bytes as the socket takes. With `more`, the next file range goes into the same packet.
+/// Sends as many bytes as the socket accepts. `more` sets `MSG_MORE`, so that the following file range can
+/// share a packet with these bytes.
 #[inline]
 pub(crate) fn try_send(socket: &TcpStream, bytes: &[u8], more: bool) -> io::Result<usize> {
     let flags = if more { SendFlags::NOSIGNAL | SendFlags::MORE } else { SendFlags::NOSIGNAL };
@@ -38,9 +39,9 @@ pub(crate) fn try_send_file(
     })
 }
 
-/// Whether an error of `sendfile` comes from reading the file, and not from the socket.
+/// Returns whether an error of `sendfile` comes from reading the file, and not from the socket.
 fn is_disk_error(errno: Errno) -> bool {
-    // EBADMSG is a wrong checksum in the file system.
+    // EBADMSG indicates a checksum failure in the file system.
     matches!(errno, Errno::IO | Errno::NXIO | Errno::NODEV | Errno::STALE | Errno::UCLEAN | Errno::BADMSG)
 }
 
@@ -55,13 +56,13 @@ pub(crate) fn reuse_port(socket: &TcpSocket, _address: SocketAddr) -> io::Result
     socket.set_reuseaddr(true)
 }
 
-/// The gateway of the default route.
+/// Returns the gateway of the default route.
 pub(crate) fn default_gateway() -> Option<IpAddr> {
     gateway(&fs::read_to_string("/proc/net/route").ok()?)
 }
 
-/// The gateway of the default route. `routes` is the content of `/proc/net/route`: addresses in hexadecimal,
-/// in the byte order of the machine.
+/// Parses the default gateway from the contents of `/proc/net/route`, which lists addresses in hexadecimal
+/// and in native byte order.
 fn gateway(routes: &str) -> Option<IpAddr> {
     let routes = routes.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>());
     let default = routes.filter(|route| route.get(1) == Some(&"00000000"));

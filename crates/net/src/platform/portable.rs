@@ -1,8 +1,8 @@
 //! The portable backend, for macOS, Windows and other systems. It reads file ranges into memory to send them.
 //!
-//! A send to a peer that has left raises no SIGPIPE. On macOS tokio makes its sockets with `SO_NOSIGPIPE`,
-//! and an accepted socket inherits that from its listener. Elsewhere the standard library sends with
-//! `MSG_NOSIGNAL`.
+//! Sending to a disconnected peer does not raise SIGPIPE. On macOS, tokio creates sockets with
+//! `SO_NOSIGPIPE`, and an accepted socket inherits the option from its listener. Elsewhere, the standard
+//! library sends with `MSG_NOSIGNAL`.
 
 use std::fs::File;
 use std::io;
@@ -45,7 +45,8 @@ pub(crate) fn read_at(file: &File, buffer: &mut [u8], position: u64) -> io::Resu
 
 /// Lets a socket bind a port at which connections of an earlier process still linger.
 pub(crate) fn reuse_port(socket: &TcpSocket, address: SocketAddr) -> io::Result<()> {
-    // Windows allows that by default, and its SO_REUSEADDR would steal the port from a listening process.
+    // Windows allows such a bind by default, and its SO_REUSEADDR would steal the port from a listening
+    // process.
     if cfg!(windows) {
         return Ok(());
     }
@@ -71,7 +72,7 @@ pub(crate) fn reuse_port(socket: &TcpSocket, address: SocketAddr) -> io::Result<
     socket.set_reuseaddr(true)
 }
 
-/// Always `None`: only a node in a container needs the gateway, and containers run Linux.
+/// Returns `None`, because only a node in a container needs the gateway, and containers run Linux.
 pub(crate) fn default_gateway() -> Option<IpAddr> {
     None
 }

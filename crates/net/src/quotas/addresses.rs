@@ -8,11 +8,11 @@ use protocol::throttle::rate::{Rate, Window};
 /// Idle rates are removed once at least this many addresses are tracked.
 const MANY_RATES: usize = 10_000;
 
-/// The limits, per second.
+/// The maximum number of new connections per second, by address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct AddressLimits {
     pub(super) of: HashMap<IpAddr, u32>,
-    /// For each address that has no limit of its own.
+    /// The default for addresses that have no limit of their own.
     pub(super) of_others: Option<u32>,
 }
 

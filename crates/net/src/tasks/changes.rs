@@ -23,7 +23,7 @@ pub fn tell() {
 pub struct ChangeListener(());
 
 impl ChangeListener {
-    /// Begins to listen.
+    /// Subscribes to change notifications.
     pub fn subscribe() -> Self {
         READERS.fetch_add(1, Ordering::SeqCst);
         Self(())

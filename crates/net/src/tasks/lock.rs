@@ -1,13 +1,14 @@
-//! Locks whose holder may write to a disk. The disk may hang.
+//! Acquires locks whose holder may be writing to a disk, and may therefore hang.
 //!
-//! Only a few threads serve clients. Before such a thread sleeps for a lock, it hands its
-//! other connections to another thread. And it stops waiting when the disk no longer responds.
+//! Only a few threads serve clients, so a thread hands its other connections to another thread before a long
+//! wait for a lock. It stops waiting if the disk becomes unresponsive.
 
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
-/// How often a thread tries a taken lock before it sleeps. This takes about 50 us.
+/// The number of attempts to acquire a contended lock before the thread sleeps. Together they take about 50
+/// us.
 const SPIN_ATTEMPTS: usize = 100;
 /// The number of spins between two tries.
 const SPINS_PER_ATTEMPT: usize = 16;
@@ -18,10 +19,10 @@ const HAND_OVER_AFTER: Duration = Duration::from_millis(20);
 /// The time between two calls of `may_wait`.
 const LOCK_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(20);
 
-/// Returns the lock if it is free now or in a moment.
+/// Tries to acquire the lock, first by spinning and then by waiting for up to 20 ms.
 ///
-/// Most holders release the lock after one `pwrite`. For such a short time, trying again costs
-/// less than sleeping. A sleep costs two thread switches, and a yield gives away the time slice.
+/// Most holders release the lock after one `pwrite`, and spinning is cheapest for such a short wait. Sleeping
+/// costs two context switches, and yielding gives up the time slice.
 pub fn soon<T>(mutex: &Mutex<T>) -> Option<MutexGuard<'_, T>> {
     for _ in 0..SPIN_ATTEMPTS {
         if let Some(guard) = mutex.try_lock() {

@@ -39,16 +39,16 @@ fn property(name: &str) -> Option<String> {
     system_properties(&OPTIONS.lock()).get(name).copied().filter(|value| !value.is_empty()).map(str::to_owned)
 }
 
-/// Whether `-Djavax.net.ssl.trustStore` is set.
+/// Returns whether `-Djavax.net.ssl.trustStore` is set.
 ///
 /// # Errors
 ///
-/// Its file cannot be used.
+/// The truststore file is unusable.
 pub fn has_trust_store() -> Result<bool, String> {
     trusted().map(|certificates| !certificates.is_empty())
 }
 
-/// The certificates in `-Djavax.net.ssl.trustStore`; none if it is not set.
+/// Loads the certificates in `-Djavax.net.ssl.trustStore`. Returns an empty list if the option is not set.
 pub(super) fn trusted() -> Result<Vec<CertificateDer<'static>>, String> {
     let Some(path) = property("javax.net.ssl.trustStore") else { return Ok(Vec::new()) };
     let unusable = |error: String| format!("Cannot use -Djavax.net.ssl.trustStore={path}: {error}");
@@ -60,7 +60,7 @@ pub(super) fn trusted() -> Result<Vec<CertificateDer<'static>>, String> {
     }
 }
 
-/// A sentence for each option that has no effect.
+/// Returns a warning for each option that has no effect.
 pub fn warnings() -> Vec<String> {
     let proxies = PROXIES.into_iter().filter(|name| property(name).is_some());
     let proxies = proxies.map(|name| {

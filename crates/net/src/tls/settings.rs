@@ -108,7 +108,7 @@ impl TlsSettings {
             trust_store: TrustStore::read(&value)?,
             protocols: words("ssl.enabled.protocols"),
             ciphers: words("ssl.cipher.suites"),
-            // An empty value turns the check off. A missing one does not.
+            // Host name verification is on by default, and only an empty value disables it.
             checks_name: get("ssl.endpoint.identification.algorithm")
                 .is_none_or(|name| !name.trim().is_empty()),
             client_auth,
@@ -119,8 +119,8 @@ impl TlsSettings {
         })
     }
 
-    /// Allows the keystore and truststore to be pipes. This is for clients, which read them only once and get
-    /// the paths only from their own user.
+    /// Allows the keystore and truststore to be pipes. This is meant for clients, which read each file only
+    /// once, from a path that their own user has supplied.
     pub(crate) fn allowing_pipes(self) -> Self {
         Self { allows_pipes: true, ..self }
     }
@@ -131,17 +131,17 @@ impl TlsSettings {
         Self { accepts_any_server: true, ..self }
     }
 
-    /// Whether there is a truststore. Without one, the CAs of the machine are trusted.
+    /// Returns whether there is a truststore. Without one, the CAs of the machine are trusted.
     pub fn has_trust_store(&self) -> bool {
         self.trust_store.is_some()
     }
 
-    /// The same settings without the keystore, so that no client certificate is presented.
+    /// Returns the same settings without the keystore, so that no client certificate is presented.
     pub(crate) fn anonymous(&self) -> Self {
         Self { key_store: None, ..self.clone() }
     }
 
-    /// The versions of TLS that are turned on.
+    /// Returns the enabled TLS versions.
     fn versions(&self) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
         let known = |name: &String| match name.as_str() {
             "TLSv1.2" => Some(&TLS12),
@@ -166,7 +166,7 @@ impl TlsSettings {
         }
     }
 
-    /// The crypto provider, restricted to the enabled cipher suites.
+    /// Returns the crypto provider, restricted to the enabled cipher suites.
     fn provider(&self) -> Result<Arc<CryptoProvider>, String> {
         let mut provider = rustls::crypto::aws_lc_rs::default_provider();
         if !self.ciphers.is_empty() {
@@ -192,7 +192,8 @@ impl TlsSettings {
         Ok(Arc::new(provider))
     }
 
-    /// `checks_name` says whether the peer's certificate must also match a host name.
+    /// Loads the trusted certificates from the truststore, or the default CAs if there is none. `checks_name`
+    /// says whether the peer's certificate must also match a host name.
     fn trusted(&self, checks_name: bool) -> Result<Trusted, String> {
         let certificates = match &self.trust_store {
             Some(store) => store.open(self.allows_pipes)?,
@@ -214,8 +215,8 @@ impl TlsSettings {
     }
 }
 
-/// The CAs that are trusted without a truststore property: those of the JVM options, and those of the
-/// machine.
+/// Loads the CAs to trust if no truststore is configured. These come from the JVM's truststore option and
+/// from the system. Without host name verification, the system's CAs are only a fallback.
 fn default_authorities(checks_name: bool) -> Result<Vec<CertificateDer<'static>>, String> {
     // An unusable file was already reported at startup.
     let mut found = super::java_options::trusted().unwrap_or_default();
@@ -233,14 +234,14 @@ fn default_authorities(checks_name: bool) -> Result<Vec<CertificateDer<'static>>
 
 type Get<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// Whether the store type is `PEM`, in upper case. For any other type, the format is detected from the file's
-/// first bytes.
+/// Returns whether the store type is `PEM`, in upper case. For any other type, the format is detected from
+/// the file's first bytes.
 fn is_pem(kind: Option<String>) -> bool {
     kind.as_deref() == Some("PEM")
 }
 
-/// The error message for an unusable file, naming the property that would fix it. `store` is `keystore` or
-/// `truststore`.
+/// Returns the error message for an unusable file, naming the property that would fix it. `store` is
+/// `keystore` or `truststore`.
 fn refusal(store: &str, path: &str, error: &StoreError) -> String {
     let remedy = match error {
         StoreError::IsPem => {
@@ -254,8 +255,9 @@ fn refusal(store: &str, path: &str, error: &StoreError) -> String {
     format!("Failed to load SSL {store} {path}: {error}{remedy}")
 }
 
-/// Removes the public CAs of minikafka's container image if the user has mounted others. Anyone can get a
-/// certificate from a public CA, so without a host name to verify, they would defeat the private ones.
+/// Removes the public CAs of minikafka's container image if the user has mounted other CAs. Anyone can get a
+/// certificate from a public CA, so trusting those CAs without host name verification would make the private
+/// CAs pointless.
 fn prefer_mounted(mut found: Vec<CertificateDer<'static>>) -> Vec<CertificateDer<'static>> {
     let bundle = read_store("/etc/ssl/certs/ca-certificates.crt", false).unwrap_or_default();
     // `docker/assemble.sh` writes this line.
@@ -270,7 +272,8 @@ fn prefer_mounted(mut found: Vec<CertificateDer<'static>>) -> Vec<CertificateDer
 }
 
 impl KeyStore {
-    /// An empty `password` is treated as unset, unless the keystore is a file that needs a password.
+    /// Reads the keystore properties. An empty `password` is treated as unset, unless the keystore is a file
+    /// that needs a password.
     fn read(value: Get<'_>, password: Option<String>) -> Result<Option<Self>, String> {
         let (key, chain) = (value("ssl.keystore.key"), value("ssl.keystore.certificate.chain"));
         let path = value("ssl.keystore.location");
@@ -391,7 +394,7 @@ pub(super) fn server(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Ident
     Ok((Arc::new(config), identity))
 }
 
-/// The configuration of outgoing connections.
+/// Builds the configuration for outgoing connections.
 pub(super) fn client(settings: &TlsSettings) -> Result<Arc<ClientConfig>, String> {
     let provider = settings.provider()?;
     let TlsSettings { checks_name, accepts_any_server, .. } = *settings;

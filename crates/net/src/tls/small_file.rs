@@ -1,7 +1,7 @@
 //! Reads the files with keys, certificates and tokens.
 //!
-//! Invariant: a node only reads small regular files. A pipe or a device might never end, and a segment would
-//! fill the memory.
+//! Invariant: a node reads only small regular files here. Reading a pipe or a device might never finish, and
+//! a large file such as a log segment would exhaust memory.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -9,7 +9,7 @@ use std::io::{self, Read};
 /// The maximum file size. For comparison, all public CAs together take 0.2 MiB.
 const MAX_FILE_BYTES: u64 = 8 << 20;
 
-/// The content of a keystore, a truststore or the like. This blocks on file operations.
+/// Reads a small file, such as a keystore or truststore. This does blocking file I/O.
 ///
 /// # Errors
 ///

@@ -30,7 +30,7 @@ use security::old_certificate::{OldCertificate, has_common_name, limits_names, v
 /// The certificates of a truststore.
 #[derive(Clone, Debug)]
 pub(super) struct Trusted {
-    /// The CAs among them.
+    /// The certificates that are CAs.
     pub(super) roots: Arc<RootCertStore>,
     pub(super) certificates: Arc<[CertificateDer<'static>]>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
@@ -53,7 +53,8 @@ impl Trusted {
             None => {
                 check_purpose(certificate, purpose).map_err(refusal)?;
 
-                // rustls ignores keyUsage, so hide the intermediates that lack keyCertSign from it.
+                // rustls ignores keyUsage, so give it only the intermediates that may sign certificates
+                // (keyCertSign).
                 let signers: Vec<_> =
                     intermediates.iter().filter(|one| may_sign_certificates(one)).cloned().collect();
                 let chain = Chain {

@@ -23,8 +23,8 @@ use crate::pool;
 /// The maximum number of bytes that a peer may send during the handshake. rustls alone would buffer 64 KiB
 /// for an unauthenticated peer. Java allows 32 KiB for each message.
 const HANDSHAKE_BYTES: usize = 40 * 1024;
-/// The maximum number of bytes to encrypt with one TLS 1.3 key. At twice this amount, Java requests a key
-/// update after each record, and rustls closes a connection that does so.
+/// The maximum number of bytes to encrypt with one TLS 1.3 key. At twice this amount, a Java peer starts
+/// requesting a key update after every record, which makes rustls close the connection.
 const KEY_BYTES: u64 = 1 << 36;
 /// The maximum number of encrypted bytes that rustls buffers for sending.
 const SEND_BUFFER_BYTES: usize = 64 * 1024;
@@ -32,7 +32,7 @@ const SEND_BUFFER_BYTES: usize = 64 * 1024;
 pub(crate) struct TlsStream {
     socket: TcpStream,
     tls: Connection,
-    /// A buffer of the pool, and the part of it that `tls` has not taken yet.
+    /// A pooled buffer of encrypted bytes. `unread` is the range that rustls has not consumed yet.
     received: Vec<u8>,
     unread: Range<usize>,
     /// What is left of [`HANDSHAKE_BYTES`].
@@ -53,7 +53,7 @@ impl TlsStream {
         }
     }
 
-    /// Exchanges keys and certificates with the peer.
+    /// Runs the TLS handshake.
     pub(crate) async fn handshake(&mut self) -> io::Result<()> {
         while self.tls.is_handshaking() {
             poll_fn(|cx| self.poll_sent(cx)).await?;
@@ -77,12 +77,12 @@ impl TlsStream {
         &self.socket
     }
 
-    /// The certificate of the peer.
+    /// Returns the certificate of the peer.
     pub(crate) fn peer_certificate(&self) -> Option<&CertificateDer<'static>> {
         self.tls.peer_certificates()?.first()
     }
 
-    /// Encrypts as many bytes as the buffer for the socket takes, and returns their number.
+    /// Encrypts as many bytes as fit into the send buffer of rustls, and returns their number.
     pub(crate) fn encrypt(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.key_bytes == 0 && self.tls.protocol_version() == Some(ProtocolVersion::TLSv1_3) {
             self.tls.refresh_traffic_keys().map_err(io::Error::other)?;
@@ -116,7 +116,7 @@ impl TlsStream {
         }
     }
 
-    /// Decrypts the next bytes. True at the end of the stream.
+    /// Decrypts the next bytes. Returns true at the end of the stream.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<bool>> {
         let mut is_end = false;
         if self.unread.is_empty() {
@@ -133,7 +133,8 @@ impl TlsStream {
         }
 
         if let Err(error) = self.tls.process_new_packets() {
-            // The alert tells the peer what is wrong. It is lost if the socket does not take it.
+            // Try to send the alert that tells the peer what is wrong. The alert is lost if the socket would
+            // block.
             let _ = self.try_flush();
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, error)));
         }
@@ -165,7 +166,7 @@ impl TlsStream {
         }
     }
 
-    /// Gives the buffer back if all its bytes are taken.
+    /// Returns the receive buffer to the pool if all its bytes have been consumed.
     fn release(&mut self) {
         if self.unread.is_empty() {
             self.unread = 0..0;
@@ -173,7 +174,7 @@ impl TlsStream {
         }
     }
 
-    /// Completes when everything that is encrypted was sent.
+    /// Completes when all encrypted bytes have been written to the socket.
     fn poll_sent(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.try_flush()? {
             ready!(self.socket.poll_write_ready(cx))?;

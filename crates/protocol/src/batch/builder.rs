@@ -73,13 +73,13 @@ impl BatchBuilder {
         self
     }
 
-    /// Sets the codec and its level. The level `None` is Kafka's default.
+    /// Sets the compression codec and level. A level of `None` selects Kafka's default.
     pub fn codec(mut self, codec: Codec, level: Option<i32>) -> Self {
         (self.codec, self.level) = (codec, level);
         self
     }
 
-    /// Sets the producer id, the producer epoch and the first sequence number.
+    /// Sets the producer id, the producer epoch and the base sequence.
     pub fn producer(mut self, producer_id: i64, producer_epoch: i16, base_sequence: i32) -> Self {
         (self.producer_id, self.producer_epoch, self.base_sequence) =
             (producer_id, producer_epoch, base_sequence);
@@ -92,13 +92,13 @@ impl BatchBuilder {
         self
     }
 
-    /// Marks the batch as one of control records.
+    /// Marks the batch as a control batch.
     pub fn control(mut self) -> Self {
         self.flags |= CONTROL;
         self
     }
 
-    /// Gives all records the time of the append (ms) instead of their own timestamps.
+    /// Sets the timestamp type to LogAppendTime, so that `now_ms` overrides the timestamps of all records.
     pub fn append_time(mut self, now_ms: i64) -> Self {
         self.flags |= LOG_APPEND_TIME;
         self.append_time = Some(now_ms);
@@ -119,8 +119,8 @@ impl BatchBuilder {
         self
     }
 
-    /// Sets the largest timestamp of records that compaction removed. Records that are added later can raise
-    /// it.
+    /// Sets the batch's maximum timestamp, to account for records that compaction removed. Records that are
+    /// added later can raise it.
     pub fn max_timestamp(mut self, timestamp: i64) -> Self {
         self.max_timestamp = timestamp;
         self
@@ -162,17 +162,17 @@ impl BatchBuilder {
         self
     }
 
-    /// Number of records so far.
+    /// Returns the number of records so far.
     pub fn count(&self) -> i32 {
         self.count
     }
 
-    /// Bytes of the batch so far, before compression.
+    /// Returns the current size of the batch in bytes, before compression.
     pub fn size(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Whether there are no records yet.
+    /// Returns whether there are no records yet.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
@@ -182,7 +182,8 @@ impl BatchBuilder {
         if self.codec != Codec::None {
             let mut compressed = self.compressed();
             if self.bytes.len() > max_decompressed(compressed.len() - HEADER_SIZE, LOG_RATIO) {
-                // Readers would reject this ratio as a decompression bomb. LZ4 never reaches it.
+                // Readers would reject this compression ratio as a decompression bomb. Fall back to LZ4,
+                // which never reaches such a ratio.
                 (self.codec, self.level) = (Codec::Lz4, None);
                 compressed = self.compressed();
             }
@@ -194,7 +195,7 @@ impl BatchBuilder {
         self.bytes
     }
 
-    /// Space for the header, then the compressed records.
+    /// Compresses the records into a new buffer, leaving space for the header at the front.
     fn compressed(&self) -> BytesMut {
         let mut compressed = BytesMut::with_capacity(HEADER_SIZE + self.bytes.len() / 2);
         compressed.put_bytes(0, HEADER_SIZE);

@@ -30,7 +30,7 @@ pub enum ControlRecord {
 }
 
 impl ControlRecord {
-    /// The type in the key (Kafka's `ControlRecordType`).
+    /// Returns the type in the key (Kafka's `ControlRecordType`).
     pub fn kind(&self) -> i16 {
         match self {
             Self::Abort(_) => 0,
@@ -44,8 +44,8 @@ impl ControlRecord {
         }
     }
 
-    /// Reads a record of a control batch. Ignores bytes after the type in the key and after the value,
-    /// because later versions may append fields to both.
+    /// Decodes a record of a control batch. Trailing bytes in the key and the value are ignored, because
+    /// later versions may append fields to both.
     pub fn decode(key: &[u8], value: &[u8]) -> Result<Self, DecodeError> {
         let mut key = Reader::new(key);
         let _key_version = key.i16()?;

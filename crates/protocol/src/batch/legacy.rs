@@ -18,11 +18,11 @@ use super::{
 };
 use crate::compress::{self, Codec, DecompressError};
 
-/// Format 2 has the leader epoch in this place.
+/// The position of the CRC, which is where format 2 has the partition leader epoch.
 const AT_CRC: usize = AT_LEADER_EPOCH;
 const AT_ATTRIBUTES: usize = 17;
 const AT_TIMESTAMP: usize = 18;
-/// Bytes of the length of a key or a value.
+/// The size of the length prefix of a key or a value.
 const FIELD_LENGTH: usize = 4;
 
 fn at_key(magic: i8) -> usize {
@@ -60,7 +60,7 @@ pub(super) fn header(bytes: &[u8], magic: i8) -> Result<BatchHeader, BatchError>
     if at_value.is_some_and(adds_up) { Ok(header) } else { Err(BatchError::Size(header.batch_length)) }
 }
 
-/// The end of the key or value whose length field is at `at`; `None` if the length is invalid.
+/// Returns the end of the key or value whose length field is at `at`, or `None` if the length is invalid.
 fn field_end(bytes: &[u8], at: usize) -> Option<usize> {
     match i32_at(bytes, at) {
         -1 => Some(at + FIELD_LENGTH),
@@ -68,14 +68,14 @@ fn field_end(bytes: &[u8], at: usize) -> Option<usize> {
     }
 }
 
-/// The CRC-32 that a whole message should have.
+/// Computes the CRC-32 of a complete message.
 pub(super) fn compute_crc(message: &[u8]) -> u32 {
     let mut crc = flate2::Crc::new();
     crc.update(&message[AT_MAGIC..]);
     crc.sum()
 }
 
-/// The key and the value of a message.
+/// Returns the key and the value of a message.
 pub(super) fn content<'a>(header: &BatchHeader, message: &'a [u8]) -> Result<RecordData<'a>, BatchError> {
     let mut rest = message.get(at_key(header.magic)..).unwrap_or_default();
     let mut field = || {

@@ -2,8 +2,8 @@
 //! ([`super::legacy`]).
 //!
 //! Invariants: every checksum is verified before a new one replaces it, and the codec is preserved. The
-//! caller limits the decompressed size, and a message set exceeds its size limit by at most one chunk.
-//! Source: Kafka's `LogValidator` and `RecordsUtil.downConvert` in 3.9.
+//! caller limits the decompressed size. A message set exceeds its size limit by at most one batch, whose
+//! conversion stops at `CHUNK_BYTES`. Source: Kafka's `LogValidator` and `RecordsUtil.downConvert` in 3.9.
 
 use bytes::{BufMut, BytesMut};
 
@@ -32,7 +32,7 @@ pub enum ConvertError {
     /// A message breaks a rule of its format.
     #[error("{0}")]
     Invalid(&'static str),
-    /// The old formats have no Zstandard.
+    /// The message formats 0 and 1 do not support Zstandard.
     #[error("the message formats 0 and 1 cannot be compressed with zstd")]
     Zstd,
 }
@@ -47,7 +47,7 @@ impl From<OpenRecordsError> for ConvertError {
 }
 
 impl ConvertError {
-    /// The error code for the partition.
+    /// Returns the error code for the partition.
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::Decompress(DecompressError::TooLarge(_)) => ErrorCode::MESSAGE_TOO_LARGE,
@@ -60,9 +60,8 @@ impl ConvertError {
 
 /// Up-converts a producer's message set to one batch. Returns `None` if it is already in format 2.
 ///
-/// Message offsets are ignored, because producers send arbitrary values. All wrappers together may decompress
-/// to
-/// `limit` bytes. An incomplete message at the end is ignored, as in Kafka.
+/// Message offsets are ignored, because producers send arbitrary values. `limit` bounds the total
+/// decompressed size of all wrapper messages. An incomplete message at the end is ignored, as in Kafka.
 pub fn to_batch(set: &[u8], mut limit: usize) -> Result<Option<BytesMut>, ConvertError> {
     let first = batches(set).next().ok_or(ConvertError::Invalid("the message set is empty"))??.header()?;
     if first.magic == MAGIC {
@@ -93,7 +92,7 @@ pub fn to_batch(set: &[u8], mut limit: usize) -> Result<Option<BytesMut>, Conver
     Ok(Some(builder.build()))
 }
 
-/// Adds the messages that were in a wrapper.
+/// Appends the decompressed inner messages of a wrapper message to the batch.
 fn push_inner(inner: &[u8], magic: i8, builder: &mut BatchBuilder) -> Result<(), ConvertError> {
     let mut messages = batches(inner);
     for message in messages.by_ref() {
@@ -125,7 +124,7 @@ fn old_codec(header: &BatchHeader) -> Result<Codec, ConvertError> {
     }
 }
 
-/// The message set for a consumer.
+/// A down-converted message set for a consumer.
 #[derive(Debug)]
 pub struct MessageSet {
     /// The messages. Headers and control records are left out.
@@ -136,11 +135,11 @@ pub struct MessageSet {
     pub opened_bytes: usize,
 }
 
-/// Down-converts the batches of a log to the format `magic`, starting at `offset`. The first batch with
-/// records may exceed `room` bytes.
+/// Down-converts the batches of a log to the format `magic`, starting at `offset`. The result is limited to
+/// `room` bytes, except that the first batch with records may exceed the limit.
 ///
-/// An error after the first message just ends the set. The consumer gets the error when it fetches that
-/// batch.
+/// If a batch fails after some messages have been converted, those messages are returned. The consumer gets
+/// the error when its fetch starts at the failing batch.
 pub fn to_messages(log: &[u8], magic: i8, offset: i64, room: usize) -> Result<MessageSet, ConvertError> {
     let mut set = MessageSet { bytes: BytesMut::new(), next_offset: offset, opened_bytes: 0 };
     let mut scratch = Vec::new();

@@ -31,7 +31,7 @@ pub enum RecordFormatError {
         /// Bytes that are left.
         left: usize,
     },
-    /// A field does not fit into the record, or a number is too long.
+    /// A field does not fit into the record, a varint is too long, or the record has trailing bytes.
     #[error("Found invalid record structure")]
     Structure,
     /// The number of headers is negative, or larger than the number of bytes that are left.
@@ -42,14 +42,14 @@ pub enum RecordFormatError {
     HeaderKey(i32),
 }
 
-/// A record that refers to the bytes of its batch.
+/// A record that borrows from the bytes of its batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordRef<'a> {
-    /// Unused; producers send 0.
+    /// The attributes byte, which is unused. Producers send 0.
     pub attributes: i8,
-    /// Added to the batch's base timestamp (ms).
+    /// The record's timestamp relative to the batch's base timestamp, in milliseconds.
     pub timestamp_delta: i64,
-    /// Added to the batch's base offset.
+    /// The record's offset relative to the batch's base offset.
     pub offset_delta: i32,
     /// The key; `None` is null.
     pub key: Option<&'a [u8]>,
@@ -57,23 +57,23 @@ pub struct RecordRef<'a> {
     pub value: Option<&'a [u8]>,
     /// The headers.
     pub headers: Headers<'a>,
-    /// Bytes of the record, including its size field.
+    /// The size of the record in bytes, including its size field.
     pub size: usize,
 }
 
 /// The fields of a record that a broker validates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordSkim {
-    /// Unused; producers send 0. In old formats bits 0 to 2 were a codec. They must not be
-    /// set within a compressed batch.
+    /// The attributes byte, normally 0. Bits 0 to 2 held the codec in older formats, and must be 0 in a
+    /// compressed batch.
     pub attributes: i8,
-    /// Added to the batch's base timestamp (ms).
+    /// The record's timestamp relative to the batch's base timestamp, in milliseconds.
     pub timestamp_delta: i64,
-    /// Added to the batch's base offset.
+    /// The record's offset relative to the batch's base offset.
     pub offset_delta: i32,
     /// Whether the key is not null.
     pub has_key: bool,
-    /// Bytes of the record, including its size field.
+    /// The size of the record in bytes, including its size field.
     pub size: usize,
 }
 
@@ -99,17 +99,17 @@ impl<'a> Headers<'a> {
         Headers { left: len, bytes }
     }
 
-    /// Number of headers that are left.
+    /// Returns the number of headers that are left.
     pub fn len(&self) -> usize {
         self.left
     }
 
-    /// Whether no headers are left.
+    /// Returns whether no headers are left.
     pub fn is_empty(&self) -> bool {
         self.left == 0
     }
 
-    /// The encoded headers, without their number.
+    /// Returns the encoded headers, without the header count.
     pub fn as_bytes(&self) -> &'a [u8] {
         self.bytes
     }
@@ -124,7 +124,8 @@ impl<'a> Iterator for Headers<'a> {
     }
 }
 
-/// Iterates over the records of a batch. Ends after an error. Too few or too many bytes are an error too.
+/// Iterates over the records of a batch, and stops after the first error. It is also an error if the bytes
+/// hold more or fewer records than the batch header declares.
 #[derive(Debug, Clone)]
 pub struct Records<'a> {
     left: i32,
@@ -137,12 +138,12 @@ impl<'a> Records<'a> {
         Records { left: count, bytes }
     }
 
-    /// The number of unread records, according to the batch header.
+    /// Returns the number of unread records, according to the batch header.
     pub fn left(&self) -> i32 {
         self.left
     }
 
-    /// The size of the records that are not read yet.
+    /// Returns the size of the records that are not read yet.
     pub fn bytes_left(&self) -> usize {
         self.bytes.len()
     }
@@ -159,7 +160,7 @@ impl<'a> Records<'a> {
         Records { left, bytes }.error_at_end().map_or(Ok(()), Err)
     }
 
-    /// The error, if any, to report once the record count or the bytes are exhausted.
+    /// Returns the error, if any, to report once the record count or the bytes are exhausted.
     #[inline]
     fn error_at_end(&self) -> Option<RecordFormatError> {
         match self.left {
@@ -204,7 +205,8 @@ pub(super) fn take_skim(bytes: &mut &[u8]) -> Result<RecordSkim, RecordFormatErr
     })
 }
 
-/// Always inlined, so that a caller pays only for the fields that it uses.
+/// Reads and validates one record. This is always inlined, so that a caller pays only for the fields that it
+/// uses.
 #[inline(always)]
 fn take<'a>(bytes: &mut &'a [u8]) -> Result<RecordRef<'a>, RecordFormatError> {
     let before = bytes.len();
@@ -283,7 +285,7 @@ pub struct RecordData<'a> {
     pub headers: &'a [(&'a [u8], Option<&'a [u8]>)],
 }
 
-/// The number of bytes that [`put_record`] appends.
+/// Returns the number of bytes that [`put_record`] appends.
 pub fn record_size(offset_delta: i32, timestamp_delta: i64, record: &RecordData<'_>) -> usize {
     let body = body_size(offset_delta, timestamp_delta, record);
     varint_size(saturate(body)) + body

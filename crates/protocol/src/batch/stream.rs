@@ -1,6 +1,6 @@
 //! Validates the records of a compressed batch while decompressing it, skipping their contents.
 //!
-//! It needs memory for only one piece of decompressed bytes, however large the records are. The checks are
+//! Only one chunk of decompressed bytes is in memory at a time, however large the records are. The checks are
 //! the same as in [`super::Records`].
 
 use super::record::{RecordFormatError, RecordSkim, take_skim};
@@ -35,7 +35,7 @@ impl<'p, 'd> RecordStream<'p, 'd> {
         RecordStream { pieces, taken: 0, body_left: 0 }
     }
 
-    /// Whether all bytes were read.
+    /// Returns whether all bytes were read.
     pub fn at_end(&mut self) -> Result<bool, DecompressError> {
         Ok(self.pieces.peek()?.is_empty())
     }
@@ -91,7 +91,7 @@ impl<'p, 'd> RecordStream<'p, 'd> {
         Ok(RecordSkim { attributes, timestamp_delta, offset_delta, has_key, size })
     }
 
-    /// Skips a nullable field. Returns whether it is not null.
+    /// Skips a nullable field. Returns false if the field is null.
     fn skip_field(&mut self) -> Result<bool, RecordStreamError> {
         match u64::try_from(unzigzag32(self.varint(MAX_VARINT)?)) {
             Ok(len) => self.skip(len).map(|()| true),

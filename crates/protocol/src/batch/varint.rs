@@ -5,9 +5,9 @@
 
 use bytes::BufMut;
 
-/// Bytes of the longest varint.
+/// The maximum size of a varint in bytes.
 pub(super) const MAX_VARINT: u32 = 5;
-/// Bytes of the longest varlong.
+/// The maximum size of a varlong in bytes.
 pub(super) const MAX_VARLONG: u32 = 10;
 
 /// Decodes a zigzag-encoded integer.
@@ -21,9 +21,10 @@ pub(super) fn unzigzag32(value: u64) -> i32 {
     (value >> 1).cast_signed() ^ -((value & 1).cast_signed())
 }
 
-/// Reads an integer of at most `max` bytes from the front of `bytes`; `None` if it is longer or incomplete.
+/// Reads an integer of at most `max` bytes from the front of `bytes`. Returns `None` if it is longer or
+/// incomplete.
 ///
-/// Most numbers in a record have one or two bytes.
+/// Encodings of one or two bytes have a fast path, because they are the most common in records.
 #[inline(always)]
 pub(super) fn take(bytes: &mut &[u8], max: u32) -> Option<u64> {
     match **bytes {
@@ -43,7 +44,8 @@ pub(super) fn take(bytes: &mut &[u8], max: u32) -> Option<u64> {
     }
 }
 
-/// Returns the integer and its length. The length is 0 if there is no integer.
+/// Decodes an integer of up to `max` bytes, and returns it with its encoded length. The length is 0 if the
+/// encoding is too long or incomplete.
 #[cold]
 #[inline(never)]
 fn take_long(bytes: &[u8], max: u32) -> (u64, usize) {
@@ -93,12 +95,12 @@ fn put(mut value: u64, out: &mut impl BufMut) {
     out.put_u8(value as u8);
 }
 
-/// The number of bytes that [`put_varint`] appends.
+/// Returns the number of bytes that [`put_varint`] appends.
 pub fn varint_size(value: i32) -> usize {
     size(u64::from(((value << 1) ^ (value >> 31)).cast_unsigned()))
 }
 
-/// The number of bytes that [`put_varlong`] appends.
+/// Returns the number of bytes that [`put_varlong`] appends.
 pub fn varlong_size(value: i64) -> usize {
     size(((value << 1) ^ (value >> 63)).cast_unsigned())
 }
