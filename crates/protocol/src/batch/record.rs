@@ -65,7 +65,7 @@ pub struct RecordRef<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordSkim {
     /// The attributes byte, normally 0. Bits 0 to 2 held the codec in older formats, and must be 0 in a
-    /// compressed batch.
+    /// compressed batch. The broker does not check this.
     pub attributes: i8,
     /// The record's timestamp relative to the batch's base timestamp, in milliseconds.
     pub timestamp_delta: i64,
