@@ -165,7 +165,9 @@ impl Endpoint {
             // Drop the credentials permanently when the origin changes. Even if a later redirect returns to
             // the original origin, another server will have chosen the path.
             if !next.has_origin_of(&at) {
-                (options.authorization, note) = (None, " (after a redirect, so without credentials)");
+                // With the JWT bearer grant, the credential is in the form.
+                (options.authorization, options.form) = (None, None);
+                note = " (after a redirect, so without credentials)";
                 tls = if next.has_tls { Some(self.tls_elsewhere().await?) } else { None };
             }
             at = next;
@@ -354,8 +356,9 @@ mod tests {
         let seen =
             requests.iter().map(|one| (one.split(" http").next().unwrap(), one.contains("authorization")));
         let expected =
-            [("post /", true), ("post /b", true), ("post /c", true), ("get /e", false), ("post /d", false)];
+            [("post /", true), ("post /b", true), ("post /c", true), ("get /e", false), ("get /d", false)];
         assert_eq!(seen.collect::<Vec<_>>(), expected);
+        assert!(!requests[4].contains("grant_type"), "the form can hold an assertion");
     }
 
     #[tokio::test]
