@@ -345,8 +345,8 @@ impl SharePartitions {
         // A deleted and recreated group can have the same state epoch, but has no start offset.
         let is_replaced =
             state.state_epoch != state_epoch || state.start_offset < 0 || state.leader_epoch > leader_epoch;
-        if is_replaced && self.get(&partition.key).is_some_and(|known| Arc::ptr_eq(&known, &partition)) {
-            self.forget(&partition.key);
+        if is_replaced {
+            self.unload(&partition);
         }
     }
 
@@ -619,7 +619,7 @@ impl SharePartitions {
             if error == ErrorCode::NOT_LEADER_OR_FOLLOWER {
                 // There is a newer leader, or the state was replaced. The next fetch reloads the share
                 // partition.
-                self.forget(&partition.key);
+                self.unload(partition);
             }
         }
         written.map(|_: PartitionState| ())
@@ -629,6 +629,13 @@ impl SharePartitions {
     pub(crate) fn resign(&self, lost: &HashSet<TopicPartition>) {
         if !lost.is_empty() && !self.open.is_empty() {
             self.open.retain(|_, open| forget_in(open, |partition| lost.contains(partition)));
+        }
+    }
+
+    /// Unloads this share partition, but not a successor that has been loaded since.
+    fn unload(&self, partition: &SharePartition) {
+        if self.get(&partition.key).is_some_and(|known| std::ptr::eq(&*known, partition)) {
+            self.forget(&partition.key);
         }
     }
 
