@@ -505,3 +505,26 @@ proptest! {
         prop_assert_eq!(content(&fresh), content(&world.tree));
     }
 }
+
+/// Otherwise a crash between two multis leaves changes that no broker reads.
+#[test]
+fn each_multi_of_a_large_quota_change_has_its_own_notifications() {
+    let mut delta = MetadataDelta::new(MetadataImage::default());
+    for number in 0..1000 {
+        let entity = QuotaEntity {
+            entity_type: ["user", "client-id"][number % 2].to_owned(),
+            entity_name: Some(format!("{number:01000}")),
+        };
+        let key = "producer_byte_rate".to_owned();
+        let record = ClientQuotaRecord { entity: vec![entity], key, value: 1024.0, remove: false };
+        delta.replay_all(&[record.into()]).unwrap();
+    }
+
+    let multis = multis(&base_tree(), delta.before(), delta.after());
+    assert!(multis.len() > 1);
+    for multi in multis {
+        let writes = multi.iter().filter(|op| matches!(op, Op::Create { .. })).count();
+        let notifications = multi.iter().filter(|op| matches!(op, Op::CreateSequential { .. })).count();
+        assert_eq!(writes, notifications);
+    }
+}

@@ -61,11 +61,11 @@ pub(super) fn clients(delta: &MetadataDelta, ops: &mut Ops<'_>) {
             with_user.iter().filter(|entity| user_of(entity) == Some(user) && entity.parts().len() > 1);
         write_user(before, after, user, &clients.collect::<Vec<_>>(), ops);
     }
+}
 
-    for entity in without_user.into_iter().chain(with_user) {
-        let entity_path = ConfigEntity::Client(entity).entity_path();
-        let changes = entity_path.map(|entity_path| ConfigChange { entity_path }.encode());
-        changes.into_iter().for_each(|change| ops.notify(ConfigChange::PATH, change));
+fn notify(entity: &QuotaEntity, ops: &mut Ops<'_>) {
+    if let Some(entity_path) = ConfigEntity::Client(entity.clone()).entity_path() {
+        ops.notify(ConfigChange::PATH, ConfigChange { entity_path }.encode());
     }
 }
 
@@ -88,6 +88,7 @@ fn put_or_delete(before: &MetadataImage, after: &MetadataImage, entity: &QuotaEn
     } else {
         ops.put(path, config.encode(), !client_config::of(before, entity).0.is_empty());
     }
+    notify(entity, ops);
 }
 
 /// Writes the config of a user and of its changed (user, client id) entities. `/config/users/U` is kept as
@@ -113,6 +114,7 @@ fn write_user(
         ops.create_folder(path.as_str());
     } else if remains && old != new {
         ops.put(path.clone(), new.encode(), existed);
+        notify(&entity, ops);
     }
     if has_clients && !had_clients {
         ops.create_folder(format!("{path}/clients"));
@@ -124,5 +126,8 @@ fn write_user(
     }
     if existed && !remains {
         ops.delete(path);
+        if old != new {
+            notify(&entity, ops);
+        }
     }
 }
