@@ -326,8 +326,12 @@ impl<'a> Layers<'a> {
             if let Some(value) = layer.get(name).and_then(|text| parse_dynamic(key, text).ok()) {
                 return Some(value);
             }
-            // A dynamic synonym hides this key's values in all lower layers.
-            if synonyms.iter().any(|synonym| layer.get(synonym).is_some()) {
+            // A valid dynamic synonym hides this key's values in all lower layers.
+            let is_valid = |synonym: &str| {
+                let stored = self.fixed.key(synonym).zip(layer.get(synonym));
+                stored.is_some_and(|(key, text)| parse_dynamic(key, text).is_ok())
+            };
+            if synonyms.iter().any(|synonym| is_valid(synonym)) {
                 return default_of(key);
             }
         }

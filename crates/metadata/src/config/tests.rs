@@ -654,3 +654,13 @@ fn stored_value_of_a_read_only_key_is_reported_as_ignored_and_not_described() {
     assert_eq!(layers.synonyms("advertised.listeners"), []);
     assert_eq!(layers.ignored(), ["advertised.listeners: it can only be set in the properties file"]);
 }
+
+#[test]
+fn invalid_stored_value_does_not_hide_the_cluster_default() {
+    let (fixed, cluster) = (StaticConfig::default(), map(&[("log.roll.ms", "5000")]));
+    for key in ["log.roll.ms", "log.roll.hours"] {
+        let stored = map(&[(key, "soon")]);
+        let layers = Layers { broker: &stored, cluster: &cluster, ..Layers::of(&fixed) };
+        assert_eq!(TopicConfig::of(&NoOverrides, &layers).segment_ms, 5000, "{key}");
+    }
+}
