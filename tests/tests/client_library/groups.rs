@@ -148,6 +148,27 @@ async fn a_static_member_gets_its_partitions_back_after_a_restart() {
 }
 
 #[tokio::test]
+async fn a_restarted_static_leader_notices_new_partitions() {
+    let (node, client) = node();
+    create(&client, "orders", 1).await;
+    let builder = builder(&node, GroupProtocol::Classic, "billing")
+        .partition_assignment_strategy(client::Strategies(vec![client::Assignor::Range]))
+        .group_instance_id("leader")
+        .metadata_max_age(Duration::from_millis(100));
+    let mut leader = member(builder.clone(), "orders");
+    assert_eq!(settle(&mut [&mut leader], 1).await, [1]);
+    let generation = leader.credentials().generation;
+    leader.close().await.unwrap();
+
+    let mut leader = member(builder, "orders");
+    assert_eq!(settle(&mut [&mut leader], 1).await, [1]);
+    assert_eq!(leader.credentials().generation, generation, "the restart causes no rebalance");
+
+    client.admin().create_partitions("orders", 3, None).await.unwrap();
+    assert_eq!(settle(&mut [&mut leader], 3).await, [3]);
+}
+
+#[tokio::test]
 async fn max_poll_interval_is_enforced_with_both_protocols() {
     let (node, client) = node();
     for protocol in PROTOCOLS {

@@ -176,9 +176,11 @@ impl Task {
         let credentials =
             Credentials { member_id: body.member_id.to_string(), generation: body.generation_id };
         let protocol = body.protocol_name.unwrap_or_default();
-        let members = if body.skip_assignment { Vec::new() } else { body.members };
         let is_sticky = protocol.as_str() == Assignor::Sticky.name();
-        let members = members.into_iter().filter_map(|found| member(found, is_sticky)).collect();
+
+        // A restarted static leader may skip the assignment (KIP-814), but must still watch the members'
+        // topics. It computes one anyway, which the coordinator of a stable group ignores.
+        let members = body.members.into_iter().filter_map(|found| member(found, is_sticky)).collect();
         let joined = self.membership.joined(ErrorCode(body.error_code), credentials, &protocol, members);
         joined.map_err(|code| Error::Refused { api: "JoinGroup", node, code, message: None })
     }
