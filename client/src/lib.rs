@@ -113,8 +113,11 @@
 //! # Ok::<(), minikafka_client::Error>(())
 //! ```
 //!
-//! Without a truststore, the system's CA certificates are trusted. `build` loads the files but does not
-//! connect, so [`Error::Tls`] and [`Error::Authentication`] appear on first use.
+//! Without a truststore, the system's CA certificates are trusted. A TLS error that says `UnknownIssuer` or
+//! `CaUsedAsEndEntity` means that the truststore lacks the broker's certificate or its CA.
+//!
+//! `build` loads the files but does not connect, so [`Error::Tls`] and [`Error::Authentication`] appear on
+//! first use.
 //!
 //! To copy these properties between configurations, use [`Config::set_security`]. Assigning to
 //! [`Config::security`] also replaces `retries` and three other properties.
