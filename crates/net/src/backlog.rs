@@ -21,7 +21,7 @@ pub struct Recalled {
     /// The address of the client.
     pub peer: SocketAddr,
     pub(crate) socket: TcpStream,
-    /// The bytes that were read, and not handled.
+    /// The bytes that were read from the socket but not yet handled.
     pub(crate) unread: Vec<u8>,
 }
 

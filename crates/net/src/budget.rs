@@ -10,13 +10,14 @@
 //! its usage when it yields, so most requests touch no shared counter. The unreported memory that is
 //! allocated and freed between two yields is bounded, because each thread runs only one connection at a time.
 //!
-//! For fair sharing, a *client* is a combination of listener, address and principal. A client that holds more
-//! than its share has to release memory as it approaches its ceiling:
+//! For fair sharing, a *client* is a combination of listener, address and principal. A client that holds its
+//! fair share or more has to release memory as the budget fills up:
 //!
 //! - First, its parked fetches complete early, and their connections are paused for 0.2 s.
 //! - Next, its other requests must progress steadily and finish within 20 s, or their connections are closed.
 //!   The timeout is 5 s if another client is waiting for memory.
-//! - The one connection that may exceed the limit has 20 s, but only while another connection is waiting.
+//! - One connection at a time may exceed the limit. Its timeout is 20 s, and applies only while another
+//!   connection is waiting for memory.
 //!
 //! These timeouts do not apply to requests that the node itself delays, for example to enforce a quota. The
 //! drawback of these rules is that connections of one client can wait for each other if their requests are of
@@ -89,7 +90,8 @@ impl MemoryBudget {
         self.frames.ledger.lock().total() + self.kept.ledger.lock().total()
     }
 
-    /// Returns whether parked requests and unread responses use more than a fifth of their half.
+    /// Returns whether parked requests and unread responses use more than a fifth of their half of the
+    /// budget.
     pub fn is_much_kept(&self) -> bool {
         self.kept.fast_path_bytes.load(Ordering::Relaxed) == 0
     }
@@ -106,8 +108,8 @@ impl MemoryBudget {
         Reservation(self.account(&self.kept, listener, address, principal))
     }
 
-    /// Opens an account. Connections with the same listener, address and principal are one client. The client
-    /// id is ignored, because a client can choose any number of them.
+    /// Opens an account. Connections with the same listener, address and principal are one client.
+    /// `client.id` is ignored, because a client can use any number of ids.
     fn account(&self, half: &Arc<Half>, listener: &str, address: IpAddr, principal: &Principal) -> Account {
         let client = self.clients.hash_one((listener, address, &principal.name));
         let connection = self.connections.fetch_add(1, Ordering::Relaxed);
@@ -173,7 +175,7 @@ impl Account {
         }
     }
 
-    /// Reports how many bytes the connection holds.
+    /// Sets the connection's usage in this half of the budget to `bytes`, even if that exceeds the limit.
     #[inline]
     pub(crate) fn set(&mut self, bytes: usize) {
         if self.holding.differs_from(bytes) {

@@ -1,7 +1,8 @@
 //! An outgoing connection to another node. Requests are pipelined, and responses come in the same order.
 //!
-//!   call ─▶ queue ─▶ writer ─▶ socket        both halves in one task, which ends when the last
-//!   call ◀─ oneshot ◀─ reader ◀─ socket      handle is dropped or the socket breaks
+//! Callers put requests in a queue. A writer sends them to the socket, and a reader returns each response to
+//! its caller through a oneshot channel. Both run in one task, which ends when the connection is closed or
+//! breaks, or when the last handle is dropped.
 //!
 //! [`Connection::open`] resolves the host, connects, and asks for the peer's API versions. The caller can
 //! then choose the best version that both sides know for each request.
@@ -11,9 +12,9 @@
 //! one. A request timeout closes the connection, because every later response would be late too. When a
 //! connection breaks, every waiting call fails.
 //!
-//! If this node abandons a connection with requests in flight, it resets it, so that the kernel discards the
-//! unsent bytes. Otherwise the kernel would retransmit them for minutes, and a request could arrive after a
-//! newer one on another connection and undo it.
+//! A connection that this node abandons with requests in flight is closed with a TCP reset, so that the
+//! kernel discards the unsent bytes. Otherwise the kernel would retransmit them for minutes, and a stale
+//! request could undo a newer one that was sent on another connection.
 
 mod assertion;
 mod backoff;
@@ -55,8 +56,8 @@ use crate::transport::{TlsStream, Transport};
 
 /// The capacity of the send queue. Further calls wait until it has room.
 pub const MAX_QUEUED_REQUESTS: usize = 64;
-/// The buffer grows by at least this many bytes. This is enough to read several batches of
-/// a follower's fetch at once.
+/// The read buffer grows by at least this many bytes. This is enough to read several batches of a follower's
+/// fetch at once.
 const READ_BUFFER_BYTES: usize = 64 * 1024;
 /// The maximum initial size of a read buffer. A new buffer is twice as large as the previous response,
 /// because growing it later requires a copy.
@@ -226,7 +227,7 @@ impl Connection {
     pub async fn open(host: &str, port: u16, limits: Arc<ClientLimits>) -> Result<Self, ClientError> {
         let mut opened = Self::open_once(host, port, limits.clone()).await;
         // Java decodes a non-ASCII password in a properties file differently, and the peer may know only that
-        // form. Retry with it.
+        // form. Retry with the password as Java decodes it.
         if matches!(opened, Err(ClientError::Authentication(_)))
             && let Some(security) = limits.security.with_java_password()
         {
@@ -496,7 +497,7 @@ struct Work {
     limits: Arc<ClientLimits>,
 }
 
-/// Runs one connection until it breaks or the last handle is dropped.
+/// Runs one connection until it is closed or breaks, or until the last handle is dropped.
 async fn drive(mut stream: Transport, link: Option<Link>, mut work: Work, closed: Closed) {
     let in_flight: InFlight = Mutex::new(Some(VecDeque::new()));
     let exchanged = async {

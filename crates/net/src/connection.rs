@@ -1,13 +1,15 @@
 //! One incoming connection: requests come in pipelined, responses go out in request order, all in one task.
 //!
-//!   socket → read buffer → frames → Service::call ─┬─ answered → outbox ────────┐
-//!                                                  └─ pending  → parked (FIFO) ─┴→ one write
+//! Each frame (a size-prefixed request) goes from the read buffer to [`Service::call`]. Responses collect in
+//! the [`Outbox`] until they are written to the socket.
 //!
-//! All whole frames that were read are handled before any response is written. So a client with several
-//! requests in flight costs one read and one write for all of them. A request whose response is not ready is
-//! parked. If it is [`RequestOutcome::Pending`], requests that may overtake it are handled too, up to
-//! [`ConnectionLimits::parked`], and their responses wait for their turn. If it is
-//! [`RequestOutcome::Exclusive`], the requests after it wait, so that they see its effect.
+//! The buffered frames are handled together, up to [`TURN_REQUESTS`] requests or [`FLUSH_BYTES`] of
+//! responses, before anything is written. So several pipelined requests cost only one read and one write.
+//!
+//! A request whose response is not ready is *parked* in a FIFO queue of up to [`ConnectionLimits::parked`]
+//! entries. After a [`RequestOutcome::Pending`] request, later requests are still handled if
+//! [`Service::may_overtake`] allows it, and their responses join the queue. After a
+//! [`RequestOutcome::Exclusive`] request, later requests wait, so that they see its effect.
 //!
 //! See [`crate::budget`] for the memory limits, and [`timeouts`] for the handling of slow peers.
 //!
@@ -243,7 +245,7 @@ async fn serve<S: Service, R>(
 enum Parked {
     Answered(Outbox),
     Pending(PendingResponse, Kept),
-    /// The connection ends for this reason, once the responses before it are sent.
+    /// Closes the connection for this reason, once the responses ahead of this entry have been sent.
     End(String),
 }
 
@@ -267,7 +269,8 @@ struct Connection<S: Service> {
     read: ReadBuffer,
     out: Outbox,
     parked: VecDeque<Parked>,
-    /// The last parked request is an exclusive one, so no other request may be handled.
+    /// Whether request handling is suspended until `parked` is empty, because of an exclusive request, a
+    /// pause or a deferred close.
     is_held: bool,
     /// How many entries at the back of `parked` are pauses added by [`Self::hold`] rather than requests.
     holds: usize,
@@ -303,7 +306,7 @@ enum Wake {
     Read,
     /// The peer has closed its sending side.
     EndOfStream,
-    /// The response of the first parked request is ready.
+    /// The response of the first parked request is ready, or an injected fault has cut the link.
     Ready,
     /// There is memory now to handle the first frame in the buffer.
     Memory,
@@ -518,8 +521,9 @@ impl<S: Service> Connection<S> {
         self.pending().filter_map(|kept| kept.wait.as_ref()).for_each(|wait| wait.peer_left());
     }
 
-    /// Frees the memory that the unread bytes do not need. Called when the connection reads nothing for some
-    /// time.
+    /// Frees the spare memory of the read buffer and the transport, and the outbox's buffer if it is empty
+    /// and larger than [`FLUSH_BYTES`]. Called under backpressure: when no further request may be handled, or
+    /// when the socket's send buffer is full.
     fn shrink(&mut self) {
         self.read.shrink();
         self.stream.shrink();
@@ -580,7 +584,7 @@ impl<S: Service> Connection<S> {
                     self.read.put_back(size);
                     self.hold(wait);
                     if let Some(Parked::Pending(_, kept)) = self.parked.back_mut() {
-                        // Keep the service's handle, to notify it if the peer disconnects during the wait.
+                        // Keep the service's wait handle, so that a disconnect can be reported through it.
                         kept.wait = self.service.kept(&mut self.session).wait;
                     }
                     return Ok(false);
@@ -638,9 +642,9 @@ impl<S: Service> Connection<S> {
         self.holds += 1;
     }
 
-    /// Releases a muted connection's spare memory, and pauses the connection once part of the next request
-    /// has arrived, leaving the rest in the socket. Until then, reading continues so that a disconnect is
-    /// noticed.
+    /// If the connection is muted, shrinks its read buffer. Once part of the next request has arrived, also
+    /// pauses the connection until the mute ends, leaving the rest in the socket. Before that part arrives,
+    /// reading continues so that a disconnect is noticed.
     fn pause_if_muted(&mut self) {
         let Some(until) = self.service.muted_until(&self.session) else { return };
         self.read.shrink();
@@ -763,8 +767,8 @@ impl<S: Service> Connection<S> {
         .await
     }
 
-    /// Moves all ready responses from the front of the parked requests to the outbox. Responses that become
-    /// ready together are sent with one write.
+    /// Moves ready responses from the front of the parked requests to the outbox, until one is not ready or
+    /// the outbox holds [`FLUSH_BYTES`]. Responses that become ready together are sent with one write.
     fn poll_parked(&mut self, cx: &mut Context<'_>) -> Poll<Result<Wake, End>> {
         let mut wake = Poll::Pending;
         while self.out.len() < FLUSH_BYTES

@@ -3,7 +3,7 @@
 //! This crate does not know what a request means. A [`Service`] gets one frame at a time and writes its
 //! response into an [`Outbox`]. This crate keeps the responses in request order, sends many of them with one
 //! write, and sends file ranges with `sendfile`. [`client`] has the connections that this node opens itself.
-//! No lower crate uses tokio.
+//! The workspace crates that this one depends on do not use tokio.
 
 mod backlog;
 mod budget;

@@ -28,7 +28,7 @@ use crate::transport::has_peer_closed;
 /// socket with unread bytes is already readable, which hides the disconnect event.
 const PEER_CHECK: Duration = Duration::from_secs(1);
 
-/// The node that opened each connection, keyed by its local address and the listener's address.
+/// The node that opened each connection, keyed by the connection's source address and the listener's address.
 static OPEN: Mutex<BTreeMap<[SocketAddr; 2], Node>> = Mutex::new(BTreeMap::new());
 
 impl PartialEq for Node {
@@ -71,7 +71,7 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// Returns the current fault, if any. The task is woken when it may have changed.
+    /// Returns the current fault, if any. The task is woken when the fault may have changed.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Option<Cut> {
         while Pin::new(&mut self.changed).poll(cx).is_ready() {
             *self = self.node.gate(self.way);
@@ -94,8 +94,8 @@ impl Gate {
     ///
     /// # Errors
     ///
-    /// The link refuses connections, or the peer disconnected while it was cut. The caller drops the socket,
-    /// which resets the connection.
+    /// The link refuses connections, or the peer disconnected while the link was cut. Dropping the socket
+    /// then resets the connection.
     pub async fn pass(&mut self, socket: &TcpStream) -> io::Result<()> {
         if poll_fn(|cx| Poll::Ready(self.poll(cx))).await.is_none() {
             return Ok(());
@@ -142,7 +142,8 @@ pub(crate) async fn may_connect(port: u16) -> io::Result<()> {
     .await
 }
 
-/// Registers a connection that a node has opened, from before its first byte is sent until this is dropped.
+/// Records which node opened a connection. The record is created before the first byte is sent, and removed
+/// on drop.
 pub struct Link {
     node: Node,
     ends: [SocketAddr; 2],
@@ -184,8 +185,8 @@ impl Drop for Link {
     }
 }
 
-/// Returns the node that opened the connection from `peer` to the listener at `local`. This is reliable only
-/// after the first bytes have arrived.
+/// Returns the id of the node that opened the connection from `peer` to the listener at `local`. This is
+/// reliable only after the first bytes have arrived.
 pub fn node_at(peer: SocketAddr, local: SocketAddr) -> Option<i32> {
     OPEN.lock().get(&canonical([peer, local])).map(|node| node.id)
 }

@@ -64,8 +64,8 @@ impl Listener {
         Ok(Self { source: Source::Socket(socket), address, protection: Protection::default(), site: None })
     }
 
-    /// Creates a listener that takes its connections from `backlog`. The owner of the socket at `address`
-    /// accepts them.
+    /// Creates a listener that takes its connections from `backlog`. Whoever owns the socket at `address`
+    /// must accept connections and put them into the backlog.
     pub fn of_backlog(address: SocketAddr, backlog: Arc<Backlog>) -> Self {
         Self { source: Source::Backlog(backlog), address, protection: Protection::default(), site: None }
     }
@@ -104,7 +104,8 @@ impl Listener {
         }
     }
 
-    /// Returns the next connection, and the bytes that were read from it already.
+    /// Takes the next connection from `resumed`, or accepts a new one if none is left. Also returns any bytes
+    /// already read from the connection.
     async fn next(&self, name: &str, resumed: &mut Vec<Recalled>) -> ((TcpStream, Vec<u8>), SocketAddr) {
         while let Some(Recalled { peer, socket, unread }) = resumed.pop() {
             if let Ok(socket) = TcpStream::from_std(socket) {

@@ -193,7 +193,7 @@ impl<'a> PendingLogin<'a> {
         // Report the failure only after `connection.failed.authentication.delay.ms`.
         tokio::time::sleep(sasl.failure_delay).await;
         if let Some(answer) = answer {
-            // A client that reads nothing does not need the response.
+            // Ignore a failed or timed-out send: a client that is not reading does not need the response.
             let _ = tokio::time::timeout(LOGIN_TIMEOUT, send(transport, &answer)).await;
             wait_for_close(transport.socket()).await;
         }

@@ -87,7 +87,7 @@ impl Network {
 /// A node in a network.
 #[derive(Clone, Debug, Default)]
 pub struct Node {
-    /// The links of its cluster.
+    /// The links of the node's cluster.
     pub network: Arc<Network>,
     /// `node.id`.
     pub id: i32,

@@ -168,13 +168,13 @@ impl Outbox {
         Ok(bytes)
     }
 
-    /// Sets a label for the last response. The service gets the label when the response was sent
-    /// ([`Service::sent`](crate::Service::sent)).
+    /// Labels the last response. The label is passed to [`Service::sent`](crate::Service::sent) once the
+    /// response has been sent.
     pub fn label(&mut self, label: i16) {
         self.labels.push(label);
     }
 
-    /// Returns the labels so far.
+    /// Returns the labels added with [`Outbox::label`]. The caller clears them after sending.
     pub(crate) fn labels(&mut self) -> &mut Vec<i16> {
         &mut self.labels
     }
@@ -333,7 +333,7 @@ impl Outbox {
         self.sent_bytes = 0;
     }
 
-    /// Frees the memory. The outbox must be empty.
+    /// Frees the outbox's buffers. Panics if the outbox is not empty.
     pub(crate) fn release(&mut self) {
         assert!(self.is_empty(), "released with unsent bytes");
         *self = Self::default();

@@ -37,7 +37,8 @@ pub(crate) fn take() -> Vec<u8> {
     }
 }
 
-/// Returns a buffer to the pool. A buffer that is too small or too large is freed.
+/// Returns a buffer to the pool. The buffer is freed instead if it is too small or too large, or if the pool
+/// is full.
 pub(crate) fn put(buffer: Vec<u8>) {
     if buffer.len() < BUFFER_BYTES || buffer.len() > KEEP_BYTES {
         return;

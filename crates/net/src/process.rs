@@ -30,7 +30,7 @@ thread_local! {
     static CURRENT: RefCell<Option<Member>> = const { RefCell::new(None) };
 }
 
-/// The emulated process of a node. Each start of the node has its own.
+/// The emulated process of a node. Each start of the node creates a new process.
 pub struct Process {
     node: Node,
     state: Mutex<State>,

@@ -53,7 +53,8 @@ pub struct QuotaSettings {
     pub shared_connections: Option<usize>,
     /// `max.connection.creation.rate`, per second.
     pub creation_rate: u32,
-    /// The sampling window of all rates. Changing it does not affect the rates that already exist.
+    /// The sampling window of all connection creation rates. A change applies only to rates that are first
+    /// tracked afterwards.
     pub window: Window,
     /// `max.connections.per.ip`.
     pub per_ip: usize,
@@ -192,7 +193,8 @@ impl ConnectionQuotas {
         self.state.lock().connections.len()
     }
 
-    /// Waits until the listener may have one more connection, and counts the new one.
+    /// Waits for the creation rate throttle and for a free slot on the listener. Then counts the new
+    /// connection, or rejects it if its address is over a quota.
     pub(crate) async fn admit(
         self: &Arc<Self>,
         listener: &Arc<str>,
@@ -293,8 +295,8 @@ impl State {
             && (self.is_exempt(listener) || self.connections.len() < self.limit())
     }
 
-    /// Returns the connection limit of this broker or controller: its own limit, or what the others leave of
-    /// the process-wide limit if that is less.
+    /// Returns the connection limit of this broker or controller. This is the smaller of its own limit, and
+    /// the process-wide limit minus the connections of the other brokers and controllers.
     fn limit(&self) -> usize {
         let others = SHARED.load(Ordering::SeqCst).saturating_sub(self.connections.len());
         let left = self.settings.shared_connections.map_or(usize::MAX, |all| all.saturating_sub(others));
@@ -305,7 +307,7 @@ impl State {
         self.connections.len().saturating_sub(self.limit())
     }
 
-    /// Closes connections on listeners that are not exempt, until no more than the allowed number are open.
+    /// Closes the least recently used connections of non-exempt listeners, as many as exceed the limit.
     fn close_excess(&mut self) {
         let excess = self.excess();
         if excess == 0 {
@@ -330,7 +332,8 @@ impl State {
 }
 
 impl Admission {
-    /// Stores the task that serves the connection, so that the quotas can close it.
+    /// Stores the abort handle of the task that serves connection `id`. [`State::close_excess`] closes the
+    /// connection by aborting that task.
     pub(crate) fn served_by(quotas: &ConnectionQuotas, id: u64, task: AbortHandle) {
         if let Some(entry) = quotas.state.lock().connections.get_mut(&id) {
             entry.task = Some(task);

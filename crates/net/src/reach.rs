@@ -1,6 +1,6 @@
 //! Probes whether a process is alive, by checking whether it responds at its address.
 //!
-//! If a process has exited, its operating system refuses connections. If it hangs, the operating system still
+//! If a process has exited, the OS refuses connections to its port. If the process hangs, the OS still
 //! accepts connections, but no response comes. So the probe sends ApiVersions, which every Kafka listener
 //! serves before authentication. A TLS listener gets a ClientHello instead.
 

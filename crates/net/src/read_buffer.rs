@@ -1,6 +1,7 @@
 //! The bytes of a connection that were read but not handled yet.
 //!
-//!   data: │ handled │ start .. unread bytes .. end │ room to read into │
+//! `data[..start]` has been handled. `data[start..end]` holds the *unread* bytes, which have been received
+//! but not handled yet. `data[end..]` is free space for the next read from the socket.
 //!
 //! Invariants: `start <= end <= data.len()`. The buffer grows with the bytes that have arrived, never with
 //! the size that a frame claims. A connection without unread bytes holds no memory. A connection with the
@@ -117,7 +118,9 @@ impl ReadBuffer {
         assert!(self.end <= self.data.len(), "more bytes filled than there was room");
     }
 
-    /// Frees the memory that the unread bytes do not need.
+    /// Frees spare capacity, keeping the unread bytes. With at most [`OWN_BYTES`] unread, the buffer shrinks
+    /// to fit them exactly. With more, the target size is at least [`BUFFER_BYTES`], and the buffer shrinks
+    /// only if it is at least eight times that target.
     pub(crate) fn shrink(&mut self) {
         let (unread, held) = (self.end - self.start, self.data.len());
         let small = unread <= OWN_BYTES && held > unread;

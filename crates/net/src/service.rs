@@ -27,7 +27,7 @@ pub enum RequestOutcome {
     /// The response is not ready yet. Later requests may be handled in the meantime
     /// ([`Service::may_overtake`]).
     Pending(PendingResponse),
-    /// The response comes later. The requests after this one are not handled until then.
+    /// The response is not ready yet. Later requests are not handled until it is.
     Exclusive(PendingResponse),
     /// The response, if any, comes later. Then the connection is closed.
     Last(PendingResponse),
@@ -77,8 +77,8 @@ pub trait Service: Send + Sync + 'static {
     /// The data that the service keeps for each connection.
     type ConnectionState: Send;
 
-    /// Handles one frame (without its size field). It may change the bytes of the frame. It must not block,
-    /// except for a short write to a file.
+    /// Handles one frame (without its size field). The implementation may modify the frame, and must not
+    /// block except for a short write to a file.
     fn call(&self, session: &mut Self::ConnectionState, frame: &mut [u8], out: &mut Outbox)
     -> RequestOutcome;
 
@@ -89,7 +89,8 @@ pub trait Service: Send + Sync + 'static {
         true
     }
 
-    /// Returns the resources that the last request holds. Called once for each request that is parked.
+    /// Returns the resources held by the request last passed to [`Service::call`]. Called each time a request
+    /// is parked, or is postponed with [`RequestOutcome::Early`].
     fn kept(&self, _session: &mut Self::ConnectionState) -> Kept {
         Kept::default()
     }
@@ -126,15 +127,15 @@ pub trait Reception: Service {
     /// Creates the state for a new connection.
     fn open(&self, info: &ConnectionInfo) -> Self::ConnectionState;
 
-    /// Reports that the client has authenticated with SASL. Until then, the service receives only its
-    /// ApiVersions requests.
+    /// Reports that the client has authenticated with SASL. Until then, only ApiVersions requests reach the
+    /// service.
     fn logged_in(&self, session: &mut Self::ConnectionState, principal: &Arc<Principal>);
 
     /// Returns the credentials for SCRAM authentication.
     fn credentials(&self) -> &dyn Credentials;
 }
 
-/// The listener, the address and the client of a connection.
+/// The listener, addresses and principal of a connection.
 #[derive(Clone, Debug)]
 pub struct ConnectionInfo {
     /// Name of the listener that accepted the connection, such as `PLAINTEXT`.

@@ -37,7 +37,7 @@ pub struct SpareWorkers {
 }
 
 impl SpareWorkers {
-    /// Manages the workers of a runtime beyond the number of processors. They are initially active.
+    /// Treats the workers of `runtime` in excess of the CPU count as spares. They are initially active.
     pub fn of(runtime: Handle) -> Self {
         let count = runtime.metrics().num_workers().saturating_sub(crate::process::processors());
         Self {

@@ -43,8 +43,8 @@ pub fn block_on<T>(command: impl Future<Output = T>) -> std::io::Result<T> {
     Ok(result)
 }
 
-/// Marks work whose failure affects nothing else, such as one connection. If it panics, the process
-/// continues.
+/// Runs `future`, marking it as work whose failure affects nothing else, such as one connection. A panic in
+/// such work does not end the process.
 pub async fn contained<F: Future>(future: F) -> F::Output {
     let mut future = pin!(future);
     poll_fn(|cx| {
@@ -102,7 +102,7 @@ impl Tasks {
         self.tracker.spawn(future)
     }
 
-    /// Starts a task of the group on another runtime. It must watch [`Tasks::cancelled`] too.
+    /// Like [`Tasks::spawn`], but starts the task on `runtime`.
     pub fn spawn_on<F>(&self, future: F, runtime: &Handle) -> JoinHandle<F::Output>
     where
         F: Future + Send + 'static,
@@ -136,8 +136,8 @@ impl Tasks {
 /// Calls `f`, which may block. If this thread is a worker, another thread takes over its connections
 /// meanwhile.
 ///
-/// Unlike `block_in_place`, this also works in a runtime with one thread, such as the one that serves
-/// metrics.
+/// Unlike `block_in_place`, this may also be called on a current-thread runtime, such as the one that serves
+/// metrics. There, `f` simply blocks the thread.
 pub fn aside<T>(f: impl FnOnce() -> T) -> T {
     match tokio::runtime::Handle::try_current().map(|handle| handle.runtime_flavor()) {
         Ok(tokio::runtime::RuntimeFlavor::MultiThread) => tokio::task::block_in_place(f),

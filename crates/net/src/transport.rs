@@ -18,9 +18,9 @@ pub(crate) use self::stream::TlsStream;
 /// How long a refused peer may take to read the reason and to close the connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Waits briefly for a rejected peer to close the connection. If this node closed first, the peer could miss
-/// the error response: closing with unread data causes a TCP reset, which discards the response, and some
-/// clients notice the disconnect before they read it.
+/// Waits up to [`CLOSE_TIMEOUT`] for a rejected peer to close the connection. If this node closed first, the
+/// peer could miss the error response in two ways. Closing with unread data causes a TCP reset, which
+/// discards the response. Also, some clients notice the disconnect before they read the response.
 pub(crate) async fn wait_for_close(socket: &TcpStream) {
     let is_open = |read: io::Result<usize>| match read {
         Ok(bytes) => bytes > 0,
@@ -58,7 +58,7 @@ impl Transport {
         }
     }
 
-    /// Frees the memory that the received bytes do not need.
+    /// Frees spare capacity in the TLS receive buffer. Does nothing for a plaintext connection.
     pub(crate) fn shrink(&mut self) {
         if let Self::Tls(stream) = self {
             stream.shrink();

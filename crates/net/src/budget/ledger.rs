@@ -2,8 +2,8 @@
 //!
 //! 1. A connection that holds at most [`OWN_BYTES`] is not counted, so small requests have a reserve that
 //!    other connections cannot use up.
-//! 2. A client's own memory counts twice against it: its *load* is the total usage plus its own. So one
-//!    client gets at most half, two get a third each, and there is always room for one more.
+//! 2. A client's own memory counts twice: its *load* is the total usage plus its own. So one client gets at
+//!    most half of the limit, two get a third each, and there is always room for another client.
 //! 3. A request gets all its memory at once, if the load stays below the *ceiling* for its size. Larger
 //!    requests have lower ceilings, so they never block smaller ones, not even those of the same client.
 //! 4. One connection at a time may exceed the limit, and its memory is not counted in the load. So a request
@@ -91,7 +91,7 @@ pub(super) struct Ledger {
     clients: HashMap<u64, usize>,
     /// The bytes of the connection that may exceed the limit.
     beyond: Option<usize>,
-    /// The client that exceeded the limit last. Other clients take precedence next time.
+    /// The client that most recently exceeded the limit. Other clients take precedence next time.
     last_beyond: Option<u64>,
     waiters: VecDeque<Waiter>,
     /// The number of waiters of each client that has any.
@@ -237,7 +237,7 @@ impl Ledger {
         }
     }
 
-    /// Replaces the entry of a connection.
+    /// Sets a connection's usage and whether the connection may exceed the limit, and updates the totals.
     fn enter(&mut self, holding: &mut Holding, bytes: usize, is_beyond: bool) {
         let bytes = counted(bytes);
         if is_beyond {

@@ -8,7 +8,7 @@ use crate::wall_ms;
 
 const PREFIX: &str = "sasl.oauthbearer.assertion.";
 
-/// Where assertions come from. The files are read for each token, so they can be rotated.
+/// The source of JWT assertions. Its files are read again for each token, so they can be rotated.
 pub(super) enum AssertionSource {
     File(String),
     Signed(Box<Signer>),

@@ -83,7 +83,7 @@ impl fmt::Debug for TokenIssuer {
     }
 }
 
-/// When a token is renewed.
+/// The settings that determine when a token is refreshed.
 #[derive(Clone, Copy, Debug)]
 struct Renewal {
     /// `sasl.login.refresh.window.factor`: the fraction of the lifetime after which a token is refreshed.
@@ -267,8 +267,9 @@ impl TokenCache {
         Ok(Token { text, renewed_ms: self.renewal.of(now_ms, ends_ms), ends_ms })
     }
 
-    /// Requests a token, retrying retriable errors with backoff. Returns the token, and its lifetime if the
-    /// response has one.
+    /// Requests a token, retrying retriable errors until the total time would reach
+    /// `sasl.login.retry.backoff.max.ms`. Returns the token, and its lifetime in milliseconds if the response
+    /// has one.
     async fn ask(&self) -> Result<(String, Option<i64>), String> {
         let Source::Server { endpoint, grant, scope, backoff } = &self.source else {
             return Err("no token endpoint is configured".to_owned());

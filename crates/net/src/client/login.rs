@@ -212,7 +212,7 @@ pub(super) fn expect_no_tls(first: &[u8]) -> io::Result<()> {
 
 /// Sends a SASL request, and waits for the response.
 trait Caller {
-    /// Returns the body of the response.
+    /// Sends `request`, and returns the body of its response.
     fn call(&mut self, request: Outgoing) -> impl Future<Output = Result<Bytes, ClientError>> + Send;
 }
 

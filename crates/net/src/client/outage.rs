@@ -18,8 +18,8 @@ use super::{ClientError, ClientLimits, Connection};
 const FIRST_WARNING_DELAY: Duration = Duration::from_secs(5);
 /// The time between two warnings about one address.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// After this long without an attempt, the outage is timed afresh: the address may have been reachable in
-/// between.
+/// After this long without a connection attempt, the next failure starts a new outage, because the address
+/// may have been reachable in between.
 const OUTAGE_EXPIRY: Duration = Duration::from_secs(15);
 
 static OUTAGES: Mutex<Outages> = Mutex::new(Outages(BTreeMap::new()));
@@ -60,7 +60,8 @@ impl Outages {
     }
 }
 
-/// A connection attempt. It is recorded on drop, because the caller may cancel it before the timeout.
+/// A connection attempt. Its outcome is recorded on drop, because the caller may cancel the attempt before it
+/// times out.
 struct Attempt<P: Display> {
     peer: P,
     address: String,

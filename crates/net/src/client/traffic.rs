@@ -1,4 +1,5 @@
-//! Counts the requests and responses of some outgoing connections, for metrics.
+//! Request and response counters for metrics. An outgoing connection opts in with
+//! [`Connection::counting`](super::Connection::counting).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -26,12 +27,12 @@ pub struct MessageCounts {
 }
 
 impl Traffic {
-    /// Returns the requests that were sent so far.
+    /// Returns the number and total size of the requests sent so far.
     pub fn requests(&self) -> MessageCounts {
         self.requests.counts()
     }
 
-    /// Returns the responses that were received so far.
+    /// Returns the number and total size of the responses received so far.
     pub fn responses(&self) -> MessageCounts {
         self.responses.counts()
     }

@@ -14,8 +14,8 @@ use tokio::time::Instant;
 
 use crate::budget::Pressure;
 
-/// The timeout for an incomplete frame restarts instead of expiring if the peer has sent at least this many
-/// bytes since it started.
+/// The minimum number of bytes that a peer must send per timeout period while a frame is incomplete. If that
+/// many have arrived when the period ends, a new period begins. Otherwise the connection is closed.
 const PROGRESS_BYTES: usize = 4 * 1024;
 /// The fraction of the allowed time that a peer gets before it must show any progress.
 const HEAD_START: f64 = 0.04;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use hyper::Uri;
 
-/// The parts of a URL. `Debug` shows only host and port: the rest may have a secret.
+/// The parts of a URL. `Debug` shows only the host and port, because the rest may contain a secret.
 #[derive(Clone)]
 pub(super) struct Location {
     pub(super) has_tls: bool,

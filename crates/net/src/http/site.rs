@@ -29,7 +29,7 @@ pub struct Visit {
     visitor: Visitor,
 }
 
-/// The two ends of a [`Visit`].
+/// The peer and local addresses of a [`Visit`].
 #[derive(Clone, Copy, Debug)]
 pub struct Visitor {
     /// The address of the client.
@@ -95,7 +95,7 @@ impl Visit {
     }
 }
 
-/// Returns whether an HTTP request begins with these bytes.
+/// Returns whether these bytes are the start of an HTTP method name.
 pub fn is_http(first: [u8; 4]) -> bool {
     [b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"OPTI", b"PATC", b"TRAC", b"QUER"].contains(&&first)
 }

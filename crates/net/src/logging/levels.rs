@@ -1,7 +1,7 @@
 //! Dynamic log levels (KIP-412), which all nodes of a process share.
 //!
-//! The owner of the process's logging installs a [`LogLevels`]. An application that embeds a cluster has its
-//! own logging, whose levels clients cannot change.
+//! The code that sets up the process's logging installs a [`LogLevels`]. An application that embeds a cluster
+//! has its own logging, whose levels clients cannot change.
 
 use std::sync::OnceLock;
 
@@ -25,7 +25,8 @@ pub trait LogLevels: Send + Sync {
 
 static INSTALLED: OnceLock<Box<dyn LogLevels>> = OnceLock::new();
 
-/// Lets clients describe and change the levels. Calls after the first are ignored.
+/// Installs the handler through which clients describe and change log levels. Calls after the first are
+/// ignored.
 pub fn install(levels: impl LogLevels + 'static) {
     let _ = INSTALLED.set(Box::new(levels));
 }

@@ -17,8 +17,8 @@ pub(crate) fn try_send(socket: &TcpStream, bytes: &[u8], more: bool) -> io::Resu
     socket.try_io(Interest::WRITABLE, || Ok(rustix::net::send(socket, bytes, flags)?))
 }
 
-/// Sends up to `len` bytes of a file. Returns 0 at its end. File errors, but not socket errors, are also
-/// passed to `failed`.
+/// Sends up to `len` bytes of a file, and returns how many were sent (0 at the end of the file). File errors,
+/// but not socket errors, are also passed to `failed`.
 #[inline]
 pub(crate) fn try_send_file(
     socket: &TcpStream,

@@ -19,8 +19,8 @@ pub(crate) fn try_send(socket: &TcpStream, bytes: &[u8], _more: bool) -> io::Res
     socket.try_write(bytes)
 }
 
-/// Sends up to `len` bytes of a file. Returns 0 at its end. File errors, but not socket errors, are also
-/// passed to `failed`.
+/// Sends up to `len` bytes of a file, and returns how many were sent (0 at the end of the file). File errors,
+/// but not socket errors, are also passed to `failed`.
 pub(crate) fn try_send_file(
     socket: &TcpStream,
     file: &File,

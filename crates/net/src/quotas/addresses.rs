@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use protocol::throttle::rate::{Rate, Window};
 
-/// Idle rates are removed once at least this many addresses are tracked.
+/// The rates of idle addresses are removed only once at least this many addresses are tracked.
 const MANY_RATES: usize = 10_000;
 
 /// The maximum number of new connections per second, by address.
@@ -30,8 +30,8 @@ impl AddressRates {
         Self { limits: AddressLimits::default(), window, rates: HashMap::new(), many: MANY_RATES }
     }
 
-    /// Records a new connection, and returns 0 if it is within the quota. Otherwise the connection is not
-    /// recorded, and the result is the delay in milliseconds before it is closed.
+    /// If `ip` is within its quota, records a new connection and returns 0. Otherwise records nothing, and
+    /// returns the delay in milliseconds before the connection is closed.
     pub(super) fn record(&mut self, ip: IpAddr, now_ms: u64) -> u64 {
         let Some(limit) = self.limits.of.get(&ip).copied().or(self.limits.of_others) else { return 0 };
 

@@ -11,7 +11,7 @@ use tokio::sync::futures::Notified;
 static READERS: AtomicUsize = AtomicUsize::new(0);
 static NEWS: Notify = Notify::const_new();
 
-/// Wakes the waiters. Call this after the change, or under the lock that protects it.
+/// Wakes the waiters. Call this after the change, or while holding the lock on the changed state.
 #[inline]
 pub fn tell() {
     if READERS.load(Ordering::SeqCst) > 0 {
@@ -29,7 +29,8 @@ impl ChangeListener {
         Self(())
     }
 
-    /// Completes on the first change after this call, even if it is first polled later.
+    /// Returns a future that completes on the first change after this call, even if that change happens
+    /// before the future is first polled.
     pub fn coming(&self) -> Notified<'static> {
         NEWS.notified()
     }

@@ -1,7 +1,7 @@
 //! Acquires locks whose holder may be writing to a disk, and may therefore hang.
 //!
 //! Only a few threads serve clients, so a thread hands its other connections to another thread before a long
-//! wait for a lock. It stops waiting if the disk becomes unresponsive.
+//! wait for a lock. The wait is abandoned if the disk becomes unresponsive.
 
 use std::time::Duration;
 

@@ -10,7 +10,8 @@ use security::stores;
 
 use super::small_file::read_store;
 
-/// The environment variables that hold JVM options for a node or a tool. The last option wins.
+/// The environment variables that hold JVM options for a node or a tool. If an option is repeated, its last
+/// occurrence in this order wins.
 const VARIABLES: [&str; 8] = [
     "JAVA_TOOL_OPTIONS",
     "JDK_JAVA_OPTIONS",
@@ -25,12 +26,13 @@ const PROXIES: [&str; 3] = ["http.proxyHost", "https.proxyHost", "socksProxyHost
 
 static OPTIONS: Mutex<String> = Mutex::new(String::new());
 
-/// Applies the options in the environment to this process.
+/// Applies the JVM options in the standard environment variables to this process.
 pub fn adopt() {
     VARIABLES.into_iter().for_each(adopt_variable);
 }
 
-/// Applies the options in a variable that only some commands read.
+/// Applies the JVM options in the environment variable `name`. Call this directly for a variable that only
+/// some commands read.
 pub fn adopt_variable(name: &str) {
     OPTIONS.lock().extend([" ", &std::env::var(name).unwrap_or_default()]);
 }

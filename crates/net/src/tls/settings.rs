@@ -218,7 +218,7 @@ impl TlsSettings {
 /// Loads the CAs to trust if no truststore is configured. These come from the JVM's truststore option and
 /// from the system. Without host name verification, the system's CAs are only a fallback.
 fn default_authorities(checks_name: bool) -> Result<Vec<CertificateDer<'static>>, String> {
-    // An unusable file was already reported at startup.
+    // Ignore an unusable JVM truststore, which was already reported at startup.
     let mut found = super::java_options::trusted().unwrap_or_default();
     if checks_name {
         found.extend(rustls_native_certs::load_native_certs().certs);
@@ -260,7 +260,7 @@ fn refusal(store: &str, path: &str, error: &StoreError) -> String {
 /// CAs pointless.
 fn prefer_mounted(mut found: Vec<CertificateDer<'static>>) -> Vec<CertificateDer<'static>> {
     let bundle = read_store("/etc/ssl/certs/ca-certificates.crt", false).unwrap_or_default();
-    // `docker/assemble.sh` writes this line.
+    // `docker/assemble.sh` writes this marker as the first line of the image's CA bundle.
     if let Some(pem) = bundle.strip_prefix(b"# Public CAs of the minikafka image\n")
         && let Ok(public) = stores::certificates_of_pem(pem)
         && public.iter().all(|one| found.contains(one))

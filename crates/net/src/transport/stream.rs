@@ -1,11 +1,10 @@
 //! A socket with TLS: moves bytes between the socket and rustls, which encrypts and decrypts them.
 //!
-//! ```text
-//!   socket ─▶ received (encrypted) ─▶ rustls ─▶ reader          writer ─▶ rustls ─▶ socket
-//! ```
+//! Incoming bytes wait, still encrypted, in a pooled receive buffer until rustls consumes them. Outgoing
+//! bytes are encrypted into the send buffer of rustls, and written from there to the socket.
 //!
-//! Invariants: the receive buffer exists only while it holds bytes. If the peer causes a TLS error, it is
-//! sent the alert, unless the socket would block.
+//! Invariants: the receive buffer exists only while it holds bytes. A peer that causes a TLS error is sent a
+//! TLS alert, unless the socket would block.
 
 use std::future::poll_fn;
 use std::io::{self, Read, Write};
