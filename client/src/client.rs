@@ -1,7 +1,7 @@
 //! Routes a request to its node: a partition leader, a coordinator, the controller or any broker.
 //!
-//! [`Metadata`] is the cache. This module refreshes missing entries and invalidates stale ones. Concurrent
-//! callers that miss the same entry share one request.
+//! Nodes and partition leaders are cached in [`Metadata`]. This module fetches missing entries and
+//! invalidates stale ones. Concurrent callers that miss the same entry share one request.
 
 mod call;
 
@@ -60,7 +60,7 @@ pub struct Client {
 #[derive(Debug)]
 struct Link {
     connections: Connections,
-    /// Held during a metadata refresh, so that concurrent callers share one request.
+    /// Held while [`Client::learn_until`] refreshes metadata, so that concurrent callers share one request.
     asking: tokio::sync::Mutex<()>,
 }
 
@@ -124,7 +124,7 @@ impl ClientBuilder {
     }
 }
 
-/// A response, with the node that sent it and its API version.
+/// A response, with its API version and the node that sent the response.
 #[derive(Debug)]
 pub struct Answer<T> {
     /// The node that responded.
@@ -277,8 +277,8 @@ impl Client {
         self.call_as(target, |_| request.clone()).await
     }
 
-    /// Discovers the other brokers, so that later calls do not depend on the bootstrap broker. If this fails,
-    /// the next call tries again.
+    /// After a call to [`Target::Any`], discovers the cluster's nodes if none is known yet, so that later
+    /// calls do not depend on the bootstrap broker. If discovery fails, the next such call tries again.
     async fn discover_nodes(&self, target: Target<'_>) {
         if target == Target::Any && self.metadata().nodes().next().is_none() {
             let _ = tokio::time::timeout(DISCOVERY_TIMEOUT, Box::pin(self.learn(&[], Absent::Stays))).await;
@@ -313,8 +313,9 @@ impl Client {
         Ok(answer.body)
     }
 
-    /// Sends a request with the API version capped at `max`, and retries on every retriable error code. For
-    /// example, a coordinator briefly rejects changes while it completes the previous transaction.
+    /// Sends a request with the API version capped at `max`, and retries on every retriable error code until
+    /// `default.api.timeout.ms` has passed. For example, a transaction coordinator briefly rejects changes
+    /// while it completes the previous transaction.
     pub(crate) async fn call_until_accepted<Q: Ask>(
         &self,
         target: Target<'_>,
@@ -331,13 +332,13 @@ impl Client {
         }
     }
 
-    /// The retry state for a call that starts now.
+    /// Creates the retry state for a call that starts now.
     pub(crate) fn attempts(&self) -> Attempts {
         Attempts::new(self.config(), self.config().default_api_timeout, Instant::now())
     }
 
-    /// Sleeps for the retry backoff. Returns an error instead if `error` is final or the call has run out of
-    /// time.
+    /// Sleeps for the retry backoff. Returns an error instead if `error` cannot be retried or the call has
+    /// run out of time.
     pub(crate) async fn pause(&self, attempts: &mut Attempts, error: Error) -> Result<()> {
         tokio::time::sleep(attempts.after(error, Instant::now(), random())?).await;
         Ok(())
@@ -376,7 +377,7 @@ impl Client {
         self.link.connections.to(&self.find(target).await?).await
     }
 
-    /// The finalized level of a feature, or 0 if the cluster does not have it.
+    /// Returns the finalized level of a feature, or 0 if the cluster does not have the feature.
     pub(crate) async fn feature_level(&self, target: Target<'_>, name: &str) -> Result<i16> {
         Ok(self.connection(target).await?.versions().finalized(name))
     }
@@ -436,10 +437,12 @@ impl Client {
         if missing.is_empty() { Ok(()) } else { self.learn(&missing, Absent::Stays).await }
     }
 
-    /// Refreshes the metadata of topics that have a partition without a known leader. If all the topics are
-    /// cached, waits `retry.backoff.ms` before the refresh. Otherwise, refreshes immediately, and waits
-    /// afterwards if a topic is still missing. Cached entries stay valid meanwhile, so that other partitions
-    /// are not blocked.
+    /// Refreshes the metadata of all `topics` once. Called when a partition's leader is unknown. Cached
+    /// entries stay valid during the refresh, so that other partitions are not blocked.
+    ///
+    /// Also sleeps for `retry.backoff.ms` in two cases:
+    /// - before the refresh, if every topic is already cached;
+    /// - after the refresh, if a topic was missing from the cache and one is still missing.
     pub(crate) async fn find_leaders(&self, topics: &[impl AsRef<str> + Sync], absent: Absent) -> Result<()> {
         let names: Vec<&str> = topics.iter().map(AsRef::as_ref).collect();
         let are_known = || names.iter().all(|topic| self.metadata().topic(topic, Instant::now()).is_some());

@@ -37,7 +37,7 @@ pub(crate) struct Client {
     pub(crate) peer: SocketAddr,
     /// The name of the listener that received the request.
     pub(crate) listener: Arc<str>,
-    /// The address of this broker for this client, if it is not the advertised one.
+    /// The address at which the client reaches this broker, if that differs from the advertised address.
     pub(crate) reached: Option<Arc<Reached>>,
     /// The client's principal and permissions.
     pub(crate) access: Access,
@@ -122,7 +122,7 @@ impl Request<'_> {
     }
 }
 
-/// A request that owns a copy of its frame. Its methods decode, reject or forward it.
+/// A request that owns a copy of its frame, and is ready to be decoded, rejected or forwarded.
 pub(super) struct Call {
     ctx: Arc<Context>,
     responder: Responder,
@@ -133,7 +133,7 @@ pub(super) struct Call {
     body: usize,
 }
 
-/// A decoded request, with its unauthorized parts removed.
+/// A decoded request. [`Decoded::check`] removes its unauthorized parts.
 pub(super) struct Decoded<Req, Res> {
     call: Call,
     /// The request and its authorization result, or a decoding error, which closes the connection.
@@ -217,7 +217,8 @@ impl<Req, Res> Decoded<Req, Res> {
         self.and(|request| take(&refusal, request))
     }
 
-    /// Adds a final step that modifies the response, unless the whole request is refused.
+    /// Calls `last` on the request now. The function that `last` returns is applied to the response after
+    /// those added earlier, unless the whole request is refused.
     fn and(mut self, last: impl FnOnce(&mut Req) -> Completion<Res>) -> Self
     where
         Res: 'static,
@@ -347,8 +348,8 @@ impl Call {
         self.forwarded(answer, codes)
     }
 
-    /// Passes another broker's request to the controller in this process (only in ZooKeeper mode). It
-    /// requires the ClusterAction permission.
+    /// Passes another broker's request to the controller in this process (only in ZooKeeper mode). The sender
+    /// needs the ClusterAction permission.
     pub(super) fn controller_here<Res: Decodable + Encodable + 'static>(
         self,
         refuse: fn(i16) -> Res,
@@ -427,7 +428,7 @@ impl Responder {
         F: Future<Output = R> + Send + 'static,
     {
         let mut response = Box::pin(response);
-        // If the response is not ready yet, the connection polls it again with a real waker.
+        // A no-op waker is enough: if the future is pending, the connection polls it again with a real waker.
         match response.as_mut().poll(&mut task::Context::from_waker(Waker::noop())) {
             Poll::Ready(response) => self.answer(&response, codes, out),
             Poll::Pending => RequestOutcome::Exclusive(Box::pin(async move {

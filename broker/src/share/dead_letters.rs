@@ -1,4 +1,4 @@
-//! Dead-letter queues (KIP-1191): a topic receives the records that a share group rejects, or that exceed the
+//! Dead-letter queues (KIP-1191): a topic receives the records that a share group rejects, or that reach the
 //! delivery limit.
 //!
 //! A dead-letter record is written at least once. While the topic is unavailable, the original stays in the
@@ -181,8 +181,8 @@ impl DeadLetterQueues {
         Err(Failure::Permanent(wrong))
     }
 
-    /// Reads the original records from the source partition. If they exceed [`ROUND_BYTES`], `letters` is
-    /// narrowed to the records that were read.
+    /// Reads the original records from the source partition, up to about [`ROUND_BYTES`]. Narrows `letters`
+    /// to the offsets that were read.
     async fn read(&self, key: &ShareKey, letters: &mut DeadLetters) -> Result<Vec<Original>, ErrorCode> {
         let partition = self.replicas.by_id(key.topic, key.partition)?;
         let (log_dir, DeadLetters { first, last, .. }) = (partition.log_dir(), *letters);
@@ -243,8 +243,8 @@ fn succeeded(code: ErrorCode) -> Result<(), ErrorCode> {
     if code.is_error() { Err(code) } else { Ok(()) }
 }
 
-/// Extracts the records from `first` to `last` from whole batches. Also returns the offset up to which the
-/// result is complete.
+/// Extracts the records at offsets `first..=last` from the batches in `bytes`, stopping early once the
+/// extracted records total [`ROUND_BYTES`]. Also returns the offset up to which the result is complete.
 fn originals(bytes: &[u8], first: i64, last: i64) -> (Vec<Original>, i64) {
     let (mut found, mut size, mut scratch, mut end) = (Vec::new(), 0, Vec::new(), last);
     for raw in batch::batches(bytes).map_while(Result::ok) {
@@ -269,8 +269,9 @@ fn originals(bytes: &[u8], first: i64, last: i64) -> (Vec<Original>, i64) {
     (found, end)
 }
 
-/// Builds a batch of as many dead-letter records as fit into `most` bytes, and returns it with the last
-/// offset that it covers. A record that is too large on its own loses its value, and if necessary its key.
+/// Builds a batch of dead-letter records, and returns it with the last source offset that it covers. Stops
+/// early if the batch has reached [`ROUND_BYTES`], or if the next record would take it over `most` bytes. A
+/// record that is too large on its own is written without its value, and if necessary without its key.
 fn batch_of(
     key: &ShareKey,
     topic: &str,

@@ -1,24 +1,25 @@
 //! The delivery state of the in-flight records of a share partition. This module does no I/O, and takes the
 //! current time as an argument.
 //!
-//! ```text
-//!                 ┌──────────────── released, or the lock expired ────────────────┐
-//!                 ▼                                                               │
-//!   (new) ──► available ──acquired──► locked by a member ──acknowledged──► settling ──► accepted or archived
-//!                                          ▲ │ ▲                              │
-//!                                          └─┘ └─ the coordinator has failed ─┘
-//!                                        renewed
-//! ```
+//! A record is *available* until a member acquires it, and then *locked* by that member, which can renew the
+//! lock. Any other acknowledgement makes the record *settling* while the share coordinator persists the new
+//! state ([`Write`]). That state takes effect in [`InFlight::complete_write`]:
 //!
-//! Acknowledgements are persisted first ([`Write`]), and take effect at the commit
-//! ([`InFlight::complete_write`]). If the group has a dead-letter queue, a record that is rejected or reaches
+//! | Acknowledgement | New state |
+//! |---|---|
+//! | accept | accepted |
+//! | release | available, or archived if the record has reached the delivery limit |
+//! | reject, gap | archived |
+//!
+//! If the write fails, the member's lock is restored. When a lock expires, the record is released at once,
+//! without waiting for the write. If the group has a dead-letter queue, a record that is rejected or reaches
 //! the delivery limit is *archiving* until it is written to that queue.
 //!
 //! Invariants:
 //! - A record is locked by one member at a time.
 //! - A record that was accepted or archived never becomes available again.
-//! - A record on its final delivery attempt is the only one of its partition in the response. So a poison
-//!   record does not use up the attempts of its neighbours.
+//! - If the delivery limit is above two, a record on its final delivery attempt is the only one of its
+//!   partition in the response. So a poison record does not use up the attempts of its neighbours.
 //! - All records before the start offset are *finished*, which means accepted or archived. A later offset
 //!   without an entry has never been delivered.
 
@@ -45,15 +46,15 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    /// Returns whether a record must be delivered alone because this is its final attempt. As in Apache Kafka
-    /// 4.2, this rule applies only if the delivery limit is above two.
+    /// Returns whether attempt number `delivery` is a record's last, so that the record must be delivered
+    /// alone. As in Apache Kafka 4.2, this rule applies only if the delivery limit is above two.
     fn is_alone(self, delivery: i16) -> bool {
         self.deliveries > 2 && delivery >= self.deliveries
     }
 
-    /// Returns the maximum number of records to acquire when redelivering this record, or `None` if it is not
-    /// throttled. Once the delivery count reaches half the limit, each attempt halves the maximum, so that a
-    /// poison record uses up the delivery attempts of fewer other records.
+    /// Returns the maximum number of records that a fetch may acquire if it starts at this record, or `None`
+    /// if the record is not throttled. Once the delivery count reaches half the limit (and at least two),
+    /// each attempt halves the maximum, so that a poison record uses up the attempts of fewer other records.
     fn portion_of(self, delivery: &Delivery) -> Option<i64> {
         let halvings =
             u32::try_from(delivery.count.saturating_sub((self.deliveries.saturating_add(1) / 2).max(2)))
@@ -100,7 +101,7 @@ pub(super) struct DeadLetters {
     pub(super) first: i64,
     pub(super) last: i64,
     pub(super) deliveries: i16,
-    /// Whether a member rejected them. Otherwise they reached the delivery limit.
+    /// Whether a member rejected the records. If false, they reached the delivery limit.
     pub(super) is_rejected: bool,
 }
 
@@ -113,7 +114,7 @@ pub(crate) struct Acknowledgement {
     pub(crate) outcomes: Vec<Outcome>,
 }
 
-/// The error of a partition in the response to acknowledgements. The default is no error.
+/// The acknowledgement error that a response reports for one partition. The default is no error.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct AcknowledgeError {
     pub(crate) code: ErrorCode,
@@ -322,7 +323,7 @@ impl InFlight {
             next = next.max(self.start);
             if batch.first - next >= self.limits.records {
                 // Compaction has left a long gap. The Java client needs memory for each acquired offset, even
-                // without a record, so stop here. The next fetch begins at the gap, and skips it.
+                // one that has no record, so stop here. The next fetch begins at the gap, and skips it.
                 break;
             }
 
@@ -410,7 +411,7 @@ impl InFlight {
         let end = self.records.last().unwrap_or(self.start - 1);
         let is_own =
             |delivery: &Delivery| matches!(&delivery.phase, Phase::Locked(own) if own.member == lock.member);
-        // Ignore records before the start offset, which were deleted after they were acquired.
+        // Ignore records before the start offset: they were deleted from the log after being acquired.
         let current = || acks.iter().filter(|ack| ack.last >= self.start);
         if current().any(|ack| ack.last > end) {
             return Err(ErrorCode::INVALID_REQUEST);
@@ -490,7 +491,8 @@ impl InFlight {
         i32::try_from(finished.map(|(first, last, _)| last - first + 1).sum::<i64>()).unwrap_or(i32::MAX)
     }
 
-    /// Marks locked records as settling.
+    /// Marks the locked records in `first..=last` as settling, and adds their new state to `write`. That
+    /// state is `next`, except that a record at the delivery limit does not become available again.
     fn finish(&mut self, first: i64, last: i64, write: &mut Write, next: Settled) {
         let (number, limit, given_up) = (write.number, self.limits.deliveries, self.given_up(false));
         self.records.update(first, last, |(first, last), old| {

@@ -4,10 +4,10 @@
 //! or the group's last session ends. Acknowledgements are persisted by separate tasks, which continue if the
 //! member disconnects.
 //!
-//! The leader is not notified when an administrator alters a group's offsets or deletes the group. Since a
-//! session can outlive its member, the share partition may still be loaded, with stale state. Both operations
-//! require an empty group, so the leader checks its state against the share coordinator whenever fetching
-//! resumes after an idle period.
+//! The leader is not notified when an administrator alters a group's offsets or deletes the group. Both
+//! operations require an empty group, but a session can outlive its member and keep the share partition
+//! loaded, with stale state. The leader therefore checks its state against the share coordinator whenever
+//! fetching resumes after an idle period.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -45,7 +45,8 @@ use super::{
 /// After this long without a fetch, the group may have been empty, so the state is checked with the
 /// coordinator.
 const IDLE_BEFORE_RECHECK_MS: i64 = 1_000;
-/// How long a share partition stays loaded after its last session, to finish writing dead-letter records.
+/// The maximum time that a group's share partitions stay loaded after its last session ends, to finish
+/// writing dead-letter records.
 const ARCHIVING_TIMEOUT: Duration = Duration::from_secs(30);
 /// The initial and the maximum backoff for retrying a dead-letter write.
 const ARCHIVING_BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(2));
@@ -76,7 +77,7 @@ pub(crate) struct Wanted {
     pub(crate) lock_ms: i32,
 }
 
-/// All share partitions. See the module's documentation.
+/// The share partitions that this broker leads, for all groups.
 pub(crate) struct SharePartitions {
     dead_letter_queues: DeadLetterQueues,
     persister: Persister,
@@ -89,7 +90,7 @@ pub(crate) struct SharePartitions {
     /// The share partitions by group. A group is removed with its last partition.
     open: DashMap<Arc<str>, OfGroup>,
     started: Instant,
-    /// How far the control API has advanced the clock that acquisition locks expire by.
+    /// How far the control API has advanced the clock used for acquisition lock expiry.
     advanced_ms: AtomicI64,
     /// When the next lock of each share partition expires.
     alarms: Mutex<Timers<ShareKey>>,
@@ -250,7 +251,7 @@ impl SharePartitions {
             if let Some(write) = write {
                 partition.waiters.wake_all();
                 self.archive_later(&partition, &write.batches);
-                // If this fails, the next leader delivers the records once more.
+                // If this write fails, the next leader delivers the records once more.
                 self.persist_later(partition, write);
             }
         }
@@ -331,8 +332,8 @@ impl SharePartitions {
         Ok(partition)
     }
 
-    /// Records that a fetch begins or ends. Returns whether the partition was idle long enough to need a
-    /// recheck.
+    /// Updates the time of last use when a fetch begins or ends. Returns whether the partition was idle for
+    /// so long that its state must be checked against the share coordinator.
     pub(crate) fn note_use(&self, partition: &SharePartition) -> bool {
         let now_ms = self.now_ms();
         now_ms - partition.used_ms.swap(now_ms, Ordering::Relaxed) >= IDLE_BEFORE_RECHECK_MS
@@ -420,8 +421,8 @@ impl SharePartitions {
         Lock { member: member.clone(), until_ms: self.now_ms() + i64::from(lock_ms) }
     }
 
-    /// Applies a member's acknowledgements. Renewed locks last for `lock_ms`. The write starts immediately,
-    /// and the returned future completes with its result.
+    /// Applies a member's acknowledgements. Renewed locks last for `lock_ms`. The write to the share
+    /// coordinator starts immediately, and the returned future yields the result of that write.
     pub(crate) fn acknowledge(
         self: &Arc<Self>,
         key: &ShareKey,
@@ -556,8 +557,8 @@ impl SharePartitions {
         }
     }
 
-    /// Writes dead-letter records until none is left or the share partition is unloaded. The next load
-    /// resumes the work.
+    /// Writes dead-letter records until none is left or the share partition is unloaded. Any that remain are
+    /// written when the share partition is next loaded.
     async fn archive(&self, partition: &SharePartition) {
         let _turn = partition.archiving.lock().await;
         let (mut pause, mut has_warned) = (ARCHIVING_BACKOFF.0, false);
@@ -632,7 +633,7 @@ impl SharePartitions {
         }
     }
 
-    /// Unloads this share partition, but not a successor that has been loaded since.
+    /// Unloads this share partition. Does nothing if a newer instance has been loaded for the same key.
     fn unload(&self, partition: &SharePartition) {
         if self.get(&partition.key).is_some_and(|known| std::ptr::eq(&*known, partition)) {
             self.forget(&partition.key);
@@ -651,7 +652,7 @@ impl SharePartitions {
 /// The share partitions of one group, loaded or being loaded.
 type OfGroup = HashMap<TopicPartition, Arc<OnceCell<Arc<SharePartition>>>>;
 
-/// Unloads the matching partitions of a group. Returns whether any is left.
+/// Unloads the matching partitions of a group. Returns whether the group still has any partitions.
 fn forget_in(open: &mut OfGroup, is_meant: impl Fn(&TopicPartition) -> bool) -> bool {
     for (_, cell) in open.extract_if(|partition, _| is_meant(partition)) {
         if let Some(partition) = cell.get() {

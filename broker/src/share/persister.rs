@@ -23,7 +23,7 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(15);
 /// The initial and the maximum retry backoff.
 const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 
-/// The client of all share coordinators.
+/// Sends requests to the share coordinator of any share partition.
 pub(crate) struct Persister {
     metadata: Arc<MetadataCache>,
     auto_topics: Arc<AutoTopics>,
@@ -45,7 +45,8 @@ impl Persister {
         Self { metadata, auto_topics, coordinator, peers }
     }
 
-    /// Sends a request to the coordinator of a share partition, retrying while it is unavailable.
+    /// Sends a request to the coordinator of a share partition. Retries for up to [`COORDINATOR_TIMEOUT`]
+    /// while the coordinator is unavailable.
     pub(crate) async fn ask(
         &self,
         key: &ShareKey,

@@ -168,7 +168,7 @@ impl ShareSessions {
         }
     }
 
-    /// Returns the number of sessions, and of partitions in them.
+    /// Returns the number of sessions, and the total number of partitions in those sessions.
     pub(super) fn size(&self) -> (usize, usize) {
         let open = self.open.lock();
         (open.len(), open.values().map(|session| session.partitions.len()).sum())
@@ -193,7 +193,8 @@ impl ShareSessions {
     }
 }
 
-/// Looks up a session, and validates and advances its epoch.
+/// Looks up a member's session. Unless `epoch` is [`FINAL_EPOCH`], also validates and advances the session
+/// epoch.
 fn next<'a>(
     open: &'a mut BTreeMap<Member, Session>,
     member: &Member,

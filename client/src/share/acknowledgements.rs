@@ -1,4 +1,4 @@
-//! Acknowledgements, in the form of the ShareFetch and ShareAcknowledge requests.
+//! Collects acknowledgements, and converts them to the batches that ShareFetch and ShareAcknowledge carry.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ const GAP: i8 = 0;
 pub(super) struct Acknowledgements(pub(super) BTreeMap<i64, (i64, i8)>);
 
 impl Acknowledgements {
-    /// Acknowledges an inclusive range of offsets. `None` marks them as a gap.
+    /// Acknowledges the offsets `first..=last`. If `how` is `None`, marks them as a gap.
     pub(super) fn add_all(&mut self, first: i64, last: i64, how: Option<Acknowledge>) {
         self.0.insert(first, (last, how.map_or(GAP, |how| how as i8)));
     }
@@ -48,7 +48,7 @@ impl Acknowledgements {
             can_extend = first == last;
         }
 
-        // A single type applies to all offsets of its batch.
+        // If all offsets of a batch have the same type, the protocol lets one entry stand for all of them.
         for AcknowledgementBatch { acknowledge_types: types, .. } in &mut batches {
             if types.iter().all(|how| *how == types[0]) {
                 types.truncate(1);

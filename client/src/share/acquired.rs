@@ -1,4 +1,5 @@
-//! Selects the acquired records of a ShareFetch response, and acknowledges the other acquired offsets. No IO.
+//! Extracts the acquired records from a ShareFetch response, and generates acknowledgements for the acquired
+//! offsets that have no readable record. This module does no I/O.
 //!
 //! Invariant: the running time depends on the size of the response, not on the width of its offset ranges.
 
@@ -30,8 +31,8 @@ impl Found {
     }
 }
 
-/// Returns the acquired records with their delivery counts, and an error for each damaged batch. Adds
-/// acknowledgements for gaps and unreadable offsets to `done`.
+/// Returns the acquired records with their delivery counts, and an error for each batch whose records cannot
+/// be decoded. Adds acknowledgements for gaps and unreadable offsets to `done`.
 pub(super) fn read(
     partition: &Arc<TopicPartition>,
     records: &Bytes,
@@ -69,7 +70,8 @@ pub(super) fn read(
     (delivered, failures)
 }
 
-/// Decodes each batch separately, so that a damaged batch does not affect the others.
+/// Decodes each batch separately, so that damaged records in one batch do not affect the other batches. Stops
+/// at a batch that is truncated or has an invalid header.
 fn decode_batches(
     partition: &Arc<TopicPartition>,
     records: &Bytes,

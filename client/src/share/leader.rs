@@ -1,8 +1,8 @@
 //! The task that sends the requests of one share session.
 //!
-//! It runs independently of the application, so acknowledgements are sent while the application is busy, and
-//! after it has dropped the consumer. Each broker has its own task, so one that hangs does not delay the
-//! others.
+//! The task runs independently of the application, so acknowledgements are sent even if the application is
+//! busy or has dropped the consumer. Each broker has its own task, so an unresponsive broker does not delay
+//! requests to the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,7 +38,7 @@ const ACKNOWLEDGE_LINGER: Duration = Duration::from_millis(100);
 /// The result of the acknowledgements for each partition.
 type Results = BTreeMap<Partition, Result<()>>;
 
-/// The consumer's handle to the task. Dropping it closes the session.
+/// The consumer's handle to the task for one broker. Dropping the handle closes the session.
 #[derive(Debug)]
 pub(super) struct Leader {
     session: Arc<Mutex<Session>>,
@@ -249,7 +249,7 @@ impl Task {
     /// Decodes the records that this member acquired from a partition, tracks their acquisition locks, and
     /// adds the records to `fetched`.
     fn receive(&self, partition: Partition, part: PartitionData, expiry: Instant, fetched: &mut Fetched) {
-        // Accept stale metadata for the name, because the records have already been acquired.
+        // Look up the topic name even in stale metadata, because the records have already been acquired.
         let Some(name) = self.client.metadata().name_of(partition.0) else { return };
         if let Err(error) = accepted("ShareFetch", &self.node, part.error_code, part.error_message.as_deref())
         {

@@ -1,5 +1,5 @@
-//! The records that one broker has locked for this member, and their acknowledgements until they are sent. No
-//! IO.
+//! Tracks the records that one broker has locked for this member, and the acknowledgements that have not been
+//! sent yet. This module does no I/O.
 //!
 //! A broker rejects all of a request's acknowledgements for a partition if the member has lost the
 //! acquisition lock on any of the records. Records from the same ShareFetch response lose their locks
@@ -20,14 +20,15 @@ pub(super) type Outgoing = BTreeMap<Partition, (Expiry, Acknowledgements)>;
 
 #[derive(Debug, Default)]
 pub(super) struct Locks {
-    /// The offsets that the application has yet to acknowledge.
+    /// The lock expiry of each record that the application has yet to acknowledge, by partition and offset.
     held: BTreeMap<(Partition, i64), Instant>,
     /// The acknowledgements waiting to be sent, grouped by partition and lock expiry. No entry is empty.
     unsent: BTreeMap<(Partition, Expiry), Acknowledgements>,
 }
 
 impl Locks {
-    /// Records an acquired offset, and discards any unsent acknowledgement of its previous delivery.
+    /// Tracks the lock on a newly acquired record, and discards any unsent acknowledgement of the record's
+    /// previous delivery.
     pub(super) fn acquired(&mut self, partition: Partition, offset: i64, expiry: Instant) {
         self.take_unsent(partition, offset);
         self.held.insert((partition, offset), expiry);
@@ -74,7 +75,7 @@ impl Locks {
         !self.unsent.is_empty()
     }
 
-    /// Forgets the expired locks, and returns whether the application may still acknowledge a record in time.
+    /// Removes the expired locks, and returns whether any unacknowledged record is still locked.
     pub(super) fn holds_any(&mut self, now: Instant) -> bool {
         self.held.retain(|_, expiry| now < *expiry);
         !self.held.is_empty()

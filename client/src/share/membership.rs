@@ -13,9 +13,9 @@ use crate::error::Error;
 use crate::target::Target;
 use crate::text::{text, topic_name};
 
-/// The epoch of a member that joins.
+/// The member epoch that a heartbeat carries to join the group.
 const JOIN_EPOCH: i32 = 0;
-/// The epoch of a member that leaves.
+/// The member epoch that a heartbeat carries to leave the group.
 const LEAVE_EPOCH: i32 = -1;
 
 /// The member epoch and the heartbeat schedule. No IO.
@@ -55,7 +55,8 @@ pub(super) struct Member {
 }
 
 impl Member {
-    /// Sends heartbeats until the consumer is closed or dropped, then leaves the group.
+    /// Sends heartbeats until the consumer is closed or dropped, then leaves the group. On a fatal error,
+    /// reports the error to the consumer and stops without leaving.
     pub(super) async fn run(self) {
         let mut membership = Membership { epoch: JOIN_EPOCH, heartbeat_at: Instant::now() };
         let mut stopped = self.stopped.clone();

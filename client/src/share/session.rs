@@ -17,7 +17,7 @@ use super::locks::{Locks, Outgoing};
 use crate::error::{Error, Result};
 use crate::target::is_elsewhere;
 
-/// The epoch of the request that opens a session. It cannot carry acknowledgements.
+/// The epoch of the request that opens a session. That request cannot carry acknowledgements.
 const INITIAL_EPOCH: i32 = 0;
 /// The epoch of the request that closes a session.
 const FINAL_EPOCH: i32 = -1;
@@ -98,8 +98,8 @@ impl Session {
         Fetch { added: &self.partitions - &known, forgotten: &known - &self.partitions, max_wait }
     }
 
-    /// Handles a response, given the `result` of each partition's acknowledgements. Returns whether any will
-    /// be retried.
+    /// Handles a response, given the `result` of each partition's acknowledgements. Returns whether any
+    /// acknowledgements will be retried.
     pub(super) fn succeeded(
         &mut self,
         request: Request,
@@ -114,8 +114,8 @@ impl Session {
     /// Handles the failure of a whole request.
     pub(super) fn failed(&mut self, request: Request, error: &Error, now: Instant) {
         self.epoch = INITIAL_EPOCH;
-        // If the request was to open a session, fail the acknowledgements that were next in line for that
-        // session.
+        // A request that opens a session carries no acknowledgements, so apply its error to those that would
+        // have been sent next.
         let failed =
             if request.epoch == INITIAL_EPOCH { self.locks.take() } else { request.acknowledgements };
         self.complete_acknowledgements(failed, |_| Err(error.clone()), now);
@@ -153,7 +153,7 @@ fn may_keep_locks(error: &Error) -> bool {
     matches!(error, Error::Refused { code, .. } if code.is_retriable() && !has_moved(*code))
 }
 
-/// Whether an error of a partition means that the metadata of its topic is out of date.
+/// Returns whether a partition's error code means that the cached metadata of the topic is out of date.
 pub(super) fn has_moved(code: ErrorCode) -> bool {
     is_elsewhere(code) || code == ErrorCode::UNKNOWN_TOPIC_ID
 }

@@ -20,7 +20,8 @@ const LIST_OFFSETS: std::ops::RangeInclusive<i16> = 1..=9;
 /// The timestamp that asks for the end of the log.
 const LATEST: i64 = -1;
 
-/// Sends `$partition` in a request of the type `$request`, and turns its result into a state.
+/// Sends a `$request` for the single partition `$partition`. Evaluates to `Ok($state)`, with `$result` bound
+/// to that partition's entry in the response, or to an error code.
 macro_rules! exchange {
     ($connection:ident, $key:ident, $request:ty, $topic:ty, $partition:expr, |$result:ident| $state:expr) => {{
         let mut partition = $partition;

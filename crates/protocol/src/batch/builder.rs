@@ -9,7 +9,7 @@ use super::{
 };
 use crate::compress::{Codec, LOG_RATIO, compress_into, max_decompressed};
 
-/// Builds one batch. The timestamp of the first record is the base for the timestamps of the others.
+/// Builds one batch. The base timestamp is that of the first record, unless a delete horizon is set.
 ///
 /// The builder does not check that offsets increase, or that the records fit into 2^31-1 bytes.
 #[derive(Debug, Clone)]

@@ -1,13 +1,19 @@
 //! Reads the message formats 0 and 1, which Kafka wrote before 0.11, as if they were batches.
 //!
-//! ```text
-//!   0 offset      8 length      12 CRC-32 of everything from 16 on      16 magic      17 attributes
-//!  18 timestamp (only in format 1), then the key and the value, each after its length (-1 is null)
-//! ```
+//! | Byte position | Field |
+//! |---|---|
+//! | 0 | offset |
+//! | 8 | length |
+//! | 12 | CRC-32 of everything from byte 16 on |
+//! | 16 | magic |
+//! | 17 | attributes |
+//! | 18 | timestamp (only in format 1) |
+//! | 18 in format 0, 26 in format 1 | key, then value, each prefixed with its length (-1 for null) |
 //!
-//! A message is a batch of one record, unless its attributes specify a codec. Then it is a wrapper: its value
-//! holds the compressed inner messages, and its offset is that of the last one. Inner offsets are absolute in
-//! format 0, and relative in format 1.
+//! An uncompressed message is read as a batch of one record. A message whose attributes specify a codec is a
+//! *wrapper*: its value holds the compressed inner messages, and its offset is that of the last inner
+//! message. Inner offsets are absolute in format 0, and relative in format 1.
+//!
 //! Source: Kafka's `LegacyRecord`, `AbstractLegacyRecordBatch`; KIP-31, KIP-32, KIP-57.
 
 use super::record::{RecordData, put_record};
@@ -53,8 +59,8 @@ pub(super) fn header(bytes: &[u8], magic: i8) -> Result<BatchHeader, BatchError>
         records_count: 1,
     };
 
-    // The CRC of format 2 does not cover the magic, so this could be a batch with a corrupt magic byte. In a
-    // real message, the key and value lengths add up to its size.
+    // The CRC of format 2 does not cover the magic, so this could be a format 2 batch with a corrupt magic
+    // byte. In a real legacy message, the value ends exactly where the message ends.
     let at_value = field_end(bytes, at_key(magic)).filter(|at| at + FIELD_LENGTH <= header.size());
     let adds_up = |at: usize| at + FIELD_LENGTH > bytes.len() || field_end(bytes, at) == Some(header.size());
     if at_value.is_some_and(adds_up) { Ok(header) } else { Err(BatchError::Size(header.batch_length)) }
@@ -89,7 +95,7 @@ pub(super) fn content<'a>(header: &BatchHeader, message: &'a [u8]) -> Result<Rec
     Ok(RecordData { key, value, headers: &[] })
 }
 
-/// Decompresses the value of a wrapper, to at most `limit` bytes.
+/// Decompresses the value of a wrapper. Fails if the result would exceed `limit` bytes.
 pub(super) fn unpack(
     header: &BatchHeader,
     codec: Codec,
@@ -145,7 +151,7 @@ pub(super) fn each_record(
     Ok(())
 }
 
-/// Appends the records of a message to `out`, in format 2. Returns their number.
+/// Appends the records of a message to `out`, in format 2. Returns the number of records.
 pub(super) fn convert(
     header: &BatchHeader,
     message: &[u8],

@@ -1,9 +1,13 @@
-//! Converts between batches and the message sets of old clients, which have the formats 0 and 1
-//! ([`super::legacy`]).
+//! Converts between record batches and the message sets (formats 0 and 1, see [`super::legacy`]) that old
+//! clients use.
 //!
-//! Invariants: every checksum is verified before a new one replaces it, and the codec is preserved. The
-//! caller limits the decompressed size. A message set exceeds its size limit by at most one batch, whose
-//! conversion stops at `CHUNK_BYTES`. Source: Kafka's `LogValidator` and `RecordsUtil.downConvert` in 3.9.
+//! Invariants:
+//! - Every checksum is verified before a new one replaces it, and the codec is preserved.
+//! - Up-conversion decompresses no more than the caller's limit.
+//! - Down-conversion exceeds the caller's size limit by at most one batch, and stops converting a batch once
+//!   that batch has produced `CHUNK_BYTES` of messages.
+//!
+//! Source: Kafka's `LogValidator` and `RecordsUtil.downConvert` in 3.9.
 
 use bytes::{BufMut, BytesMut};
 
@@ -14,7 +18,8 @@ use super::{
 use crate::ErrorCode;
 use crate::compress::{self, Codec, DecompressError, LOG_RATIO, max_decompressed};
 
-/// Down-conversion of a batch stops at this size. The client fetches the rest with its next request.
+/// Down-conversion of a batch stops after producing this many bytes of uncompressed messages. The client
+/// fetches the rest with its next request.
 const CHUNK_BYTES: usize = 4 * 1024 * 1024;
 
 /// Why records cannot be converted.
@@ -58,7 +63,7 @@ impl ConvertError {
     }
 }
 
-/// Up-converts a producer's message set to one batch. Returns `None` if it is already in format 2.
+/// Up-converts a producer's message set to one batch. Returns `None` if `set` is already in format 2.
 ///
 /// Message offsets are ignored, because producers send arbitrary values. `limit` bounds the total
 /// decompressed size of all wrapper messages. An incomplete message at the end is ignored, as in Kafka.
@@ -131,12 +136,14 @@ pub struct MessageSet {
     pub bytes: BytesMut,
     /// The offset at which to resume reading if the set is empty.
     pub next_offset: i64,
-    /// The size of the records that were scanned.
+    /// The total uncompressed size of the records that were scanned, in bytes.
     pub opened_bytes: usize,
 }
 
 /// Down-converts the batches of a log to the format `magic`, starting at `offset`. The result is limited to
-/// `room` bytes, except that the first batch with records may exceed the limit.
+/// `room` bytes, except that the first batch with records may exceed the limit. Conversion also stops after a
+/// batch that was cut short at `CHUNK_BYTES`, or once the scanned records total `max(room, CHUNK_BYTES)`
+/// bytes.
 ///
 /// If a batch fails after some messages have been converted, those messages are returned. The consumer gets
 /// the error when its fetch starts at the failing batch.
@@ -162,7 +169,8 @@ pub fn to_messages(log: &[u8], magic: i8, offset: i64, room: usize) -> Result<Me
 }
 
 impl MessageSet {
-    /// Appends the records of a batch. Returns false if it stopped early at [`CHUNK_BYTES`].
+    /// Appends the records of a batch as messages. Returns false if conversion stopped early at
+    /// [`CHUNK_BYTES`].
     fn push(&mut self, batch: RawBatch<'_>, magic: i8, scratch: &mut Vec<u8>) -> Result<bool, ConvertError> {
         let header = batch.header()?;
         let from = self.next_offset;

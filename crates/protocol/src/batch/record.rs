@@ -1,9 +1,13 @@
-//! The records of a batch, read without a copy.
+//! Reads the records of a batch without copying them, and writes records.
 //!
-//! A record is: size (varint), attributes (unused), timestamp delta (varlong), offset delta (varint), key and
-//! value (varint length, negative for null), number of headers (varint), and for each header its key (not
-//! null) and value.
-//! Source: Kafka's `DefaultRecord`. All checks of that class are made here.
+//! A record has these fields, in order:
+//! - size (varint)
+//! - attributes (one byte, unused)
+//! - timestamp delta (varlong) and offset delta (varint)
+//! - key and value, each prefixed with its length (varint, negative for null)
+//! - number of headers (varint), then each header's key (never null) and value
+//!
+//! Source: Kafka's `DefaultRecord`. This module makes all the checks that the Java class makes.
 
 use bytes::BufMut;
 
@@ -28,7 +32,7 @@ pub enum RecordFormatError {
     Size {
         /// The declared size.
         size: i32,
-        /// Bytes that are left.
+        /// The number of bytes that remain in the batch.
         left: usize,
     },
     /// A field does not fit into the record, a varint is too long, or the record has trailing bytes.
@@ -133,7 +137,7 @@ pub struct Records<'a> {
 }
 
 impl<'a> Records<'a> {
-    /// Reads `count` records from `bytes`, which must not be compressed.
+    /// Creates an iterator over `count` records in `bytes`, which must not be compressed.
     pub fn new(count: i32, bytes: &'a [u8]) -> Self {
         Records { left: count, bytes }
     }

@@ -1,7 +1,7 @@
 //! Validates the records of a compressed batch while decompressing it, skipping their contents.
 //!
-//! Only one chunk of decompressed bytes is in memory at a time, however large the records are. The checks are
-//! the same as in [`super::Records`].
+//! Only one chunk (a *piece*) of decompressed bytes is in memory at a time, however large the records are.
+//! The checks are the same as in [`super::Records`].
 
 use super::record::{RecordFormatError, RecordSkim, take_skim};
 use super::varint::{MAX_VARINT, MAX_VARLONG, take_varint, unzigzag, unzigzag32};
@@ -18,7 +18,7 @@ pub enum RecordStreamError {
     Decompress(#[from] DecompressError),
 }
 
-/// Reads records one by one. The caller counts them: after the last one it checks that
+/// Reads records one by one. The caller must count the records, and check after the last one that
 /// [`RecordStream::at_end`] is true.
 #[derive(Debug)]
 pub struct RecordStream<'p, 'd> {
@@ -30,7 +30,7 @@ pub struct RecordStream<'p, 'd> {
 }
 
 impl<'p, 'd> RecordStream<'p, 'd> {
-    /// Reads the records in the decompressed bytes of `pieces`.
+    /// Creates a reader for the records in the decompressed bytes of `pieces`.
     pub fn new(pieces: &'p mut Pieces<'d>) -> Self {
         RecordStream { pieces, taken: 0, body_left: 0 }
     }
@@ -62,7 +62,7 @@ impl<'p, 'd> RecordStream<'p, 'd> {
     /// Reads the next record byte by byte, because it may span several pieces.
     fn next_across_pieces(&mut self) -> Result<RecordSkim, RecordStreamError> {
         let start = self.taken;
-        // The record's size is not known yet, so allow just enough bytes to read it.
+        // The record's size is not known yet, so allow just enough bytes to read the size field.
         self.body_left = u64::from(MAX_VARINT);
         let size = unzigzag32(self.varint(MAX_VARINT)?);
         self.body_left = u64::try_from(size).map_err(|_| RecordFormatError::Size { size, left: 0 })?;

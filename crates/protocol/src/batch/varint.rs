@@ -1,7 +1,7 @@
 //! Variable-length integers with zigzag encoding, as in records.
 //!
-//! Reading accepts the same bytes as Kafka's `ByteUtils`: at most 5 (varint) or 10 (varlong). Bits of the
-//! last byte that exceed the type are dropped.
+//! Like Kafka's `ByteUtils`, the decoder accepts at most 5 bytes for a varint and 10 for a varlong. Bits of
+//! the last byte that do not fit into the integer type are dropped.
 
 use bytes::BufMut;
 
@@ -21,8 +21,8 @@ pub(super) fn unzigzag32(value: u64) -> i32 {
     (value >> 1).cast_signed() ^ -((value & 1).cast_signed())
 }
 
-/// Reads an integer of at most `max` bytes from the front of `bytes`. Returns `None` if it is longer or
-/// incomplete.
+/// Reads an integer from the front of `bytes`, without zigzag decoding. Returns `None` if the encoding is
+/// incomplete or longer than `max` bytes.
 ///
 /// Encodings of one or two bytes have a fast path, because they are the most common in records.
 #[inline(always)]
@@ -69,7 +69,8 @@ pub(super) fn take_varlong(bytes: &mut &[u8]) -> Option<i64> {
     take(bytes, MAX_VARLONG).map(unzigzag)
 }
 
-/// Reads a varint that should not be negative. If it is, the inner error has its value.
+/// Reads a length that is encoded as a varint. Returns `Some(Err(value))` if the value is negative, and
+/// `None` if the varint is malformed.
 #[inline(always)]
 pub(super) fn take_length(bytes: &mut &[u8]) -> Option<Result<usize, i32>> {
     // The lowest bit is the sign.
