@@ -1,6 +1,7 @@
-//! DescribeAcls (key 29), and the filters that it shares with DeleteAcls. Also builds the SECURITY_DISABLED
-//! responses for API keys 29 to 31 on a node without an authorizer. These use Kafka's error messages, because
-//! clients display them.
+//! Handles DescribeAcls, and defines the ACL filter that DescribeAcls and DeleteAcls share.
+//!
+//! Also builds the SECURITY_DISABLED responses to DescribeAcls, CreateAcls and DeleteAcls (API keys 29 to 31)
+//! for a node without an authorizer. Clients display the error messages, so the wording is Kafka's.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +30,7 @@ pub struct AclFilter<'a> {
     pub resource_type: i8,
     /// The name of the resource.
     pub resource_name: Option<&'a str>,
-    /// The pattern type. [`MATCH`] means the ACLs that apply to a resource of this name.
+    /// The pattern type. [`MATCH`] selects all ACLs that apply to the resource named `resource_name`.
     pub pattern_type: i8,
     /// The principal.
     pub principal: Option<&'a str>,
@@ -138,19 +139,19 @@ pub fn may_not_describe() -> DescribeAclsResponse {
         .with_error_message(Some(StrBytes::from_static_str(refused.message())))
 }
 
-/// The response to DescribeAcls without an authorizer.
+/// Builds the DescribeAcls error response for a node that has no authorizer.
 pub fn cannot_describe() -> DescribeAclsResponse {
     DescribeAclsResponse::default().with_error_code(DISABLED).with_error_message(Some(CANNOT_DESCRIBE))
 }
 
-/// The response to CreateAcls without an authorizer, with the error for each ACL.
+/// Builds the CreateAcls response for a node that has no authorizer. Every ACL gets an error.
 pub fn cannot_create(request: &CreateAclsRequest) -> CreateAclsResponse {
     let refused =
         AclCreationResult::default().with_error_code(DISABLED).with_error_message(Some(CANNOT_CHANGE));
     CreateAclsResponse::default().with_results(vec![refused; request.creations.len()])
 }
 
-/// The response to DeleteAcls without an authorizer, with the error for each filter.
+/// Builds the DeleteAcls response for a node that has no authorizer. Every filter gets an error.
 pub fn cannot_delete(request: &DeleteAclsRequest) -> DeleteAclsResponse {
     let refused =
         DeleteAclsFilterResult::default().with_error_code(DISABLED).with_error_message(Some(CANNOT_CHANGE));

@@ -39,9 +39,9 @@ use crate::config::authorizer::AuthorizerSettings;
 /// The client being authorized.
 #[derive(Clone, Copy, Debug)]
 pub struct Who<'a> {
-    /// Its principal.
+    /// The client's principal.
     pub principal: &'a Principal,
-    /// The address that it connects from.
+    /// The client's IP address.
     pub host: IpAddr,
 }
 
@@ -135,8 +135,8 @@ pub fn is_address_range(host: &str) -> bool {
     matches!(Host::parse(host), Some(Host::Range(_)))
 }
 
-/// Parses a CIDR range like Kafka's `CidrUtils`. It must accept every range that Kafka accepts, or a deny ACL
-/// would be ignored.
+/// Parses a CIDR range like Kafka's `CidrUtils`. This parser must accept every range that Kafka accepts, or a
+/// deny ACL would be ignored.
 fn parse_range(text: &str) -> Option<IpNet> {
     let (address, length) = text.split_once('/')?;
     let address = if address.contains(':') {
@@ -228,7 +228,7 @@ impl Authorizer {
         new
     }
 
-    /// The authorizer of a node that has not loaded the ACLs yet. It allows only super users.
+    /// Creates an authorizer that allows only super users, for use until the node has loaded the ACLs.
     pub fn loading(settings: Arc<AuthorizerSettings>) -> Self {
         Self { is_loaded: false, ..Self::new(settings, []) }
     }
@@ -238,7 +238,8 @@ impl Authorizer {
         self.is_loaded
     }
 
-    /// Derives the authorizer for `new` from this one, which holds `old`, by applying only the differences.
+    /// Returns a copy of this authorizer that indexes the ACLs in `new`. `old` is the set that is indexed
+    /// now; only the differences are applied.
     fn changed(&self, old: &Acls, new: &Acls) -> Self {
         let mut changed = self.clone();
         for difference in old.diff(new) {
@@ -302,7 +303,8 @@ impl Authorizer {
     /// Returns whether `who` may perform `operation` on at least one resource of this type, like Kafka's
     /// `Authorizer.authorizeByResourceType`.
     pub fn may_with_any(&self, who: Who<'_>, operation: Operation, kind: ResourceType) -> bool {
-        // Like Kafka, try this dummy name first. It admits super users and principals with a wildcard ACL.
+        // Like Kafka, try a dummy resource name first. This check passes for super users and for principals
+        // with a wildcard ACL.
         if self.decide(who, operation, Resource { kind, name: "hardcode" }).is_allowed() {
             return true;
         }
@@ -335,7 +337,7 @@ impl Authorizer {
         allowed.iter().any(|allowed| *allowed == all || !is_denied(allowed))
     }
 
-    /// The ACLs of a principal, followed by those of `User:*`.
+    /// Returns the principal's ACLs for this resource type, followed by those of `User:*`.
     fn grants(
         &self,
         principal: &Principal,

@@ -1,6 +1,8 @@
 //! The configuration keys of Kafka 4.4 (3.9 in ZooKeeper mode), and the IO-free logic that resolves and
 //! validates their values.
 //!
+//! A key takes its value from the first of these layers that sets it. Each layer's source is in parentheses.
+//!
 //! ```text
 //!   topic override ─▶ dynamic broker ─▶ dynamic default ─▶ properties file ─▶ default
 //!   (ConfigRecord)    (ConfigRecord)    (ConfigRecord)     (`StaticConfig`)    (`ConfigDef`)

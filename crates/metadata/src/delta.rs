@@ -29,7 +29,8 @@ pub struct MetadataDelta {
     pub(crate) shared: SharedStates,
 }
 
-/// What a delta changed: the affected resources, or a flag where they are not tracked individually.
+/// A summary of what a delta changed. Some kinds of metadata list the affected resources; the others have
+/// only a flag.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     /// Topics that exist in `after` but not in `before`.
@@ -38,8 +39,8 @@ pub struct Changes {
     pub topics_deleted: BTreeMap<Uuid, DeletedTopic>,
     /// Partitions that were created or changed, by topic id. Deleted topics are not included.
     pub partitions: BTreeMap<Uuid, BTreeSet<i32>>,
-    /// Resources for which a configuration key was set or removed, including deleted topics, and resources
-    /// whose configuration became known or unknown.
+    /// The resources for which a configuration key was set or removed, including deleted topics. Also lists
+    /// the resources that were added to or removed from [`crate::image::Gaps::configs`].
     pub configs: BTreeSet<ConfigResource>,
     /// Brokers whose registration was added, changed or removed.
     pub brokers: BTreeSet<i32>,
@@ -134,7 +135,7 @@ impl MetadataDelta {
         &self.after
     }
 
-    /// Whether no metadata has changed. The provenance may differ.
+    /// Returns whether the delta changes no metadata. The log position (`provenance`) may still have changed.
     pub fn is_empty(&self) -> bool {
         self.changes == Changes::default()
     }

@@ -13,7 +13,7 @@ pub const LOST: Uuid = Uuid::from_u64_pair(0, 2);
 /// The id of the topic `__cluster_metadata`. It is not a directory, but it is in the same reserved range.
 pub const METADATA_TOPIC_ID: Uuid = Uuid::from_u64_pair(0, 1);
 
-/// Whether the id is reserved, so that no directory and no topic can have it.
+/// Returns whether the id is reserved. A reserved id is never assigned to a new directory or topic.
 pub fn is_reserved(id: Uuid) -> bool {
     let (high, low) = id.as_u64_pair();
     high == 0 && low < 100

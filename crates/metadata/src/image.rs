@@ -1,7 +1,7 @@
 //! The metadata image: one value with all metadata of the cluster at one offset.
 //!
-//! Invariants: an image never changes. A clone costs only a few reference counts. `topics` is consistent:
-//! each topic can be found by its name and by its id. Only [`crate::delta`] creates a later image.
+//! Invariants: an image never changes. Cloning one only increments a few reference counts. Every topic can be
+//! found both by name and by id. Only [`crate::delta`] derives a new image from an existing one.
 
 mod cluster;
 mod configs;
@@ -29,11 +29,11 @@ use uuid::Uuid;
 /// The log position and timestamp of the last record that an image contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Provenance {
-    /// Offset of the last record, control records included; -1 before the first one.
+    /// The offset of the last record, which may be a control record; -1 if the image has no records.
     pub last_offset: i64,
-    /// Raft epoch of that record; -1 before the first one.
+    /// The Raft epoch of the last record; -1 if the image has no records.
     pub last_epoch: i32,
-    /// Append time of that record, in ms since 1970; -1 before the first one.
+    /// The append time of the last record, in ms since 1970; -1 if the image has no records.
     pub last_timestamp_ms: i64,
 }
 

@@ -1,8 +1,7 @@
 //! The metadata of the cluster as one immutable value: topics, partitions, brokers, configurations.
 //!
-//! ```text
-//!   records (log, snapshot) ──replay──▶ MetadataDelta ──▶ MetadataImage ──snapshot──▶ records
-//! ```
+//! Replaying records from the metadata log or a snapshot builds a `MetadataDelta`, which yields the next
+//! `MetadataImage`. The `snapshot` module converts an image back into records.
 //!
 //! An image never changes and is cheap to clone. A delta is the step from one image to the next, with a list
 //! of the changes. There is no IO, no clock and no random source: every result depends only on the arguments.

@@ -1,11 +1,10 @@
-//! Turns committed records into complete deltas. A metadata transaction appears as a whole, or not at all
-//! (KIP-868).
+//! Turns committed metadata records into deltas. The records of a metadata transaction are published
+//! together, or not at all (KIP-868).
 //!
-//! ```text
-//!   records   A B [Begin C D End] E        [Begin F Abort]
-//!   deltas    (A B)          (C D) (E)     nothing
-//! ```
-//! The controller also uses this for its newest image, because it must be able to drop an open transaction.
+//! For example, the records `A B Begin C D End` produce one delta for A and B, and a second for C and D. The
+//! records `Begin F Abort` change no metadata.
+//!
+//! The controller also keeps its newest image in a [`Loader`], so that it can discard an open transaction.
 
 use protocol::records::Record;
 
@@ -13,7 +12,8 @@ use crate::delta::MetadataDelta;
 use crate::image::MetadataImage;
 use crate::replay::{ReplayError, topic_of};
 
-/// Replays records in order, and returns deltas at the ends of batches.
+/// Replays records in order, and collects the resulting deltas for [`Loader::publish`] to return at the end
+/// of each batch.
 #[derive(Clone, Debug)]
 pub struct Loader {
     ready: Vec<MetadataDelta>,

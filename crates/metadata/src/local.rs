@@ -1,4 +1,5 @@
-//! What changes for the replicas of one broker: which it leads, follows or deletes from now on.
+//! Describes how a metadata change affects one broker: the partitions that the broker must now lead or
+//! follow, and the replicas that it must delete.
 
 use std::sync::Arc;
 

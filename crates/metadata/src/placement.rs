@@ -1,7 +1,8 @@
 //! Assigns replicas for a topic's new partitions, balancing that topic's load across the brokers. Used by the
 //! controller in ZooKeeper mode, and by the tools that choose replicas themselves.
 //!
-//! The properties of all placements are stated and tested in `controller/src/decide/placement.rs`.
+//! The guarantees that every placement must meet are stated and tested in
+//! `controller/src/decide/placement.rs`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -17,8 +18,8 @@ struct Candidate {
     replicas: usize,
     /// The number of new partitions that this broker leads and whose followers are not chosen yet.
     open: usize,
-    /// For each other broker, the number of partitions led by this broker in which it is the second replica,
-    /// and so next in line for leadership.
+    /// For each other broker, counts the partitions that have this broker as the leader and the other broker
+    /// as the second replica, which is next in line for leadership.
     successors: BTreeMap<i32, usize>,
 }
 
@@ -86,8 +87,8 @@ fn with_followers(ring: &mut [Candidate], leader: usize, factor: usize) -> Optio
         let follower = others.min_by_key(|position| {
             let Candidate { id, rack, replicas, open, .. } = &ring[*position];
             let in_rack = chosen.iter().filter(|other| ring[**other].rack == *rack).count();
-            // A broker cannot follow itself, so prefer one that leads many of the remaining partitions: it
-            // has fewer chances left to become a follower.
+            // Prefer a broker that leads many of the remaining partitions. It cannot also be a follower of
+            // those partitions, so it has fewer chances left to be chosen.
             (in_rack, *replicas, Reverse(*open), successors.get(id))
         })?;
         ring[follower].replicas += 1;

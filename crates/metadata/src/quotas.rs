@@ -79,7 +79,8 @@ pub fn is_of_clients(entity: &QuotaEntity) -> bool {
     entity.parts().iter().any(|(kind, _)| kind == USER || kind == CLIENT_ID)
 }
 
-/// The connection creation rate limits per second, by host. `None` is the default for all other hosts.
+/// Returns each host's limit on new connections per second. The entry with host `None` is the default for all
+/// other hosts.
 pub fn connection_rates(quotas: &Quotas) -> Vec<(Option<String>, u32)> {
     let rate = |(entity, values): (&QuotaEntity, &OrdMap<String, f64>)| match entity.parts() {
         [(kind, host)] if kind == IP => Some((host.clone(), *values.get("connection_creation_rate")? as u32)),

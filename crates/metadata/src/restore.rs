@@ -1,7 +1,8 @@
-//! The leader epochs and producer ids of a cluster whose metadata was restored from a backup.
+//! Chooses leader epochs and producer ids for a cluster whose metadata was restored from a backup.
 //!
-//! The highest values in use are unknown while any broker is offline. So restores are numbered, and each gets
-//! its own range of leader epochs and producer ids, above those of all earlier restores.
+//! The highest leader epoch and producer id in use are unknown while any broker is offline. Restores are
+//! therefore numbered, and each gets its own range of leader epochs and producer ids, above the ranges of all
+//! earlier restores.
 
 const EPOCHS: i32 = 1_000_000;
 const MAX_NUMBER: i32 = 1_000;

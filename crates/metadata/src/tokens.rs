@@ -4,8 +4,8 @@
 //! A token's id is public. Its secret is the HMAC of the id, keyed with `delegation.token.secret.key`. The
 //! HMAC is never stored, because every node can compute it. The SCRAM password is the HMAC in base64.
 //!
-//! Invariants: a client that authenticated with a token can neither create nor describe tokens. Without the
-//! key, tokens are disabled.
+//! Invariants: a client that authenticated with a token can neither create nor describe tokens. Tokens are
+//! disabled if no secret key is configured.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -31,8 +31,8 @@ use crate::MetadataImage;
 use crate::authorizer::{Access, Resource};
 use crate::config::{StaticConfig, Value};
 
-/// The first version whose responses include the token requester. Before it, the requester was always the
-/// owner.
+/// The first API version whose responses include the token requester. In earlier versions, the requester is
+/// always the owner.
 const WITH_REQUESTER: i16 = 3;
 /// The length of a token's SCRAM salt, in bytes.
 const SALT_BYTES: usize = 16;
@@ -83,8 +83,8 @@ impl TokenSettings {
         ScramMechanism::Sha512.hmac(self.key.as_bytes(), id.as_bytes())
     }
 
-    /// Finds the token with this HMAC by computing the HMAC of each token in turn, as DescribeDelegationToken
-    /// does.
+    /// Finds the token with this HMAC. Like a DescribeDelegationToken request, the search computes the HMAC
+    /// of each token in turn.
     pub fn find<'a>(&self, image: &'a MetadataImage, hmac: &[u8]) -> Option<&'a Arc<DelegationTokenRecord>> {
         image.tokens.values().find(|token| bool::from(self.hmac(&token.token_id).ct_eq(hmac)))
     }
@@ -100,7 +100,7 @@ impl TokenSettings {
     }
 }
 
-/// Provides the SCRAM credentials of tokens. They are cached, because they are expensive to derive and
+/// Provides the SCRAM credentials of tokens. Credentials are cached, because they are expensive to derive and
 /// unauthenticated clients can trigger a lookup.
 #[derive(Debug)]
 pub struct TokenLogins {
@@ -130,7 +130,8 @@ impl TokenLogins {
 
         let credential = Arc::new(self.settings.credential(mechanism, id));
         let mut known = known();
-        // Each token has at most two credentials, one per mechanism. Any excess belongs to removed tokens.
+        // A token has at most two cached credentials, one per mechanism. Any further cache entries belong to
+        // removed tokens.
         if known.len() >= 2 * image.tokens.len() {
             known.retain(|(_, id), _| image.tokens.contains_key(id));
         }

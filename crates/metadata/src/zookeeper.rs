@@ -1,27 +1,26 @@
-//! The metadata of a cluster as Apache Kafka 3.9 keeps it in ZooKeeper.
+//! Converts between this crate's metadata types and the znodes that Apache Kafka 3.9 keeps in ZooKeeper.
 //!
-//! ```text
-//!   tree ──load──▶ image        read everything: a broker becomes the controller
-//!   znode ──diff──▶ records     somebody else has changed a znode: a broker, or a tool
-//!   delta ──ops──▶ operations   the controller has decided
-//!   delta ──plan─▶ requests     the controller tells the brokers (`control_requests`)
-//!   tree ──▶ records            the cluster leaves ZooKeeper (`migration`)
-//! ```
+//! - [`load`] builds a metadata image from a copy of all znodes (a [`Tree`]) when a broker becomes the
+//!   controller.
+//! - [`diff`] converts a znode that a broker or a tool has changed into metadata records.
+//! - [`ops`] converts a controller decision (a metadata delta) into ZooKeeper operations.
+//! - [`control_requests`] converts the same delta into the requests that the controller sends to brokers.
+//! - [`migration`] converts all znodes into metadata records when the cluster moves to KRaft mode.
 //!
 //! This module only converts data and performs no I/O. Paths never include the chroot of `zookeeper.connect`.
 //!
 //! | in the image | in ZooKeeper |
 //! |---|---|
 //! | epoch of a broker | czxid of `/brokers/ids/N` |
-//! | epoch of a partition | version of `/brokers/topics/T/partitions/P/state`; -1 if it is missing |
+//! | epoch of a partition | version of `/brokers/topics/T/partitions/P/state`; -1 if that znode is missing |
 //! | id of an ACL | computed from its content |
 //!
 //! ZooKeeper does not store fenced brokers, replica directories, eligible leader replicas, or the configs of
 //! groups and client metrics. Feature levels are read from `/feature`, but `ops` never writes them.
 //!
-//! `znode` converts between a znode's data and a typed value, byte for byte. `ops` orders its operations so
-//! that the controller can crash after any of them. It writes a partition's state znode exactly once per
-//! change, because the znode's version is the partition epoch.
+//! `znode` encodes and decodes the data of each kind of znode, in Kafka's exact format. `ops` orders its
+//! operations so that a controller crash after any of them is safe. A partition's state znode is written
+//! exactly once per change, because the znode's version is the partition epoch.
 
 pub mod control_requests;
 pub mod damage;

@@ -1,4 +1,4 @@
-//! The permissions of one request's sender. Every check is recorded in Kafka's audit log.
+//! Checks the permissions of the client that sent a request, and writes the decisions to the audit log.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Weak};
@@ -28,7 +28,7 @@ pub struct Requester {
 }
 
 impl Requester {
-    /// A client without authentication.
+    /// Creates the requester for an unauthenticated client.
     pub fn anonymous(host: IpAddr) -> Self {
         Self { principal: Arc::new(Principal::anonymous()), host }
     }
@@ -182,8 +182,8 @@ impl Access {
         allowed.fold(0, |bits, operation| bits | 1 << operation.code())
     }
 
-    /// The authorized operations on the cluster, for a response: 0 without the Describe permission, and
-    /// `i32::MIN` if the client did not request them.
+    /// Returns the value for a response's `cluster_authorized_operations` field. The value is `i32::MIN` if
+    /// the client did not request it, and 0 if the client lacks the Describe permission on the cluster.
     pub fn cluster_operations(&self, is_asked: bool) -> i32 {
         match is_asked {
             false => i32::MIN,

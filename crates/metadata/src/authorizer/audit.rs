@@ -1,4 +1,4 @@
-//! The lines of Kafka's audit log, `kafka.authorizer.logger`.
+//! Formats the entries of Kafka's audit log, `kafka.authorizer.logger`.
 
 use std::cmp::Reverse;
 use std::fmt;

@@ -1,7 +1,7 @@
 //! The result of authorizing a request.
 //!
-//! A check removes the unauthorized resources from the request, so the handler needs no knowledge of ACLs.
-//! Afterwards, the check adds their errors to the response.
+//! An authorization check removes the unauthorized resources from the request, so the handler needs no
+//! knowledge of ACLs. After the handler has run, an error for each removed resource is added to the response.
 
 /// Adds an error to the response for each resource that a check removed from the request.
 pub type Completion<R> = Box<dyn FnOnce(&mut R) + Send>;

@@ -6,8 +6,8 @@ use foldhash::fast::RandomState;
 use imbl::GenericHashMap;
 use imbl::shared_ptr::DefaultSharedPtr;
 
-/// Maps with up to this many entries use a list. Most maps are small, and a tree takes kilobytes even for one
-/// entry.
+/// Maps with up to this many entries use a list. Most maps are small, and a persistent hash map takes
+/// kilobytes even for one entry.
 const LISTED_MAX: usize = 8;
 
 /// A map keyed by names, which are stored as bytes.

@@ -1,7 +1,8 @@
 //! Validates AlterConfigs and IncrementalAlterConfigs requests, and computes the resulting config changes.
 //!
-//! A broker calls `broker_change` for requests about itself before it forwards them (`ConfigAdminManager`).
-//! The controller calls `incremental` or `legacy`, and then `validate` (`ConfigurationControlManager`).
+//! Before a broker forwards a request that changes its own config, it calls `broker_change` (like Kafka's
+//! `ConfigAdminManager`). The controller calls `incremental` or `legacy`, and then `validate` (like Kafka's
+//! `ConfigurationControlManager`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -214,7 +215,7 @@ pub fn legacy(resource: ResourceType, current: &dyn Overrides, wanted: &[(&str, 
     changes
 }
 
-/// The values in `current` after the changes.
+/// Returns a copy of `current` with `changes` applied.
 pub fn merged(current: &dyn Overrides, changes: &[Change]) -> BTreeMap<String, String> {
     let mut all = BTreeMap::new();
     current.each(&mut |name, value| drop(all.insert(name.to_owned(), value.to_owned())));
@@ -230,8 +231,8 @@ pub fn merged(current: &dyn Overrides, changes: &[Change]) -> BTreeMap<String, S
 /// Validates the complete configuration that a resource will have after a change, like Kafka's
 /// `ControllerConfigurationValidator`. The controller calls this.
 ///
-/// The caller checks whether the resource exists. `layers` is the configuration of the controller. It
-/// provides the values that topics and groups do not set.
+/// The caller checks whether the resource exists. `layers` is the controller's own configuration, which
+/// provides the values that a topic or group does not set.
 ///
 /// # Errors
 ///
@@ -418,10 +419,11 @@ fn validate_group(all: &BTreeMap<String, String>, layers: &Layers<'_>) -> Result
     Err(ConfigError::Invalid(refused))
 }
 
-/// The only assignor of streams groups.
+/// The only assignor that streams groups support.
 pub const STREAMS_ASSIGNOR: &str = "sticky";
 
-/// Checks the group config `<kind>.<stem>` against the broker's minimum and maximum for it, if any.
+/// Checks a group config against the broker's limits, if any. For example, `consumer.session.timeout.ms` is
+/// limited by `group.consumer.min.session.timeout.ms` and `group.consumer.max.session.timeout.ms`.
 fn check_range(name: &str, value: Option<Value>, layers: &Layers<'_>) -> Result<(), ConfigError> {
     let (kind, stem) = name.split_once('.').unwrap_or_default();
     let limit = |end: &str| layers.value(&format!("group.{kind}.{end}.{}", stem.trim_start_matches("num.")));
@@ -441,8 +443,8 @@ fn less(a: &Option<Value>, b: &Option<Value>) -> bool {
     matches!((a, b), (Some(Value::Integer(a)), Some(Value::Integer(b))) if a < b)
 }
 
-/// Validates, on a broker, a change to its own configuration or to the cluster-wide default (if `name` is
-/// empty). `all` holds the resource's dynamic values after the change. `layers` is the current configuration.
+/// Validates a change to this broker's configuration, or to the cluster-wide default if `name` is empty.
+/// `all` holds the resource's dynamic values after the change. `layers` is the current configuration.
 ///
 /// # Errors
 ///

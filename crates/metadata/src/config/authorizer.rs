@@ -20,7 +20,8 @@ pub struct AuthorizerSettings {
 }
 
 impl AuthorizerSettings {
-    /// Reads the configuration. `None` if there is no authorizer.
+    /// Reads the authorizer settings from the node's properties. Returns `None` if no authorizer is
+    /// configured.
     ///
     /// # Errors
     /// The class is unknown, or an entry of `super.users` is not a principal.

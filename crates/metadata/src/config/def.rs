@@ -59,13 +59,13 @@ impl Kind {
 /// The dynamic update mode of a broker key (`DynamicBrokerConfig`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// Only in the properties file, which is read at startup.
+    /// Can be set only in the properties file, which is read at startup.
     ReadOnly,
-    /// For one broker, given by its id.
+    /// Can be updated for an individual broker.
     PerBroker,
-    /// For one broker, and only with the prefix `listener.name.<name>.`.
+    /// Can be updated for an individual broker, but only with the prefix `listener.name.<name>.`.
     PerListener,
-    /// For one broker, or as a cluster-wide default.
+    /// Can be updated for an individual broker, or as a cluster-wide default.
     ClusterWide,
 }
 
@@ -100,7 +100,7 @@ pub enum Check {
     PerIpOverrides,
     /// A version of Apache Kafka from 0.8.0 on, such as `2.8` or `2.8-IV1`.
     KafkaVersion,
-    /// Only `false`. The string is the complete error message for `true`.
+    /// Only `false` is accepted. The string is the complete error message if the value is `true`.
     OnlyFalse(&'static str),
 }
 
@@ -148,14 +148,15 @@ pub struct ConfigDef {
     pub effect: Effect,
     /// Whether Kafka hides the key in its responses (`ConfigDef.defineInternal`).
     pub internal: bool,
-    /// Whether the key was added after Kafka 4.1. ZooKeeper mode does not show it.
+    /// Whether the key was added after Kafka 4.1. Such keys are hidden in ZooKeeper mode.
     pub newer: bool,
     /// Whether Kafka 4.2 changed this key from a string to a list (KIP-1161). This affects only the type that
     /// DescribeConfigs reports in KRaft mode.
     pub is_shown_as_list: bool,
     /// Broker keys that provide the value if the resource has no override. The first one that is set wins.
     pub fallbacks: &'static [Fallback],
-    /// An older key of the same resource. Its value is used instead while this key is at its default.
+    /// The older key that this key replaces. While this key is at its default, the resource's value for the
+    /// older key is used instead.
     pub predecessor: Option<&'static str>,
 }
 
@@ -274,7 +275,8 @@ impl ConfigDef {
         self
     }
 
-    /// Fails the build unless the key is marked as used, as every key with a typed field must be.
+    /// Fails the build unless the key is marked with `does` or `does_at_start`. Every key that has a typed
+    /// field must be marked this way.
     pub(super) const fn assert_honoured(self, message: &'static str) -> Self {
         assert!(self.is_honoured(), "{}", message);
         self

@@ -177,7 +177,7 @@ fn own_synonym(key: &ConfigDef, value: Option<String>, source: ConfigSource) -> 
     ConfigSynonym { name: key.name.to_owned(), value: value.filter(|_| !key.is_sensitive()), source }
 }
 
-/// Adds settings with unknown names, which another release has written. They are shown without a value.
+/// Adds an entry for each unknown key that another release has stored. These entries have no value.
 fn append_unknown(
     entries: &mut Vec<ConfigEntry>,
     overrides: &dyn Overrides,

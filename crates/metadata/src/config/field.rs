@@ -43,8 +43,8 @@ pub struct CleanupPolicy {
     pub compact: bool,
 }
 
-/// Converts the value of a key to the type of a field. Keys have defaults, so `None` occurs only for `Option`
-/// fields.
+/// Converts a key's value to the type of its struct field. Only `Option` fields receive `None`, because the
+/// keys of all other fields have defaults.
 pub(super) trait Field: Sized {
     fn from_value(value: Option<Value>) -> Self;
 }

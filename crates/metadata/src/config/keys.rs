@@ -1,4 +1,4 @@
-//! The tables of all keys, and the lookup by name.
+//! Defines the tables of configuration keys, and looks up keys by name.
 
 mod broker;
 mod resources;
@@ -22,7 +22,7 @@ const TIMESTAMP_TYPES: &[&str] = &["CreateTime", "LogAppendTime"];
 /// The values of `security.inter.broker.protocol`.
 const SECURITY_PROTOCOLS: &[&str] = &["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 
-/// Reasons why a change of a key has no effect.
+/// This constant and the following ones tell the user why changing a key has no effect.
 const THREADS: &str = "the number of threads depends on the number of CPUs";
 const CLASSES: &str = "this node does not run on a JVM and loads no classes";
 const JVM: &str = "it only configures the JVM's security providers";

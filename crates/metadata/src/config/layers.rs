@@ -1,4 +1,5 @@
-//! The layers of a configuration: which one wins, and in which order DescribeConfigs lists the others.
+//! Resolves a key's effective value from the dynamic and static configuration layers, and lists the key's
+//! synonyms for DescribeConfigs in order of precedence.
 //!
 //! A dynamic value hides all static synonyms of its key. For example, if `log.retention.ms` is set for the
 //! cluster, `log.retention.hours` in the properties file has no effect (`DynamicBrokerConfig.overrideProps`).
@@ -22,8 +23,8 @@ const PASSED_ON: [&str; 7] = [
     "super.users",
     "allow.everyone.if.no.acl.found",
     "sasl.oauthbearer.header.urlencode",
-    // These do not exist in Apache Kafka. They carry the environment variables of Bitnami's image, so that
-    // secrets need not be written to a file.
+    // The following keys do not exist in Apache Kafka. They carry values from the environment variables of
+    // Bitnami's container image, so that secrets need not be written to a file.
     "zookeeper.protocol",
     "zookeeper.sasl.jaas.config",
     "zookeeper.ssl.keystore.certificate.chain",
@@ -32,7 +33,7 @@ const PASSED_ON: [&str; 7] = [
 
 /// The names and values that are set for one resource.
 pub trait Overrides {
-    /// The value with exactly this name.
+    /// Returns the value of the key with exactly this name.
     fn get(&self, name: &str) -> Option<&str>;
     /// Calls `f` with each name and value.
     fn each(&self, f: &mut dyn FnMut(&str, &str));
@@ -151,8 +152,8 @@ impl StaticConfig {
         self.is_zookeeper_mode
     }
 
-    /// Returns whether the controller's value of `name`, a default for new topics, applies instead of this
-    /// node's. It does in KRaft mode, unless this node's properties set the key (KIP-1211).
+    /// Returns whether this node defers to the controller's value of `name`, a default for new topics. A node
+    /// defers in KRaft mode, unless its own properties set the key (KIP-1211).
     pub fn leaves_to_controller(&self, name: &str) -> bool {
         !self.is_zookeeper_mode && self.original(name).is_none()
     }
@@ -342,8 +343,8 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// The value of an integer key for a listener. The key with the listener's prefix
-    /// (`ListenerName.configPrefix`) has priority over the broker's key.
+    /// Returns a listener's value for an integer key. A value set with the listener's prefix
+    /// (`ListenerName.configPrefix`) takes precedence over the unprefixed value.
     pub fn listener_integer(&self, listener: &str, name: &str) -> i64 {
         let prefixed = format!("listener.name.{}.{name}", listener.to_lowercase());
         let own = broker_key(name).and_then(|key| {

@@ -1,5 +1,5 @@
 //! Looks up the security properties of one listener. A property with the prefix `listener.name.<name>.` takes
-//! precedence.
+//! precedence over the same property without the prefix.
 
 use super::Layers;
 use super::listeners::SecurityProtocol;
@@ -27,7 +27,7 @@ impl<'a> ListenerKeys<'a> {
         matches!(self.protocol, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl)
     }
 
-    /// The name of a property with this listener's prefix.
+    /// Returns `key` with this listener's prefix prepended.
     pub fn name_of(&self, key: &str) -> String {
         format!("{}{key}", self.prefix)
     }

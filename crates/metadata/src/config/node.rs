@@ -1,7 +1,7 @@
-//! The configuration of a node: roles, id, addresses, directories and quorum. Also the startup checks that
-//! involve several keys (`KafkaConfig.validateValues`).
+//! The configuration of a node: roles, id, addresses, directories and quorum. This module also runs the
+//! startup checks that involve several keys (`KafkaConfig.validateValues`).
 //!
-//! A node writes nothing to its disk before these rules are checked.
+//! A node writes nothing to disk until these checks have passed.
 
 use super::authorizer::AuthorizerSettings;
 use super::listeners::{Endpoint, ProtocolMap, parse_listeners, protocol_map, protocol_named};
@@ -22,7 +22,7 @@ pub enum Mode {
 /// A valid configuration of one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeConfig {
-    /// The mode. `process.roles` means KRaft; `zookeeper.connect` without it means ZooKeeper.
+    /// KRaft mode if `process.roles` is set; ZooKeeper mode if only `zookeeper.connect` is set.
     pub mode: Mode,
     /// Whether `process.roles` contains `broker`. True in ZooKeeper mode.
     pub is_broker: bool,
@@ -36,7 +36,8 @@ pub struct NodeConfig {
     /// The addresses advertised to clients and other brokers. An empty host stands for this machine's host
     /// name.
     pub advertised_listeners: Vec<Endpoint>,
-    /// The addresses of this controller for other nodes, in the order of `controller.listener.names`.
+    /// The addresses that this controller advertises to other nodes, in the order of
+    /// `controller.listener.names`.
     pub advertised_controller_listeners: Vec<Endpoint>,
     /// `controller.listener.names`, in upper case.
     pub controller_listener_names: Vec<String>,
@@ -44,9 +45,9 @@ pub struct NodeConfig {
     pub inter_broker_listener_name: String,
     /// The security protocol of every listener name.
     pub protocols: ProtocolMap,
-    /// `log.dirs`, or if not set `log.dir`. At least one directory, in the given order.
+    /// The log directories (at least one), in the configured order: `log.dirs` if set, otherwise `log.dir`.
     pub log_dirs: Vec<String>,
-    /// `metadata.log.dir`, or if not set the first log directory.
+    /// `metadata.log.dir` if set, otherwise the first log directory.
     pub metadata_log_dir: String,
     /// `controller.quorum.voters`; empty in a dynamic quorum.
     pub voters: Vec<Voter>,

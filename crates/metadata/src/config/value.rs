@@ -211,8 +211,8 @@ fn is_kafka_version(text: &str) -> bool {
     })
 }
 
-/// Formats a number like Java's `Double.toString`: without an exponent from 10^-3 to 10^7,
-/// and always with a fraction.
+/// Formats a number like Java's `Double.toString`. The result always has a fractional part, and has no
+/// exponent if the magnitude is at least 10^-3 and below 10^7.
 fn write_double(value: f64, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let size = value.abs();
     if value == 0.0 || (1e-3..1e7).contains(&size) {

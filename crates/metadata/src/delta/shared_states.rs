@@ -11,7 +11,7 @@ use crate::partition::PartitionRegistration;
 /// The maximum number of interned states. A full set is cleared before another state is added.
 const SHARED_MAX: usize = 4_096;
 
-/// The states that a delta created recently.
+/// The partition states that a delta created recently, kept for reuse by other partitions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SharedStates(HashSet<Arc<PartitionRegistration>, RandomState>);
 

@@ -38,7 +38,8 @@ pub struct FeatureRange {
 pub struct BrokerRegistration {
     /// Broker id.
     pub id: i32,
-    /// The offset of the record that registered the broker. In ZooKeeper mode: the czxid of its znode.
+    /// The broker epoch: the offset of the registration record or, in ZooKeeper mode, the czxid of the
+    /// broker's znode.
     pub epoch: i64,
     /// A random id of the broker's process.
     pub incarnation_id: Uuid,
@@ -54,7 +55,7 @@ pub struct BrokerRegistration {
     pub in_controlled_shutdown: bool,
     /// Whether the broker runs in ZooKeeper mode during a migration.
     pub is_migrating_zk_broker: bool,
-    /// The ids of its online log directories, sorted. Empty if it registered none.
+    /// The ids of the broker's online log directories, sorted. Empty if the broker registered none.
     pub directories: Vec<Uuid>,
     /// The directories that get no new replicas, sorted. `None` until the broker has reported them.
     pub cordoned_directories: Option<Vec<Uuid>>,
@@ -82,9 +83,9 @@ impl BrokerRegistration {
         self.directories.is_empty() || self.directories.iter().any(|directory| !cordoned.contains(directory))
     }
 
-    /// Returns the directory to assign to a new replica. If the broker registered exactly one, that directory
-    /// is used. With several, the result is [`directory::UNASSIGNED`], which lets the broker choose. With
-    /// none, it is [`directory::MIGRATING`].
+    /// Returns the directory to assign to a new replica. If the broker registered exactly one directory, the
+    /// result is that directory. With several, the result is [`directory::UNASSIGNED`], which lets the broker
+    /// choose. With none, the result is [`directory::MIGRATING`].
     pub fn default_directory(&self) -> Uuid {
         match self.directories.as_slice() {
             [] => directory::MIGRATING,

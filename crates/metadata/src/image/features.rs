@@ -12,16 +12,16 @@ const OLDEST: MetadataVersion = MetadataVersion(1);
 pub struct FeaturesImage {
     /// The level of `metadata.version`; `None` until a record in the log sets it.
     pub finalized_metadata_version: Option<MetadataVersion>,
-    /// The level of `kraft.version`. It comes from control records; the image only has a copy.
+    /// The level of `kraft.version`, copied from the log's control records.
     pub kraft_version: i16,
     /// The levels of the other features. A feature at level 0 is not in the map.
     pub levels: OrdMap<String, i16>,
-    /// The state of a migration from ZooKeeper, if the log has one (Kafka 3.4 to 3.9).
+    /// The state of a migration from ZooKeeper, if the log records one. Kafka 3.4 to 3.9 write this state.
     pub zk_migration_state: Option<i8>,
 }
 
 impl FeaturesImage {
-    /// The effective `metadata.version`: the finalized one, or the oldest.
+    /// Returns the finalized `metadata.version`, or 3.0-IV1 (level 1) if no record has set the version yet.
     pub fn metadata_version(&self) -> MetadataVersion {
         self.finalized_metadata_version.unwrap_or(OLDEST)
     }

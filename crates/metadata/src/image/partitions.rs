@@ -1,7 +1,8 @@
 //! The partitions of one topic, in a map that uses little memory for small topics and is cheap to clone for
 //! large ones.
 //!
-//! Invariant: the ids are sorted. Each chunk is non-empty, and holds all ids with the same [`chunk_of`].
+//! Invariant: entries are sorted by partition id and stored in non-empty chunks. Two ids are in the same
+//! chunk exactly when [`chunk_of`] returns the same value for both.
 
 use std::ops::RangeFrom;
 use std::slice;
@@ -11,7 +12,7 @@ use crate::partition::PartitionRegistration;
 
 type Entry = (i32, Arc<PartitionRegistration>);
 
-/// A map from partition id to state. It is stored in chunks, which clones share until they modify them.
+/// A map from partition id to state, stored in copy-on-write chunks that clones of the map share.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Partitions {
     chunks: Vec<Arc<Vec<Entry>>>,

@@ -16,7 +16,7 @@ use crate::partition::PartitionRegistration;
 /// One topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicImage {
-    /// The name. Clones share its memory.
+    /// The topic name, which is cloned without copying its bytes.
     pub name: StrBytes,
     /// The id. It is never used again for another topic.
     pub id: Uuid,
@@ -44,8 +44,8 @@ pub struct TopicsImage {
 pub(crate) struct ChangingTopic<'a> {
     topic: TopicImage,
     counts: &'a mut PartitionCounts,
-    /// Pending updates to `counts`: for each state, the net change in its number of partitions. Most
-    /// partitions share a few states, so batching saves most of the counting.
+    /// Pending updates to `counts`. Each entry is a state and the net change in the number of partitions with
+    /// that state. Most partitions share a few states, so batching saves most of the counting.
     uncounted: Vec<(Arc<PartitionRegistration>, isize)>,
 }
 

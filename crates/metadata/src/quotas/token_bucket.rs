@@ -30,7 +30,7 @@ impl TokenBucket {
         if self.tokens < 0.0 { round(-self.tokens / limit * 1000.0) } else { 0 }
     }
 
-    /// Takes tokens out. A negative number gives them back.
+    /// Removes `tokens` from the bucket. A negative amount refunds tokens, up to the capacity.
     pub fn take(&mut self, tokens: f64) {
         self.tokens = (self.tokens - tokens).min(self.capacity);
     }

@@ -1,7 +1,7 @@
-//! Applies partition records. A broker failure changes all of that broker's partitions, so this must be
-//! cheap.
+//! Applies partition records. This must be cheap, because one broker failure changes all of that broker's
+//! partitions.
 //!
-//! The topic is copied only once for a run of consecutive records about it.
+//! Consecutive records for the same topic are applied to a single copy of that topic's image.
 
 use protocol::records::Record;
 use uuid::Uuid;

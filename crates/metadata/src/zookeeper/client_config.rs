@@ -1,5 +1,4 @@
-//! Converts the configs of users, client ids and IP addresses, which hold quotas and users' SCRAM
-//! credentials.
+//! Converts quotas and SCRAM credentials to and from the config znodes of users, client ids and IP addresses.
 
 use std::collections::BTreeMap;
 

@@ -1,13 +1,9 @@
 //! How brokers receive metadata in ZooKeeper mode: the controller sends LeaderAndIsr, UpdateMetadata and
 //! StopReplica.
 //!
-//! ```text
-//!      image ───────── delta ────────▶ image'
-//!        │                │              │
-//!     seen_by           plan          seen_by
-//!        ▼                ▼              ▼
-//!       view ── decode(requests) ─────▶ view'
-//! ```
+//! On the controller, `plan` converts a metadata delta into these requests. On the broker, `decode` converts
+//! the requests into records that update the broker's image. The updated image equals the part of the
+//! controller's new image that `seen_by` returns for that broker.
 //!
 //! A broker's image contains the live brokers and all partitions. It omits reassignments, leader recovery
 //! states and the epochs of other brokers. For the broker's own replicas, LeaderAndIsr provides the

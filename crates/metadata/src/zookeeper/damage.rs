@@ -65,9 +65,9 @@ pub fn config(image: &MetadataImage, resource: &ConfigResource, data: &[u8]) -> 
     diff::config(image, resource, &ConfigZnode(values.into_iter().collect()))
 }
 
-/// Takes a partition with unreadable state offline (no leader, empty ISR), so that it is not mistaken for a
-/// new one in which any replica can be elected. Leader epoch -1 lets brokers accept the state once it is
-/// repaired.
+/// Returns a record that takes a partition offline (no leader, empty ISR) because its state znode is
+/// unreadable. Otherwise the partition would look like a new one, in which any replica can be elected. Leader
+/// epoch -1 lets brokers accept the real state once the znode is repaired.
 fn offline_partition(
     image: &MetadataImage,
     topic: &str,

@@ -1,7 +1,7 @@
 //! Converts a change in ZooKeeper to the records that bring the image up to date.
 //!
 //! A watch reports only that a znode or its list of children has changed. The caller rereads the znode, and
-//! this module compares it with the image.
+//! this module compares the result with the image.
 
 mod topics;
 
@@ -39,7 +39,7 @@ impl From<Vec<Record>> for Difference {
     }
 }
 
-/// Compares the znode at `path` with the image. `None` means that the znode does not exist.
+/// Compares the znode at `path` with the image. `znode` is `None` if the znode does not exist.
 ///
 /// Requests to the controller, such as `/admin/reassign_partitions`, are not metadata and produce no records.
 pub fn data(
@@ -124,9 +124,10 @@ pub fn data(
     Ok(records.into())
 }
 
-/// Compares the children of `folder` with the image.
+/// Compares `names`, the children of the znode at `folder`, with the image.
 ///
-/// All brokers are reread, because a broker that has restarted has the same znode name but a new epoch.
+/// The caller is asked to reread every broker registration, because a broker that has restarted has the same
+/// znode name but a new epoch.
 pub fn children(image: &MetadataImage, folder: &str, names: &[&str]) -> Difference {
     let known: BTreeSet<&str> = names.iter().copied().collect();
     let mut difference = Difference::default();

@@ -67,8 +67,8 @@ pub fn is_derived_topic_id(name: &str, id: Uuid) -> bool {
 
 /// Converts the metadata in `tree` to a KRaft metadata image, and reports what was dropped or changed.
 ///
-/// Every migrated partition starts without a leader. The KRaft controller later elects whichever ISR member's
-/// broker starts first.
+/// Every migrated partition starts without a leader. The KRaft controller later elects the first broker in
+/// the ISR to come online.
 ///
 /// # Errors
 /// Returns the path and error of each unreadable znode, because skipping these znodes would lose data.

@@ -1,4 +1,4 @@
-//! The operations of a ZooKeeper multi, which is applied atomically.
+//! The operations that make up a multi, which is an atomic ZooKeeper transaction.
 
 use std::collections::BTreeSet;
 
@@ -91,8 +91,8 @@ impl Op {
     }
 }
 
-/// Turns `Create` into `Set` for the znodes in `existing`. Otherwise each of them would cost one failed
-/// multi.
+/// Turns `Create` into `Set` for the znodes in `existing`. Otherwise each such `Create` would fail its multi
+/// and force a retry.
 pub fn expect(existing: &BTreeSet<&str>, multis: &mut [Vec<Op>]) {
     for op in multis.iter_mut().flatten() {
         if let Op::Create { path, data } = op
@@ -107,9 +107,9 @@ pub fn expect(existing: &BTreeSet<&str>, multis: &mut [Vec<Op>]) {
 /// be retried.
 ///
 /// The image does not show whether certain znodes exist, such as an empty config or a parent znode left by a
-/// crashed controller. [`super::ops`] guesses, and this function corrects a wrong guess. Partition states are
-/// never guessed, because their writes are conditional on a version. If such a write fails, another broker
-/// has become the controller, and this broker must reload all metadata.
+/// crashed controller. [`super::ops`] guesses, and this function corrects a wrong guess. Writes to partition
+/// states are never corrected, because they are conditional on a version. If such a write fails, another
+/// broker has become the controller, and this broker must reload all metadata.
 pub fn correct(multi: &mut Vec<Op>, at: usize, error: OpError) -> bool {
     let Some(op) = multi.get_mut(at) else { return false };
     match (error, &mut *op) {
@@ -127,7 +127,8 @@ pub fn correct(multi: &mut Vec<Op>, at: usize, error: OpError) -> bool {
             let path = parent.to_owned();
             multi.insert(at, Op::Create { path, data: Bytes::new() });
         }
-        // A user's znode may still have empty client configs below it, so clear it instead of deleting it.
+        // A user's znode may still have empty client configs as children. Clear its data instead of deleting
+        // the znode.
         (OpError::NotEmpty, Op::Delete { path, version }) if path.starts_with("/config/") => {
             *op = Op::Set {
                 path: std::mem::take(path),

@@ -31,8 +31,8 @@ use super::znode::{ControllerEpochZnode, ProducerIdBlockZnode};
 use crate::delta::MetadataDelta;
 use crate::image::TopicImage;
 
-/// The maximum size of a multi, excluding notifications. ZooKeeper closes the connection at 1 MiB
-/// (`jute.maxbuffer`).
+/// The maximum size of a multi, excluding notifications. ZooKeeper closes the connection if a request reaches
+/// 1 MiB (`jute.maxbuffer`).
 const MAX_MULTI_BYTES: usize = 512 * 1024;
 
 /// The maximum number of topics that one multi deletes. The multi is resent for each znode that is already
@@ -51,7 +51,7 @@ pub struct Writer<'a> {
     /// The expected versions, by path, of the znodes that brokers also write: ACL lists and the producer id
     /// block. If such a znode is not in this map, it is written without a version check.
     pub versions: &'a BTreeMap<String, i32>,
-    /// What happens to deleted topics.
+    /// Whether the znodes of a deleted topic are removed immediately or later.
     pub deletion: Deletion,
 }
 
@@ -95,8 +95,8 @@ pub fn ops(delta: &MetadataDelta, writer: &Writer<'_>) -> Vec<Vec<Op>> {
     ops.into_multis()
 }
 
-/// Returns the entries that were added, changed or removed. Shared subtrees are skipped, so the cost is
-/// proportional to the change.
+/// Returns the entries that were added, changed or removed. Subtrees that the two maps share are skipped, so
+/// the cost is proportional to the change.
 fn changed<'a, K: Ord, V: PartialEq>(
     before: &'a OrdMap<K, V>,
     after: &'a OrdMap<K, V>,
@@ -111,7 +111,8 @@ fn changed<'a, K: Ord, V: PartialEq>(
 fn producer_ids(delta: &MetadataDelta, ops: &mut Ops<'_>) {
     let (before, after) = (delta.before().next_producer_id, delta.after().next_producer_id);
     if before != after {
-        // Limit the block size, because Apache Kafka stores it in 32 bits and a restore skips many ids.
+        // Limit the block size, which Apache Kafka stores in 32 bits. A metadata restore skips many producer
+        // ids at once.
         let first = before.max(after.saturating_sub(i32::MAX.into()));
         let block = ProducerIdBlockZnode { broker_id: ops.writer.broker_id, first, last: after - 1 };
         ops.set(ProducerIdBlockZnode::PATH.to_owned(), block.encode());

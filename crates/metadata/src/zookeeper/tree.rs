@@ -14,7 +14,7 @@ pub struct Znode {
     pub version: i32,
     /// The id of the transaction that created the znode.
     pub czxid: i64,
-    /// The id of the last transaction that wrote its data.
+    /// The id of the last transaction that wrote the znode's data.
     pub mzxid: i64,
 }
 

@@ -1,4 +1,4 @@
-//! One codec per kind of znode: its path, and its data byte for byte as Apache Kafka 3.9 writes it.
+//! Defines the path and codec of each kind of znode. The data format is exactly that of Apache Kafka 3.9.
 //!
 //! Most znodes contain JSON, whose keys Kafka writes in the iteration order of a Scala or Java hash map. The
 //! codecs write the fixed keys in the same order. Config names keep the order in which they were decoded or

@@ -1,6 +1,6 @@
 //! Builds the control requests that propagate a metadata change to the brokers.
 //!
-//! The order of the requests matters. A follower must know the leader's broker before it can fetch, so
+//! The order of the requests matters. A follower must know the leader's address before it can fetch, so
 //! changes to the live brokers are sent first. A leader must learn its role before clients are directed to
 //! it, so in an incremental update LeaderAndIsr precedes the UpdateMetadata that carries the partition
 //! states.

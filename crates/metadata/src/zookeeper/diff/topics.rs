@@ -77,8 +77,8 @@ fn not_begun(topic_id: Uuid, partition_id: i32, assignment: Assignment) -> Parti
     }
 }
 
-/// Returns the record that applies a state znode, unless the image already has this version of the state. The
-/// states of unknown partitions are ignored.
+/// Converts a partition's state znode into a metadata record. Returns no record if the znode is missing, the
+/// partition is unknown, or the image already has this version of the state.
 pub(super) fn partition_state(
     image: &MetadataImage,
     topic: &str,
@@ -87,8 +87,9 @@ pub(super) fn partition_state(
 ) -> Result<Vec<Record>, ZnodeError> {
     let known = image.topics.by_name(topic).and_then(|topic| Some((topic.id, topic.partition(partition)?)));
     let (Some(znode), Some((topic_id, old))) = (znode, known) else { return Ok(Vec::new()) };
-    // A matching version is not enough to skip the znode, because the substitute for an unreadable state also
-    // carries the znode's version. Leader epoch -1 identifies the substitute.
+    // A matching version is not enough to skip the znode. If the znode was unreadable earlier, the image
+    // holds a substitute state (see `damage`) with the same version. Leader epoch -1 identifies that
+    // substitute.
     if old.partition_epoch == znode.version && old.leader_epoch != NOT_BEGUN {
         return Ok(Vec::new());
     }

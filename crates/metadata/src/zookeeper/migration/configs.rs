@@ -66,8 +66,8 @@ pub(super) fn convert(image: &MetadataImage, tree: &Tree) -> Converted {
 
 /// Returns the properties that replace the ZooKeeper-only property `retired` and inherit its value.
 ///
-/// Replacements are looked up in the topic property definitions. A broker property is therefore mapped to the
-/// topic property whose default it provides, and the replacements are mapped back to their broker names.
+/// Only the definitions of topic properties record such replacements. A broker property is therefore mapped
+/// to its topic-level equivalent first, and the replacements are mapped back to their broker-level names.
 fn successors(is_topic: bool, retired: &str) -> impl Iterator<Item = &'static str> {
     let name =
         move |key: &ConfigDef| if is_topic { Some(key.name) } else { Some(key.fallbacks.first()?.name) };

@@ -10,8 +10,8 @@ use crate::image::{ConfigResource, MetadataImage, QuotaEntity, resource_type};
 use crate::zookeeper::client_config;
 use crate::zookeeper::znode::{ConfigChange, ConfigEntity, ConfigZnode};
 
-/// Writes topic and broker configs. A new topic always gets a config znode, even an empty one, but no
-/// notification.
+/// Writes topic and broker configs. A new topic always gets a config znode, even if its config is empty. No
+/// change notification is written for a new topic.
 pub(super) fn resources(delta: &MetadataDelta, ops: &mut Ops<'_>) {
     let (before, after) = (delta.before(), delta.after());
     let created = delta.changes.topics_created.iter().filter_map(|id| after.topics.by_id(*id));

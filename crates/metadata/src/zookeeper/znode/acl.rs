@@ -54,7 +54,7 @@ pub struct ResourcePattern {
     pub resource_type: i8,
     /// 3 literal, 4 prefixed.
     pub pattern_type: i8,
-    /// The name, or its prefix. `*` means all names.
+    /// The resource name, or the name prefix for a prefixed pattern. `*` matches all names.
     pub name: String,
 }
 

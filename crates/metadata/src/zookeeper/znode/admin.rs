@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ZnodeError, from_json, to_json};
 
-/// A partition in JSON.
+/// A topic partition, as listed in the JSON data of a znode.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicPartition {
     /// The name of the topic.
@@ -29,9 +29,9 @@ struct Partitions {
 }
 
 impl PartitionsZnode {
-    /// The path that requests a preferred leader election.
+    /// The path of the znode that requests a preferred leader election.
     pub const PREFERRED_ELECTION: &str = "/admin/preferred_replica_election";
-    /// The path prefix of a notification, to which ZooKeeper appends a sequence number.
+    /// The path prefix of an ISR change notification. ZooKeeper appends a sequence number.
     pub const ISR_CHANGE: &str = "/isr_change_notification/isr_change_";
 
     /// Encodes the data of the znode.

@@ -16,7 +16,7 @@ use crate::image::{Endpoint, FeatureRange};
 
 const KIND: &str = "registration of a broker";
 
-/// The registration of a broker. Its epoch is the czxid of the znode.
+/// The registration of a broker. The broker epoch is the znode's czxid (the id of the creating transaction).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerZnode {
     /// The listeners, in their configured order. Listener names must be in upper case, or Kafka cannot read

@@ -122,7 +122,7 @@ impl ConfigZnode {
 /// The data of a notification: the path of the changed entity below `/config/`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigChange {
-    /// For example `topics/T`. [`ConfigEntity::parse`] reads it.
+    /// The path below `/config/`, such as `topics/T`. Parse it with [`ConfigEntity::parse`].
     pub entity_path: String,
 }
 

@@ -52,8 +52,8 @@ impl ControllerZnode {
 
 /// `/controller_epoch`: the controller epoch as decimal text. Every controller election increments it.
 ///
-/// The znode's version is distinct from the epoch. Every write of a controller is conditional on that
-/// version.
+/// The znode's version is distinct from the epoch. The controller makes each of its writes conditional on
+/// that version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ControllerEpochZnode(pub i32);
 

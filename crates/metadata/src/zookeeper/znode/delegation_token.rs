@@ -1,6 +1,7 @@
 //! `/delegation_token/tokens/ID`: a delegation token without its secret (KIP-48).
 //!
-//! `/delegation_token/token_changes/token_change_…` has the id of a changed token as text.
+//! A change to a token is announced in `/delegation_token/token_changes/token_change_…`. The data of that
+//! notification is the token id as text.
 
 use bytes::Bytes;
 use protocol::records::DelegationTokenRecord;

@@ -1,7 +1,7 @@
 //! `/feature`: the finalized features (KIP-584).
 //!
-//! A Kafka 3.9 broker in ZooKeeper mode supports no features, and exits if the znode lists one. So a
-//! controller writes [`FeatureZnode::default`].
+//! A Kafka 3.9 broker in ZooKeeper mode supports no features, and exits if the znode lists one. The
+//! controller therefore writes [`FeatureZnode::default`], which lists none.
 
 use std::collections::BTreeMap;
 

@@ -6,7 +6,7 @@ use super::{
     ResourcePattern,
 };
 
-/// The kind of a znode, with the names in its path.
+/// The kind of a znode, together with any ids or names parsed from its path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ZnodeKind {
     /// [`ControllerZnode`].
@@ -45,7 +45,7 @@ pub enum ZnodeKind {
     AclChange,
     /// [`DelegationTokenZnode`] of the token with this id.
     DelegationToken(String),
-    /// The id of a changed delegation token, as text.
+    /// A notification that a delegation token has changed. The data is the token id as text.
     DelegationTokenChange,
     /// A znode that only serves as a parent, or one that Kafka does not use.
     Other,

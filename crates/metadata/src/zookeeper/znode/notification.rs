@@ -1,8 +1,8 @@
 //! `/log_dir_event_notification/log_dir_event_…`: a broker tells the controller that one of its log
 //! directories failed. The znode is sequential; the controller deletes it.
 //!
-//! `/isr_change_notification/isr_change_…` has the data of [`super::PartitionsZnode`]. Only leaders before
-//! Kafka 2.7 write it.
+//! ISR change notifications (`/isr_change_notification/isr_change_…`) use the codec
+//! [`super::PartitionsZnode`] instead. Only partition leaders older than Kafka 2.7 write those notifications.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -19,7 +19,7 @@ const KIND: &str = "assignment of a topic";
 pub struct TopicZnode {
     /// The topic id. For a topic created before Kafka 2.8, this is `None` until a controller assigns an id.
     pub topic_id: Option<Uuid>,
-    /// The partitions.
+    /// The replica assignments, by partition id.
     pub partitions: BTreeMap<i32, Assignment>,
 }
 
