@@ -6,7 +6,7 @@ use protocol::ErrorCode;
 /// The node to which [`Client::call`](crate::Client::call) sends a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target<'a> {
-    /// Any broker.
+    /// Any broker, or any controller if `bootstrap.controllers` is set.
     Any,
     /// The node with this id.
     Node(i32),

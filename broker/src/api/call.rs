@@ -37,7 +37,8 @@ pub(crate) struct Client {
     pub(crate) peer: SocketAddr,
     /// The name of the listener that received the request.
     pub(crate) listener: Arc<str>,
-    /// The address at which the client reaches this broker, if that differs from the advertised address.
+    /// The address that the client connected to, which responses report in place of this broker's advertised
+    /// address. `None` unless the listener has `advertises_reached` set.
     pub(crate) reached: Option<Arc<Reached>>,
     /// The client's principal and permissions.
     pub(crate) access: Access,

@@ -374,9 +374,9 @@ impl Positions {
         }
     }
 
-    /// Clears the preferred read replica, so that the next fetch goes to the leader. Returns true if the
-    /// response can be ignored, because it is stale or a preferred read replica was set. Returns false if the
-    /// response came from the leader.
+    /// Clears the preferred read replica after the fetch `asked` has failed, so that the next fetch goes to
+    /// the leader. Returns true if the caller can ignore the failure, because the fetch is stale or went to
+    /// that replica.
     pub(super) fn return_to_leader(&mut self, asked: &Asked) -> bool {
         let Some(tracked) = self.current(asked) else { return true };
         let had_one = tracked.preferred_replica.take().is_some();

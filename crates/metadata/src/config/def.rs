@@ -263,7 +263,7 @@ impl ConfigDef {
         self
     }
 
-    /// Marks a key whose value is used only at the start of the node. The text explains the key.
+    /// Marks a property that is used only at startup. `documentation` is its description.
     pub(super) const fn does_at_start(mut self, documentation: &'static str) -> Self {
         self.effect = Effect::ActsAtStart(documentation);
         self

@@ -137,7 +137,7 @@ pub(super) fn zookeeper_key(name: &str) -> Option<&'static ConfigDef> {
     find(zookeeper::KEYS, name)
 }
 
-/// The topic key of KRaft mode with exactly this name.
+/// Looks up a topic property by its exact name, and returns its definition in KRaft mode.
 pub fn topic_key(name: &str) -> Option<&'static ConfigDef> {
     find(topic::KEYS, name)
 }

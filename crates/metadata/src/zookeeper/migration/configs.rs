@@ -78,9 +78,10 @@ fn successors(is_topic: bool, retired: &str) -> impl Iterator<Item = &'static st
 }
 
 impl Converted {
-    /// Fixes a value that KRaft mode rejects. If the property's default could delete records, a value that
-    /// keeps all records is used. Otherwise, a number that is too small is raised to the minimum, which is
-    /// closer to the operator's intent than the default. Any other invalid value is dropped.
+    /// Fixes a value that KRaft mode rejects. Normally the value is dropped, so that the default applies.
+    /// There are two exceptions. If the default could delete records, the property gets a value that keeps
+    /// them all. Otherwise, a number below the minimum is raised to the minimum, which is closer to the
+    /// operator's intent.
     fn adapt(&mut self, resource: &ConfigResource, key: &ConfigDef, name: &str, value: &str) {
         let Err(error) = parse(key, value) else { return };
         let owner = match (resource.kind, resource.name.as_str()) {
