@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::http;
 use crate::needs::Need;
 use crate::node::WAIT_TIMEOUT;
 use crate::node::output::Output;
 use crate::node::process::dying_with_the_test;
 use crate::wait::within;
+use crate::wire::http;
 
 /// Time between two looks at a page.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);

@@ -14,7 +14,7 @@
 //! | modules | purpose |
 //! |---|---|
 //! | `node`, `cluster`, `steered`, `zookeeper` | the servers under test |
-//! | `clients`, `kafka_tools`, `wire`, `http`, `znodes` | clients of other projects, Kafka's tools, and raw clients |
+//! | `clients`, `kafka_tools`, `wire`, `znodes` | clients of other projects, Kafka's tools, and raw clients |
 //! | `faults`, `chaos`, `failover`, `exactly_once` | disk faults, and scenarios that kill processes under load |
 //! | `age` | waves of short-lived clients, under which a broker must not grow |
 //! | `verify` | checks what clients saw, and what a node still has |
@@ -30,7 +30,6 @@ pub mod compare;
 pub mod exactly_once;
 pub mod failover;
 pub mod faults;
-pub mod http;
 pub mod kafka_tools;
 pub mod load;
 pub mod needs;

@@ -4,11 +4,11 @@ use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::http;
 use crate::node::WAIT_TIMEOUT;
 use crate::node::output::Output;
 use crate::node::process::dying_with_the_test;
 use crate::setup;
+use crate::wire::http;
 
 /// Sends a request such as `GET /subjects`. Returns the status and the body, or `None` if there is no response.
 pub fn call(url: &str, line: &str, body: &Value) -> Option<(u16, Value)> {

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use crate::http::{Response, exchange};
+use crate::wire::http::{Response, exchange};
 
 /// Sends a GET request to the metrics listener, which must close the connection without being asked to.
 pub fn get(address: &str, path: &str) -> io::Result<Response> {

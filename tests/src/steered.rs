@@ -6,12 +6,12 @@ use std::process::{Child, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::http;
 use crate::needs::Need;
 use crate::node::WAIT_TIMEOUT;
 use crate::node::output::Output;
 use crate::node::process::dying_with_the_test;
 use crate::setup;
+use crate::wire::http;
 
 /// Defines a test for each mode of the controller. `$test` gets the options of `dev` for that mode.
 #[macro_export]

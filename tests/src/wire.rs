@@ -1,5 +1,7 @@
 //! A raw client for exact timing: one connection, requests built by the test, no retries, and no metadata.
 
+pub mod http;
+
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpStream};

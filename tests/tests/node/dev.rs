@@ -4,13 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use minikafka_tests::http::exchange;
 use minikafka_tests::kafka_tools::run_ours;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::WAIT_TIMEOUT;
 use minikafka_tests::scrape::Scrape;
 use minikafka_tests::steered::Steered;
 use minikafka_tests::wait::{until_value, within};
+use minikafka_tests::wire::http::exchange;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
 use serde_json::Value;

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use minikafka_tests::cluster::{Cluster, Quorum, Role};
 use minikafka_tests::compare::parity;
-use minikafka_tests::http::exchange;
 use minikafka_tests::needs::Need;
 use minikafka_tests::node::output::Output;
 use minikafka_tests::node::ports::free_port;
@@ -18,6 +17,7 @@ use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT, is_ready};
 use minikafka_tests::scrape::{Scrape, get};
 use minikafka_tests::setup;
 use minikafka_tests::wait::{until_accepted, until_ok, until_value};
+use minikafka_tests::wire::http::exchange;
 use minikafka_tests::wire::{Wire, batch, produce_request};
 use protocol::batch::BatchBuilder;
 use protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;

@@ -5,10 +5,10 @@ use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use minikafka_tests::faults::network::{self, Network};
-use minikafka_tests::http::exchange;
 use minikafka_tests::needs::Need;
 use minikafka_tests::steered::{Steered, call};
 use minikafka_tests::wait::within;
+use minikafka_tests::wire::http::exchange;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::messages::ApiVersionsRequest;
 use serde_json::{Value, json};

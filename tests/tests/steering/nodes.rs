@@ -5,9 +5,9 @@ mod together;
 use std::net::TcpStream;
 use std::time::Duration;
 
-use minikafka_tests::http::exchange;
 use minikafka_tests::node::WAIT_TIMEOUT;
 use minikafka_tests::steered::{Steered, call};
+use minikafka_tests::wire::http::exchange;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
 use protocol::messages::ApiVersionsRequest;

@@ -7,13 +7,13 @@ use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-use minikafka_tests::http::exchange;
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::schema_registry::{Standalone, call, get, numbered, register};
 use minikafka_tests::setup;
 use minikafka_tests::steered::Steered;
 use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::Wire;
+use minikafka_tests::wire::http::exchange;
 use protocol::messages::CreateAclsRequest;
 use protocol::messages::create_acls_request::AclCreation;
 use serde_json::{Value, json};

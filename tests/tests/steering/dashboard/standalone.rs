@@ -1,11 +1,11 @@
 //! `minikafka dashboard`, and the scenarios that must work there as in `dev`.
 
 use minikafka_tests::browser::Browser;
-use minikafka_tests::http::exchange;
 use minikafka_tests::node::dashboard::Dashboard;
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::schema_registry::{call, get};
 use minikafka_tests::steered::Steered;
+use minikafka_tests::wire::http::exchange;
 use serde_json::{Value, json};
 
 use super::transact;

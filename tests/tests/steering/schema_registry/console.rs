@@ -6,10 +6,10 @@ use std::process::{Command, Stdio};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use minikafka_tests::certificates::{Authority, STORE_PASSWORD, shown};
-use minikafka_tests::http::exchange;
 use minikafka_tests::schema_registry::{Standalone, get};
 use minikafka_tests::setup;
 use minikafka_tests::steered::Steered;
+use minikafka_tests::wire::http::exchange;
 use serde_json::{Value, json};
 
 const ORDER: &str = "{\"id\":7,\"sizes\":{\"teapot\":2}}\n";
