@@ -63,7 +63,7 @@ async fn main() -> Result<()> {
     producer.send(Record::to("bills").value("12 EUR")).await?.await?;
     let next = (("purchases", purchase.partition), purchase.offset + 1);
     producer.send_offsets([next], &consumer.credentials()).await?;
-    producer.commit().await?; // or abort()
+    producer.commit().await?; // after abort(), seek the consumer back to purchase.offset
     consumer.close().await
 }
 }
