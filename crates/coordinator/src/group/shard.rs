@@ -181,6 +181,11 @@ impl runtime::Shard for Shard {
         self.loaded_end = end_offset;
         self.high_watermark = high_watermark;
 
+        // The previous leader's last records can still be truncated, so heartbeats must wait for them too.
+        self.consumers.loaded(end_offset);
+        self.shares.loaded(end_offset);
+        self.streams.loaded(end_offset);
+
         // Restart the session timers of all members, so that they have time to find this coordinator.
         let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
         for id in ids {

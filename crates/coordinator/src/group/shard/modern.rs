@@ -139,6 +139,11 @@ impl<G: ModernGroup> ModernGroups<G> {
         shrink(&mut self.groups);
     }
 
+    /// Treats the end of the loaded log as the latest write of every group.
+    pub(super) fn loaded(&mut self, end_offset: i64) {
+        self.groups.values_mut().for_each(|entry| entry.end_offset = end_offset);
+    }
+
     /// Records the end offset of a group's latest write.
     pub(super) fn written(&mut self, id: &str, end_offset: i64) {
         if let Some(entry) = self.groups.get_mut(id) {

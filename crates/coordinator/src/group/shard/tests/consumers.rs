@@ -204,6 +204,24 @@ fn group_with_members_is_upgraded_and_downgraded_online() {
 }
 
 #[test]
+fn new_coordinator_does_not_answer_heartbeats_from_uncommitted_records() {
+    let mut world = world();
+    let (epoch, _) = world.epoch_and_assignment(&heartbeat("c", 0));
+    let (end, cluster) = (world.log.high_watermark(), world.shard.cluster.clone());
+
+    for (high_watermark, expected) in [(end - 1, Wait::Yes), (end, Wait::No)] {
+        let mut shard = world.replayed();
+        shard.cluster = cluster.clone();
+        let token = world.token();
+        let (_, wait) = world.run(|_, cx| {
+            shard.loaded(end, high_watermark, cx);
+            shard.consumer_heartbeat(&heartbeat("c", epoch), ClientContext::local("c"), token, cx).unwrap()
+        });
+        assert_eq!(wait, expected);
+    }
+}
+
+#[test]
 fn new_coordinator_restarts_the_rebalance_after_a_downgrade() {
     let mut world = world();
     world.join("", &[]);
