@@ -135,6 +135,13 @@ pub(crate) fn hold_fetches(machine: MachineId, port: u16, duration: Duration) {
     let mut call = enter();
     let until = call.now + duration.as_nanos() as u64;
     call.network.held_fetches.insert((machine, port), until);
+    call.network.delayed_until = until.max(call.network.delayed_until);
+}
+
+/// For how much longer the network holds back messages that it will deliver.
+pub(crate) fn remaining_delay() -> Duration {
+    let call = enter();
+    Duration::from_nanos(call.network.delayed_until.saturating_sub(call.now))
 }
 
 /// Advances the wall clocks of all machines. Their monotonic clocks do not notice.

@@ -8,6 +8,7 @@ use super::client::{Client, check};
 use super::history;
 use super::work::consumer::{Boundary, fetch, list_offset};
 use super::world::{World, back_off, eventually};
+use crate::os;
 
 /// A partition whose replicas are all in sync.
 #[derive(Debug, PartialEq)]
@@ -20,6 +21,9 @@ pub(super) struct InSync {
 
 /// Waits until every node runs and every replica is in sync. Returns all partitions, those of internal topics too.
 pub(super) async fn await_recovery(world: &'static World) -> Vec<InSync> {
+    // A delay can outlast its fault, and shrink an ISR that still looks complete.
+    tokio::time::sleep(os::remaining_delay()).await;
+
     let mut client = Client::new(world);
     let partitions = eventually(async || {
         // A broker that has just started may not have reported its losses yet.

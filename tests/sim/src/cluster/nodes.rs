@@ -17,7 +17,7 @@ use crate::invariants::cluster::copies::Copies;
 use crate::invariants::cluster::records::{Ledger, RecordId};
 use crate::invariants::cluster::refetch::Refetch;
 use crate::os::disk::{Disk, PowerLoss};
-use crate::os::{self, Change, Crash, Machine, MachineId, ProcessId};
+use crate::os::{self, Change, Crash, FileCall, Machine, MachineId, ProcessId};
 
 const SUPERVISOR_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -143,6 +143,20 @@ impl Nodes {
             }
             self.copies.borrow_mut().note_write(id, path, bytes);
         }
+    }
+
+    /// How many changes a node has made to its disks.
+    pub(super) fn change_count(&self, id: i32) -> usize {
+        self.with_machine(id, |machine| machine.changes.len())
+    }
+
+    /// Whether a cleaned segment has replaced others in a node's log, after that many changes.
+    pub(super) fn has_compacted(&self, id: i32, partition: &str, since: usize) -> bool {
+        let folder = format!("/{partition}/");
+        let is_swap = |Change { call, path, .. }: &Change| {
+            *call == FileCall::Rename && path.contains(&folder) && path.ends_with(".log")
+        };
+        self.with_machine(id, |machine| machine.changes[since..].iter().any(is_swap))
     }
 
     pub(super) fn check_committed(&self, partition: &str, records: &[RecordId]) {

@@ -262,6 +262,8 @@ pub(super) struct Network {
     pub(super) flaky_until: Time,
     /// How many requests have been sent with each of those keys.
     pub(super) flaky_apis: BTreeMap<i16, u64>,
+    /// When the last of the delays ends that held fetches and those accidents cause.
+    pub(super) delayed_until: Time,
 }
 
 pub(super) struct End {

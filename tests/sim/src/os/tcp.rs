@@ -170,6 +170,7 @@ impl Kernel {
         if self.now < self.network.flaky_until && self.random.one_in(*count) {
             let longest_ms = self.random.pick(&[300, 1_500, 4_000]);
             let until = self.now + self.random.within(20..=longest_ms) * MILLISECOND;
+            self.network.delayed_until = until.max(self.network.delayed_until);
             match self.random.index(3) {
                 0 => self.hold(client, until),
                 1 => self.hold(server, until),

@@ -15,7 +15,7 @@ use crate::cluster::history;
 use crate::cluster::world::{Partition, World, name, now_ms};
 use crate::invariants::cluster::reading::Reading;
 
-/// The cleaner cannot remove a record and then its tombstone or marker within this time.
+/// Within this time, a replica cannot be replaced by one that has lost a record and its tombstone or marker.
 const QUICK_READ: Duration = Duration::from_millis(900);
 
 /// The replica ids of requests that come from no replica.
@@ -196,9 +196,13 @@ pub(in crate::cluster) async fn read_all(
     partition: (&str, i32),
 ) -> Attempt<Reading> {
     let (mut reading, began) = (Reading::new(name(partition), broker, 0), Instant::now());
+    let changes = client.world.nodes.change_count(broker);
     while read_on(client, partition, &mut reading, 0).await? {}
 
-    reading.is_quick_full_read = began.elapsed() < QUICK_READ;
+    // A follower copies the leader's delete horizons, so a single cleaning can remove a value together with its
+    // tombstone, as in Apache Kafka. A reading that spans it may see only the value.
+    let spans_compaction = client.world.nodes.has_compacted(broker, &reading.partition, changes);
+    reading.is_quick_full_read = began.elapsed() < QUICK_READ && !spans_compaction;
     reading.check_markers();
     check_reading(client.world, &reading);
     Ok(reading)

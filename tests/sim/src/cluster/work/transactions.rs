@@ -103,6 +103,9 @@ pub(in crate::cluster) async fn commit_one(client: &mut Client) {
             return;
         }
         client.world.ledger.borrow_mut().abandon_transaction(transaction.id);
+
+        // The fatal error may have come from an isolated former leader, so the next producer fetches new metadata.
+        client.back_off().await;
     }
 }
 

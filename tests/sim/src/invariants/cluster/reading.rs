@@ -17,7 +17,7 @@ pub(crate) struct Reading {
     pub(crate) log_start: i64,
     pub(crate) last_stable_offset: i64,
     pub(crate) high_watermark: i64,
-    /// Whether it began at the start of the log, and was too quick to miss a tombstone or a marker.
+    /// Whether it began at the start of the log, and no tombstone or marker can have been removed meanwhile.
     pub(crate) is_quick_full_read: bool,
     /// Whether the replica has caught up, and nobody writes any more.
     pub(crate) is_final: bool,
