@@ -89,6 +89,7 @@ impl Plan {
         set("listeners", &join(&roles, |(_, name, port, _)| format!("{name}://{}:{port}", host(id))));
         if self.mode == Mode::ZooKeeper {
             set("broker.id", &id);
+            set("controller.socket.timeout.ms", &2_000);
             set("zookeeper.connect", &format!("{}:2181", host(ZOOKEEPER)));
             set("zookeeper.session.timeout.ms", &1_500);
             return properties;

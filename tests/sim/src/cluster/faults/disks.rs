@@ -150,6 +150,7 @@ pub(super) async fn remove_oldest_segments(world: &World, random: &mut Random, i
 
             history::note(format_args!("removes the segments of {} below {keep} on node {id}", name(own)));
             world.ledger.borrow_mut().allow_deletion(partition, keep);
+            world.nodes.node(id).refetch.note_removal(&name(own), keep);
             let older = format!("/logs/{}/0", name(own))..format!("/logs/{}/{keep:020}", name(own));
             world.nodes.with_disk(id, disk, |disk| {
                 let doomed = files.iter().filter(|(path, _)| older.contains(path));

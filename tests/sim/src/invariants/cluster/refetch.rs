@@ -17,6 +17,8 @@ pub(crate) struct Refetch {
     at_start: Logs,
     /// The first offset of each partition that a power loss has taken. A log must not keep what comes after it.
     lost_from: BTreeMap<String, i64>,
+    /// For each partition, the offset below which the operator has removed its segments.
+    removed_below: BTreeMap<String, i64>,
     is_damaged: bool,
     /// The partitions that have been reassigned to other brokers.
     excused: BTreeSet<String>,
@@ -59,6 +61,12 @@ impl Refetch {
                 .committed_end(partition)
                 .min(self.lost_from.get(partition).copied().unwrap_or(i64::MAX));
             had.retain(|(offset, _)| *offset < end);
+
+            // The operator's removals are not synced. If a power loss undoes only some of them, the log has a hole.
+            let removed_below = self.removed_below.get(partition).copied().unwrap_or_default();
+            if had.first().is_some_and(|(offset, _)| *offset < removed_below) {
+                had.clear();
+            }
         }
         if self.is_damaged || !ledger.is_lossless() {
             self.at_start.clear();
@@ -69,6 +77,11 @@ impl Refetch {
     pub(crate) fn excuse_all(&mut self) {
         self.is_damaged = true;
         self.at_start.clear();
+    }
+
+    pub(crate) fn note_removal(&mut self, partition: &str, below: i64) {
+        let known = self.removed_below.entry(partition.to_owned()).or_default();
+        *known = below.max(*known);
     }
 
     pub(crate) fn excuse(&mut self, partition: &str) {
