@@ -6,6 +6,7 @@ mod release;
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use coordinator::dev::Connected;
 use net::{ConnectionInfo, Kept};
@@ -21,8 +22,12 @@ use crate::share::SessionGuard;
 use crate::verification::permits::Permits;
 use crate::wire::TopicKey;
 
+static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
+
 /// The state of one connection to a client.
 pub struct ConnectionState {
+    /// A later connection has a higher number.
+    pub(crate) number: u64,
     pub(crate) listener: Arc<str>,
     pub(crate) peer: SocketAddr,
     /// Who sends the requests.
@@ -76,6 +81,7 @@ pub(crate) struct Produced {
 impl ConnectionState {
     pub(crate) fn new(info: &ConnectionInfo, reached: Option<Reached>, open: OpenConnection) -> Self {
         Self {
+            number: NEXT_NUMBER.fetch_add(1, Ordering::Relaxed),
             listener: info.listener.clone(),
             peer: info.peer,
             principal: info.principal.clone(),
@@ -99,6 +105,7 @@ impl ConnectionState {
     /// A copy for the request log. It does not count as a connection.
     pub(crate) fn without_connection(&self) -> Self {
         Self {
+            number: self.number,
             listener: self.listener.clone(),
             peer: self.peer,
             principal: self.principal.clone(),

@@ -116,6 +116,7 @@ impl Request<'_> {
                 reached: connection.reached.clone(),
                 access: ctx.access(connection, header.api_key),
             },
+            connection_number: connection.number,
             refusal: connection.refusal.clone(),
             body: header.body_start,
             frame: Bytes::copy_from_slice(frame),
@@ -128,6 +129,7 @@ pub(super) struct Call {
     ctx: Arc<Context>,
     responder: Responder,
     client: Client,
+    connection_number: u64,
     refusal: Option<Arc<Refusal>>,
     /// The whole frame: header and body.
     frame: Bytes,
@@ -330,7 +332,7 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
         Res: 'static,
         Fut: Future<Output = Res> + Send + 'static,
     {
-        match ControlContext::of(&self.call.ctx) {
+        match ControlContext::of(&self.call.ctx, self.call.connection_number) {
             Some(broker) => self.later(|_, _, request| handler(broker, request), codes, out),
             None => RequestOutcome::Close("only a broker in ZooKeeper mode accepts this request".to_owned()),
         }

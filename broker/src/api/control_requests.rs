@@ -16,7 +16,7 @@ use storage::TopicPartition;
 
 use crate::context::Context;
 use crate::metadata_cache::MetadataCache;
-use crate::metadata_source::zookeeper::{LogState, ZkMetadata};
+use crate::metadata_source::zookeeper::{Arrival, LogState, ZkMetadata};
 use crate::replica::manager::ReplicaManager;
 
 /// The parts of the broker that apply a control request.
@@ -24,18 +24,17 @@ pub(crate) struct ControlContext {
     zk_metadata: ZkMetadata,
     metadata: Arc<MetadataCache>,
     replicas: Arc<ReplicaManager>,
-    /// The epoch of this broker.
-    epoch: i64,
+    arrival: Arrival,
 }
 
 impl ControlContext {
     /// `None` in KRaft mode.
-    pub(super) fn of(ctx: &Context) -> Option<Self> {
+    pub(super) fn of(ctx: &Context, connection_number: u64) -> Option<Self> {
         Some(Self {
             zk_metadata: ctx.zk_metadata.clone()?,
             metadata: ctx.metadata.clone(),
             replicas: ctx.replicas.clone(),
-            epoch: ctx.lifecycle.newest_epoch(),
+            arrival: Arrival { own_epoch: ctx.lifecycle.newest_epoch(), connection_number },
         })
     }
 }
@@ -48,7 +47,7 @@ pub(crate) async fn update_metadata(
         .zk_metadata
         .read_configs(request.topic_states.iter().map(|topic| (topic.topic_name.as_str(), topic.topic_id)))
         .await;
-    let zk_metadata = broker.zk_metadata.update_metadata(broker.epoch, &request);
+    let zk_metadata = broker.zk_metadata.update_metadata(broker.arrival, &request);
     if let Ok(offset) = zk_metadata {
         broker.metadata.has_applied(offset).await;
     }
@@ -59,13 +58,13 @@ pub(crate) async fn leader_and_isr(
     broker: ControlContext,
     request: LeaderAndIsrRequest,
 ) -> LeaderAndIsrResponse {
-    let ControlContext { zk_metadata, metadata, replicas, epoch } = broker;
+    let ControlContext { zk_metadata, metadata, replicas, arrival } = broker;
     zk_metadata.begun().await;
     zk_metadata
         .read_configs(request.topic_states.iter().map(|topic| (topic.topic_name.as_str(), topic.topic_id)))
         .await;
     let logs = |topic_id, replica: &_| replicas.log_state(topic_id, replica);
-    let (offset, mut response) = match zk_metadata.leader_and_isr(epoch, &request, &logs) {
+    let (offset, mut response) = match zk_metadata.leader_and_isr(arrival, &request, &logs) {
         Ok(zk_metadata) => zk_metadata,
         Err(code) => return refused(&request, code),
     };
@@ -89,10 +88,10 @@ pub(crate) async fn leader_and_isr(
 }
 
 pub(crate) async fn stop_replica(broker: ControlContext, request: StopReplicaRequest) -> StopReplicaResponse {
-    let ControlContext { zk_metadata, metadata, replicas, epoch } = broker;
+    let ControlContext { zk_metadata, metadata, replicas, arrival } = broker;
     zk_metadata.begun().await;
     let logs = |topic_id, replica: &_| replicas.log_state(topic_id, replica);
-    match zk_metadata.stop_replica(epoch, &request, &logs) {
+    match zk_metadata.stop_replica(arrival, &request, &logs) {
         Ok((offset, response)) => {
             metadata.has_applied(offset).await;
             response

@@ -41,7 +41,7 @@ use self::state::{Logs, ZkState};
 use crate::clock;
 use crate::metadata_source::{MetadataSource, SourceRules};
 
-pub(crate) use self::fencing::LogState;
+pub(crate) use self::fencing::{Arrival, LogState};
 
 /// The most znodes that a refresh reads while it holds the lock. Other changes wait meanwhile.
 const REFRESH_STEP: usize = 500;
@@ -212,11 +212,11 @@ impl ZkMetadata {
     /// Applies UpdateMetadata: the live brokers and the changed partitions. Returns the metadata offset to wait for.
     pub(crate) fn update_metadata(
         &self,
-        own_epoch: i64,
+        arrival: Arrival,
         request: &UpdateMetadataRequest,
     ) -> Result<i64, ErrorCode> {
         fencing::check_partitions(request)?;
-        let inner = self.learn(Stamp::from(request), own_epoch, |state| {
+        let inner = self.learn(Stamp::from(request), arrival, |state| {
             self.shared.controller.send_if_modified(|known| {
                 let controller = controller_in(request, &self.shared.inter_broker_listener);
                 let is_new = *known != controller;
@@ -231,21 +231,21 @@ impl ZkMetadata {
     /// Applies LeaderAndIsr. Returns the metadata offset to wait for, and the response.
     pub(crate) fn leader_and_isr(
         &self,
-        own_epoch: i64,
+        arrival: Arrival,
         request: &LeaderAndIsrRequest,
         logs: Logs<'_>,
     ) -> Result<(i64, LeaderAndIsrResponse), ErrorCode> {
-        self.learn(Stamp::from(request), own_epoch, |state| state.leader_and_isr(request, logs))
+        self.learn(Stamp::from(request), arrival, |state| state.leader_and_isr(request, logs))
     }
 
     /// Applies StopReplica. Returns the metadata offset to wait for, and the response.
     pub(crate) fn stop_replica(
         &self,
-        own_epoch: i64,
+        arrival: Arrival,
         request: &StopReplicaRequest,
         logs: Logs<'_>,
     ) -> Result<(i64, StopReplicaResponse), ErrorCode> {
-        self.learn(Stamp::from(request), own_epoch, |state| state.stop_replica(request, logs))
+        self.learn(Stamp::from(request), arrival, |state| state.stop_replica(request, logs))
     }
 
     /// The roles of all replicas here.
@@ -253,15 +253,15 @@ impl ZkMetadata {
         self.shared.inner.lock().state.roles()
     }
 
-    /// Applies a control request, unless its controller epoch or broker epoch is stale.
+    /// Applies a control request, unless its controller epoch, broker epoch or connection is stale.
     fn learn<T>(
         &self,
         stamp: Stamp,
-        own_epoch: i64,
+        arrival: Arrival,
         learn: impl FnOnce(&mut ZkState) -> (Option<MetadataDelta>, T),
     ) -> Result<(i64, T), ErrorCode> {
         let mut inner = self.shared.inner.lock();
-        inner.state.admit(stamp, own_epoch)?;
+        inner.state.admit(stamp, arrival)?;
         let (delta, result) = learn(&mut inner.state);
         self.shared.pass_on(&inner, delta);
         Ok((inner.state.offset(), result))

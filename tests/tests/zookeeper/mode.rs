@@ -9,6 +9,7 @@ use std::time::Duration;
 use minikafka_tests::cluster::{Cluster, Mode, Role, create_topic};
 use minikafka_tests::faults::relay::Relay;
 use minikafka_tests::kafka_tools::run_ours;
+use minikafka_tests::needs::Need;
 use minikafka_tests::node::Target;
 use minikafka_tests::wait::within;
 use minikafka_tests::wire::{Wire, batch};
@@ -225,6 +226,29 @@ fn a_controller_that_was_frozen_is_fenced_by_its_epoch() {
         let answer = cluster.wire(id).call(8, &late).expect("an answer to UpdateMetadata");
         assert_eq!(ErrorCode(answer.error_code), ErrorCode::STALE_CONTROLLER_EPOCH, "{id}");
     }
+}
+
+/// The test plays a controller that has given up on a request, and has continued on a new connection.
+#[test]
+fn a_control_request_that_arrives_late_on_an_abandoned_connection_is_rejected() {
+    Need::Minikafka.require();
+    let mut cluster = prepared(Ensemble::BuiltIn);
+    cluster.start_all();
+    let request = UpdateMetadataRequest {
+        controller_id: 9,
+        controller_epoch: 1_000,
+        broker_epoch: -1,
+        ..UpdateMetadataRequest::default()
+    };
+    let send = |wire: &mut Wire| ErrorCode(wire.call(8, &request).expect("a response").error_code);
+
+    let mut abandoned = cluster.wire(1);
+    assert_eq!(send(&mut abandoned), ErrorCode::NONE);
+    let mut current = cluster.wire(1);
+    assert_eq!(send(&mut current), ErrorCode::NONE);
+
+    assert_eq!(send(&mut abandoned), ErrorCode::REQUEST_TIMED_OUT);
+    assert_eq!(send(&mut current), ErrorCode::NONE);
 }
 
 /// Runs a command of our `zookeeper-shell`, and returns its last line.

@@ -1,4 +1,5 @@
-//! Fences stale control requests, as a whole and for each replica. All rules are those of Apache Kafka 3.9.
+//! Fences stale control requests, as a whole and for each replica. All rules are those of Apache Kafka 3.9, except the
+//! one about a controller's earlier connections.
 //!
 //! Source: `KafkaApis.isBrokerEpochStale`, `ReplicaManager.becomeLeaderOrFollower`, `ReplicaManager.stopReplicas`.
 
@@ -19,8 +20,23 @@ const PARTITIONS_MAX: i32 = 1 << 20;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stamp {
     is_kraft_controller: bool,
-    pub(super) controller_epoch: i32,
+    controller_epoch: i32,
     broker_epoch: i64,
+}
+
+/// When and where a control request has arrived.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Arrival {
+    /// The epoch of this broker.
+    pub(crate) own_epoch: i64,
+    pub(crate) connection_number: u64,
+}
+
+/// A controller, with the connection on which it has sent a request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Sender {
+    pub(super) epoch: i32,
+    connection_number: u64,
 }
 
 macro_rules! stamp_of {
@@ -41,19 +57,25 @@ stamp_of!(LeaderAndIsrRequest, StopReplicaRequest, UpdateMetadataRequest);
 
 impl Stamp {
     /// Refuses a request that is not for this process of the broker, or not from the newest controller. The controller
-    /// may know a new broker epoch before this broker does.
-    pub(super) fn check(self, newest_controller: i32, own_epoch: i64) -> Result<(), ErrorCode> {
+    /// may know a new broker epoch before this broker does. Returns the sender of an accepted request.
+    pub(super) fn check(self, newest: Sender, arrival: Arrival) -> Result<Sender, ErrorCode> {
         if self.is_kraft_controller {
             // Only a migration to KRaft sends this.
             return Err(ErrorCode::UNKNOWN_SERVER_ERROR);
         }
-        if self.broker_epoch != ANY_BROKER_EPOCH && self.broker_epoch < own_epoch {
+        if self.broker_epoch != ANY_BROKER_EPOCH && self.broker_epoch < arrival.own_epoch {
             return Err(ErrorCode::STALE_BROKER_EPOCH);
         }
-        if self.controller_epoch < newest_controller && !planted::is(planted::Bug::StaleControllerObeyed) {
+        if self.controller_epoch < newest.epoch && !planted::is(planted::Bug::StaleControllerObeyed) {
             return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
         }
-        Ok(())
+
+        // After a timeout, a controller repeats its request on a new connection. If the first attempt still arrives, it would
+        // undo the requests since then, and nothing would correct that: UpdateMetadata has only changes, and no version.
+        if self.controller_epoch == newest.epoch && arrival.connection_number < newest.connection_number {
+            return Err(ErrorCode::REQUEST_TIMED_OUT);
+        }
+        Ok(Sender { epoch: self.controller_epoch, connection_number: arrival.connection_number })
     }
 }
 
@@ -147,10 +169,34 @@ pub(super) fn check_name(topic: &str, partition: i32) -> Result<(), ErrorCode> {
 mod tests {
     use super::*;
 
+    const NEWEST: Sender = Sender { epoch: 5, connection_number: 7 };
+
+    fn arrival(connection_number: u64) -> Arrival {
+        Arrival { own_epoch: 40, connection_number }
+    }
+
+    #[test]
+    fn request_from_an_earlier_connection_of_the_same_controller_is_rejected() {
+        let check = |controller_epoch, connection_number| {
+            let stamp = Stamp { is_kraft_controller: false, controller_epoch, broker_epoch: 40 };
+            stamp.check(NEWEST, arrival(connection_number))
+        };
+        assert_eq!(check(5, 6), Err(ErrorCode::REQUEST_TIMED_OUT));
+        assert_eq!(check(5, 7), Ok(NEWEST));
+        assert_eq!(check(5, 8), Ok(Sender { epoch: 5, connection_number: 8 }));
+        assert_eq!(
+            check(6, 6),
+            Ok(Sender { epoch: 6, connection_number: 6 }),
+            "a new controller is another sender"
+        );
+    }
+
     #[test]
     fn stale_controller_and_broker_epochs_are_rejected() {
         let check = |controller_epoch, broker_epoch| {
-            Stamp { is_kraft_controller: false, controller_epoch, broker_epoch }.check(5, 40)
+            Stamp { is_kraft_controller: false, controller_epoch, broker_epoch }
+                .check(NEWEST, arrival(7))
+                .map(drop)
         };
         assert_eq!(check(5, 40), Ok(()));
         assert_eq!(check(6, 41), Ok(()), "the controller knows the new registration first");
@@ -158,7 +204,7 @@ mod tests {
         assert_eq!(check(4, 40), Err(ErrorCode::STALE_CONTROLLER_EPOCH));
         assert_eq!(check(4, 39), Err(ErrorCode::STALE_BROKER_EPOCH));
         let migration = Stamp { is_kraft_controller: true, controller_epoch: 5, broker_epoch: 40 };
-        assert_eq!(migration.check(5, 40), Err(ErrorCode::UNKNOWN_SERVER_ERROR));
+        assert_eq!(migration.check(NEWEST, arrival(7)), Err(ErrorCode::UNKNOWN_SERVER_ERROR));
     }
 
     #[test]

@@ -26,7 +26,7 @@ use storage::TopicPartition;
 use uuid::Uuid;
 
 use super::Znodes;
-use super::fencing::{LogState, Stamp, ZkRole, check_name, check_role, check_stop};
+use super::fencing::{Arrival, LogState, Sender, Stamp, ZkRole, check_name, check_role, check_stop};
 use super::settings::SettingZnodes;
 
 /// The state of a replica's log, by topic id.
@@ -37,7 +37,7 @@ pub(super) struct ZkState {
     me: i32,
     image: MetadataImage,
     /// The newest controller that has sent a request.
-    controller_epoch: i32,
+    controller: Sender,
     /// The roles of the replicas here.
     roles: HashMap<TopicPartition, LocalPartition>,
     /// The configurations of topics that the image does not have yet, by their paths.
@@ -56,7 +56,7 @@ impl ZkState {
         Self {
             me,
             image: MetadataImage::empty(),
-            controller_epoch: 0,
+            controller: Sender::default(),
             roles: HashMap::new(),
             configs: HashMap::new(),
             settings: SettingZnodes::default(),
@@ -84,10 +84,9 @@ impl ZkState {
         self.image.provenance.last_offset
     }
 
-    /// Notes the epoch of a controller, or refuses its request.
-    pub(super) fn admit(&mut self, stamp: Stamp, own_epoch: i64) -> Result<(), ErrorCode> {
-        stamp.check(self.controller_epoch, own_epoch)?;
-        self.controller_epoch = stamp.controller_epoch;
+    /// Notes the epoch and the connection of a controller, or refuses its request.
+    pub(super) fn admit(&mut self, stamp: Stamp, arrival: Arrival) -> Result<(), ErrorCode> {
+        self.controller = stamp.check(self.controller, arrival)?;
         Ok(())
     }
 
@@ -379,7 +378,7 @@ impl ZkState {
             return None;
         }
         delta.set_local_changes(local);
-        delta.set_provenance(self.offset() + 1, self.controller_epoch, -1);
+        delta.set_provenance(self.offset() + 1, self.controller.epoch, -1);
         self.image = delta.after().clone();
         Some(delta)
     }
