@@ -10,6 +10,7 @@ mod audit;
 mod client;
 mod crash_points;
 mod evidence;
+mod exits;
 mod faults;
 mod health;
 mod history;

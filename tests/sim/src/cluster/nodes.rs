@@ -9,10 +9,10 @@ use std::time::Duration;
 use minikafka::simulation::{self, Failure};
 use tokio_util::sync::CancellationToken;
 
-use super::history;
 use super::plan::{CHANGING_TOPIC, CLUSTER_ID, Mode, Plan, ZOOKEEPER};
 use super::properties::{Properties, host};
 use super::world::eventually;
+use super::{exits, history};
 use crate::invariants::cluster::copies::Copies;
 use crate::invariants::cluster::records::{Ledger, RecordId};
 use crate::invariants::cluster::refetch::Refetch;
@@ -123,7 +123,7 @@ impl Nodes {
         });
         let process = os::spawn(machine, move || {
             if let Err(failure) = serve(plan, id, &is_formatted, signal) {
-                check_exit(machine, &failure.to_string());
+                exits::handle(machine, &failure.to_string());
             }
         });
         self.node(id).process = Some((process, stop));
@@ -191,14 +191,6 @@ impl Nodes {
 
 pub(super) fn label(id: i32) -> String {
     if id == ZOOKEEPER { "ZooKeeper".to_owned() } else { format!("node {id}") }
-}
-
-/// A node may exit because of its disks or because it cannot join ZooKeeper, and for no other reason.
-fn check_exit(machine: MachineId, reason: &str) {
-    let has_bad_disk =
-        os::with_machine(machine, |machine| machine.disks.iter().any(|(_, disk)| disk.has_misbehaved));
-    assert!(has_bad_disk || reason.contains("ZooKeeper"), "the node exits although its disks work: {reason}");
-    history::note(format_args!("exits: {reason}"));
 }
 
 /// The main function of a server.

@@ -9,6 +9,7 @@ mod survivors;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use rustix::io::Errno;
@@ -186,6 +187,17 @@ impl Disk {
         let ((parent, name), change) = (self.split(path)?, self.next_change());
         self.names.change(change, &[(parent, name, None)]);
         Ok(())
+    }
+
+    /// Removes a folder with everything in it, as an operator does.
+    pub(crate) fn remove_folder(&mut self, folder: &str) {
+        let mut files = self.files();
+        files.retain(|(path, _)| path.starts_with(&format!("{folder}/")));
+        files.iter().for_each(|(path, _)| self.remove(path, false).unwrap());
+
+        let subfolders: BTreeSet<&str> =
+            files.iter().map(|(path, _)| path.rsplit_once('/').unwrap().0).collect();
+        subfolders.iter().rev().for_each(|path| self.remove(path, true).unwrap());
     }
 
     pub(crate) fn rename(&mut self, from: &str, to: &str) -> Result<(), Errno> {

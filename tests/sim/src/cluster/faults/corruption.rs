@@ -15,6 +15,7 @@ use crate::cluster::{health, history};
 use crate::invariants::cluster::batches;
 use crate::invariants::cluster::refetch::segment_of;
 use crate::os;
+use crate::os::disk::Disk;
 use crate::random::Random;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -67,15 +68,16 @@ pub(super) async fn corrupt(world: &'static World, random: &mut Random, id: i32)
     let Some(path) = choose_file(world, id, disk, damage, random) else { return world.nodes.start(id) };
     history::note(format_args!("damages {path} on node {id}: {damage:?}"));
     world.nodes.node(id).refetch.excuse_all();
-    let (inode, damaged) = world.nodes.with_disk(id, disk, |disk| {
+    let (inode, intact, damaged) = world.nodes.with_disk(id, disk, |disk| {
         let inode = disk.find(&path).unwrap();
+        let intact = disk.bytes(inode).to_vec();
         match damage {
             Damage::Missing => disk.remove(&path, false).unwrap(),
-            Damage::MissingFolder => remove_folder(disk, path.rsplit_once('/').unwrap().0),
+            Damage::MissingFolder => disk.remove_folder(path.rsplit_once('/').unwrap().0),
             _ => disk.corrupt(inode, |bytes| apply(damage, bytes, path.ends_with(".log"), random)),
         }
         disk.write_back();
-        (inode, disk.bytes(inode).to_vec())
+        (inode, intact, disk.bytes(inode).to_vec())
     });
 
     let may_go_unnoticed = damage.keeps_size();
@@ -86,22 +88,33 @@ pub(super) async fn corrupt(world: &'static World, random: &mut Random, id: i32)
     }
 
     sleep(Duration::from_secs(3)).await;
-    let is_unchanged =
-        |disk: &mut os::disk::Disk| disk.find(&path) == Ok(inode) && disk.bytes(inode).starts_with(&damaged);
-    if world.nodes.with_disk(id, disk, is_unchanged) {
+    let is_still_damaged = |disk: &mut Disk| {
+        let is_unchanged = disk.find(&path) == Ok(inode) && disk.bytes(inode).starts_with(&damaged);
+        let wrong_headers = || &unchecked_fields(&damaged) - &unchecked_fields(&intact);
+        is_unchanged || (path.ends_with(".log") && has_header(disk, &path, &wrong_headers()))
+    };
+    if world.nodes.with_disk(id, disk, is_still_damaged) {
         disks::replace(world, id, disk).await;
     }
     health::await_recovery(world).await;
     world.nodes.node(id).is_corrupt = false;
 }
 
-fn remove_folder(disk: &mut os::disk::Disk, folder: &str) {
-    let mut files = disk.files();
-    files.retain(|(path, _)| path.starts_with(&format!("{folder}/")));
-    files.iter().for_each(|(path, _)| disk.remove(path, false).unwrap());
+/// The base offset and the leader epoch of each batch with a valid checksum. The checksum covers neither.
+fn unchecked_fields(segment: &[u8]) -> BTreeSet<(i64, i32)> {
+    batches::split(segment)
+        .filter_map(batches::decode)
+        .map(|batch| (batch.base_offset, batch.leader_epoch))
+        .collect()
+}
 
-    let subfolders: BTreeSet<&str> = files.iter().map(|(path, _)| path.rsplit_once('/').unwrap().0).collect();
-    subfolders.iter().rev().for_each(|path| disk.remove(path, true).unwrap());
+/// Whether the log that had the segment `path` still has one of these headers, which compaction copies to other files.
+fn has_header(disk: &Disk, path: &str, headers: &BTreeSet<(i64, i32)>) -> bool {
+    let folder = |path| segment_of(path).map(|(folder, _)| folder);
+    let files = disk.files();
+    let mut segments =
+        files.iter().filter(|(other, _)| folder(other).is_some() && folder(other) == folder(path));
+    segments.any(|(_, inode)| !unchecked_fields(disk.bytes(*inode)).is_disjoint(headers))
 }
 
 /// A file of a client's partition, or a checkpoint. At least half of the time it is a segment.
