@@ -29,18 +29,19 @@ enum Crash {
     KillThenPowerLoss(u64),
 }
 
-const CRASHES: [Crash; 8] = [
+const CRASHES: [Crash; 9] = [
     Crash::Kill,
     Crash::PowerLoss(PowerLoss::NothingSurvives),
     Crash::PowerLoss(PowerLoss::NamesSurvive),
     Crash::PowerLoss(PowerLoss::AnythingMaySurvive),
     Crash::PowerLoss(PowerLoss::RemovalsSurvive),
+    Crash::PowerLoss(PowerLoss::LastNameSurvives),
     Crash::KillThenPowerLoss(0),
     Crash::KillThenPowerLoss(1),
     Crash::KillThenPowerLoss(u64::MAX),
 ];
 
-/// The last four look for old data that is removed too early, and the first start has no old data.
+/// The last five look for old data that is removed too early, and the first start has no old data.
 fn crashes(operation: Operation) -> &'static [Crash] {
     if operation == Operation::FirstStart { &CRASHES[..4] } else { &CRASHES }
 }
@@ -61,6 +62,10 @@ pub(super) fn plan(operation: Operation) -> Plan {
         ("metadata.max.idle.interval.ms", 0),
         ("replica.high.watermark.checkpoint.interval.ms", 60_000),
     ]);
+    if operation == Operation::Compaction {
+        // Only segments that are not full are merged.
+        settings.insert("log.roll.ms", 150);
+    }
     if operation == Operation::Snapshot {
         settings.extend([
             ("metadata.log.max.record.bytes.between.snapshots", 1_000),

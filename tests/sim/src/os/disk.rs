@@ -32,6 +32,8 @@ pub(crate) enum PowerLoss {
     NamesSurvive,
     /// Only the removals of files, which is worst for a program that replaces files.
     RemovalsSurvive,
+    /// Only the last change of a name, which is worst for a program that relies on the order of its renames.
+    LastNameSurvives,
     /// Any of them, in any order.
     AnythingMaySurvive,
 }
@@ -290,6 +292,7 @@ impl Disk {
                 (Survivors::None, Some(Survivors::None))
             }
             PowerLoss::NamesSurvive => (Survivors::All, Some(Survivors::None)),
+            PowerLoss::LastNameSurvives => (Survivors::OnlyTheLast, Some(Survivors::None)),
             PowerLoss::AnythingMaySurvive => (random.pick(&Survivors::KINDS), None),
         };
         self.names.lose_power(names, random);

@@ -7,11 +7,13 @@ pub(super) enum Survivors {
     None,
     All,
     Oldest,
+    OnlyTheLast,
     Half,
     Most,
 }
 
 impl Survivors {
+    /// The kinds that are drawn at random.
     pub(super) const KINDS: [Self; 5] = [Self::None, Self::All, Self::Oldest, Self::Half, Self::Most];
 
     /// For each of `count` changes, oldest first, whether it survives.
@@ -21,6 +23,7 @@ impl Survivors {
             Self::None => false,
             Self::All => true,
             Self::Oldest => at < oldest,
+            Self::OnlyTheLast => at + 1 == count,
             Self::Half => random.one_in(2),
             Self::Most => !random.one_in(8),
         };
