@@ -1,6 +1,6 @@
 //! Splits a request for many partitions by leader, and retries the partitions whose leader has moved.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -48,7 +48,14 @@ impl Client {
                     }
                 };
 
-                for (partition, code, part) in parts(answer) {
+                for (partition, part) in match_parts(questions, parts(answer)) {
+                    let Some((code, part)) = part else {
+                        let what = format!("the response has no result for {partition}");
+                        open.remove(&partition);
+                        results.push((partition, Err(Error::missing(ErrorCode::UNKNOWN_SERVER_ERROR, what))));
+                        continue;
+                    };
+
                     let error =
                         || Error::Refused { api: api_name::<Q>(), node: node.clone(), code, message: None };
                     if is_elsewhere(code) {
@@ -105,5 +112,33 @@ impl Client {
             }
         }
         by_leader
+    }
+}
+
+/// Pairs each requested partition with its part of the response, or with `None` if the broker has omitted it.
+fn match_parts<T>(
+    questions: Questions,
+    parts: Vec<Part<T>>,
+) -> impl Iterator<Item = (TopicPartition, Option<(ErrorCode, T)>)> {
+    let mut parts: HashMap<_, _> =
+        parts.into_iter().map(|(partition, code, part)| (partition, (code, part))).collect();
+    questions.into_keys().map(move |partition| {
+        let part = parts.remove(&partition);
+        (partition, part)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_requested_partition_gets_a_result_and_no_other_does() {
+        let [answered, omitted, unasked] = [0, 1, 2].map(|index| TopicPartition::new("orders", index));
+        let questions = Questions::from([(answered.clone(), 0), (omitted.clone(), 0)]);
+        let parts = vec![(unasked, ErrorCode::NONE, 9), (answered.clone(), ErrorCode::NONE, 7)];
+
+        let matched: Vec<_> = match_parts(questions, parts).collect();
+        assert_eq!(matched, [(answered, Some((ErrorCode::NONE, 7))), (omitted, None)]);
     }
 }
