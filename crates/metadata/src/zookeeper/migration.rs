@@ -299,6 +299,10 @@ mod tests {
         let Migrated { image, adapted, .. } = to_kraft(&tree).unwrap();
         assert_eq!(image.configs.value(&ConfigResource::topic("t"), "retention.ms"), Some("-1"));
         assert_eq!(image.configs.value(&ConfigResource::topic("bare"), "cleanup.policy"), Some(""));
-        assert_eq!(adapted.len(), 2);
+
+        let unclean = "unclean.leader.election.enable";
+        assert_eq!(image.configs.value(&ConfigResource::topic("bare"), unclean), Some("false"));
+        let reported: Vec<_> = adapted.iter().filter_map(|sentence| sentence.split(' ').next()).collect();
+        assert_eq!(reported, ["retention.ms", "cleanup.policy", unclean]);
     }
 }

@@ -59,6 +59,11 @@ pub(super) fn convert(image: &MetadataImage, tree: &Tree) -> Converted {
             converted.adapted.push(format!(
                 "cleanup.policy of topic {topic} is set to \"\", which keeps all records, because {path} is missing."
             ));
+
+            // The image already has this value, as a substitute for the missing znode.
+            converted.adapted.push(format!(
+                "unclean.leader.election.enable of topic {topic} is set to false, because {path} is missing."
+            ));
         }
     }
     converted
