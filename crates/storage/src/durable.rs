@@ -126,6 +126,9 @@ pub fn sync_dir(path: &Path) -> Result<(), StorageError> {
     if !is_kept(path) {
         return Ok(());
     }
+
+    // The parent of a bare file name is the empty path, which cannot be opened.
+    let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
     let dir = File::open(path).map_err(StorageError::of("open", path))?;
     dir.sync_all().map_err(|e| StorageError::of("sync", path)(e).lasting())
 }
@@ -133,6 +136,11 @@ pub fn sync_dir(path: &Path) -> Result<(), StorageError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn parent_of_a_bare_file_name_can_be_synced() {
+        sync_dir(Path::new("server.properties").parent().unwrap()).unwrap();
+    }
 
     #[test]
     fn syncs_are_skipped_only_inside_a_throw_away_directory() {
