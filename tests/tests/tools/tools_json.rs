@@ -63,6 +63,18 @@ fn json_option_prints_valid_json() {
 }
 
 #[test]
+fn json_error_is_the_exception_and_not_an_earlier_progress_report() {
+    let node = Node::fresh(Target::Ours, &[]);
+    let mut command = Command::new(setup::minikafka());
+    command.args(["kafka-delegation-tokens", "--bootstrap-server", &node.bootstrap()]);
+    let ran = command.args(["--describe", "--command-config", "/dev/null", "--json"]).output().unwrap();
+
+    let json: Value = serde_json::from_slice(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {ran:?}"));
+    assert!(json["error"].as_str().is_some_and(|error| error.contains("not allowed on PLAINTEXT")), "{json}");
+    assert!(String::from_utf8_lossy(&ran.stderr).starts_with("Calling describe token operation"), "{ran:?}");
+}
+
+#[test]
 fn json_option_reports_failures_as_json() {
     let node = Node::fresh(Target::Ours, &[]);
     for (tool, words) in [

@@ -64,7 +64,7 @@ impl Listing {
     pub(crate) fn remark(&self, line: impl Display) {
         match self {
             Listing::Lines => screen::out(line),
-            Listing::Rows(_) => screen::err(line),
+            Listing::Rows(_) => screen::remark_on_stderr(line),
         }
     }
 

@@ -16,7 +16,9 @@ static FOR_PROGRAM: Mutex<Option<Said>> = Mutex::new(None);
 struct Said {
     has_output: bool,
     failure: Option<String>,
-    /// The first thing on standard error. Some tools only tell there why they fail.
+    /// The first line of [`err`]. Some tools only tell there why they fail.
+    error: Option<String>,
+    /// The first line of [`remark_on_stderr`]. It may only report progress, so it is the last choice for the error.
     remark: Option<String>,
 }
 
@@ -36,7 +38,16 @@ pub(crate) fn failure(text: impl Display) {
 
 /// Prints a warning to standard output, unless a program expects JSON there.
 pub(crate) fn remark(text: impl Display) {
-    if note(|_| {}) { err(text) } else { out(text) }
+    if note(|_| {}) { remark_on_stderr(text) } else { out(text) }
+}
+
+/// Prints a warning or a progress report that would spoil the JSON on standard output.
+pub(crate) fn remark_on_stderr(line: impl Display) {
+    let line = line.to_string();
+    note(|said| {
+        said.remark.get_or_insert_with(|| line.trim().to_owned());
+    });
+    let _ = stderr().write_all(format!("{line}\n").as_bytes());
 }
 
 /// Returns the exit code of a tool that ends with `code`. A program that expects JSON gets a failure as JSON, and as an
@@ -45,7 +56,7 @@ pub(crate) fn end(code: u8) -> u8 {
     let Some(said) = FOR_PROGRAM.lock().take() else { return code };
     let code = code.max(u8::from(said.failure.is_some()));
     if code != 0 && !said.has_output {
-        out(serde_json::json!({"error": said.failure.or(said.remark).unwrap_or_default()}));
+        out(serde_json::json!({"error": said.failure.or(said.error).or(said.remark).unwrap_or_default()}));
     }
     code
 }
@@ -76,7 +87,7 @@ pub(crate) fn write(bytes: &[u8]) -> io::Result<()> {
 pub(crate) fn err(line: impl Display) {
     let line = line.to_string();
     note(|said| {
-        said.remark.get_or_insert_with(|| line.trim().to_owned());
+        said.error.get_or_insert_with(|| line.trim().to_owned());
     });
     let _ = stderr().write_all(format!("{line}\n").as_bytes());
 }
