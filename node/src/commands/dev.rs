@@ -439,7 +439,7 @@ impl DataDir {
                 "every controller is also a broker, so three brokers are required. Add --brokers 3".to_owned()
             }
             // The new voters would be a majority without the log.
-            3 if has_metadata() && !old_quorum::had_several_voters(&first) => {
+            3 if has_metadata() && old_quorum::is_only_voter(&first) => {
                 format!("the data in {} is from a cluster with one controller", self.data.display())
             }
             3 => return Ok(()),

@@ -86,6 +86,17 @@ fn broker_zero_becomes_the_sole_controller_when_three_voters_are_reduced_to_one(
 }
 
 #[test]
+fn three_voters_that_were_reduced_to_one_are_not_restored() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().to_str().unwrap();
+    write_data(&["--data", data, "--controllers", "3"]);
+    stop(Steered::start(&["--data", data]));
+
+    assert!(refusal(&["--data", data, "--controllers", "3"]).contains("from a cluster with one controller"));
+    expect(&Steered::start(&["--data", data]), "records", json!(1));
+}
+
+#[test]
 #[ignore = "needs Chromium"]
 fn the_dashboard_shows_and_controls_broker_zero() {
     let kafka = Steered::start(&["--first-broker-id", "0"]);

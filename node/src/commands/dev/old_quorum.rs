@@ -98,9 +98,16 @@ fn rename(from: &Path, to: &Path) -> Result<(), StorageError> {
     [to, from].into_iter().filter_map(Path::parent).try_for_each(storage::durable::sync_dir)
 }
 
+/// Whether a node has last run as the only voter. After a migration, its log still begins with several.
+pub(super) fn is_only_voter(node: &Path) -> bool {
+    let log = StoredLog::list(&node.join(CLUSTER_METADATA_DIR)).ok();
+    let voters = log.and_then(|log| log.quorum_state().ok()??.current_voters);
+    voters.is_some_and(|voters| voters.len() == 1) || !had_several_voters(node)
+}
+
 /// Whether the election state or the first epoch in the log of a node has several voters. This is all that other directories
 /// pay. What cannot be read here is reported by the node.
-pub(super) fn had_several_voters(node: &Path) -> bool {
+fn had_several_voters(node: &Path) -> bool {
     let Ok(log) = StoredLog::list(&node.join(CLUSTER_METADATA_DIR)) else { return false };
     let mut voters = None;
     let read = log.each(0, |batch| {
