@@ -110,8 +110,8 @@ pub enum StartError {
     /// A partition has a log in two directories. Only in ZooKeeper mode, where the metadata does not say
     /// which one is valid.
     #[error(
-        "Duplicate log directories for {name} are found in both {} and {}. One of the directories was probably missing at an \
-         earlier start. Delete one of the two: the newer one, unless the other one has fewer records",
+        "Duplicate log directories for {name} are found in both {} and {}. Either one of the directories was missing \
+         at an earlier start, or a crash interrupted a move between them. Delete one of the two: the newer one, unless the other one has fewer records",
         .paths[0].display(), .paths[1].display()
     )]
     DuplicateLogs {
