@@ -12,7 +12,7 @@
 //!   lock    delete snapshots that need a removed marker       Log::remove_snapshot
 //!   lock    .cleaned -> .swap                                 Log::begin_swap
 //!           sync the directory
-//!   lock    old files -> .deleted, .swap -> final names       Log::complete_swap
+//!   lock    old files -> .deleted, sync, .swap -> final names Log::complete_swap
 //! ```
 //!
 //! Invariants:

@@ -270,6 +270,10 @@ impl Log {
         let base_offsets: Vec<i64> = group.sources.iter().map(|source| source.base_offset).collect();
         let mut doomed = DoomedFiles { paths: Vec::new(), log_bytes: group.bytes_before() };
         doomed.paths = rename_all(&swap::remove_old(&self.dir, &base_offsets))?;
+
+        // If a power loss kept the next renames but undid some of those, the cleaned segment would overlap old ones. A failed
+        // sync is reported only at the end, because the segments in memory must match the files.
+        let synced = if base_offsets.len() > 1 { durable::sync_dir(&self.dir) } else { Ok(()) };
         rename_all(&swap::complete(&self.dir, group.base_offset()))?;
         self.swapping = None;
         self.dir_changes += 1;
@@ -278,6 +282,7 @@ impl Log {
         let cleaned = Segment::existing(&self.dir, group.base_offset(), group.size(), &self.config, 0);
         self.segments.splice(place, [cleaned]);
         self.replace_producer_files(&base_offsets, group.has_txn_index);
+        synced?;
         Ok(doomed)
     }
 

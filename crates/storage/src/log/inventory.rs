@@ -163,6 +163,11 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
         }
     }
 
+    // Only the `.swap` name says that the old segments are replaced, so their deletion must be durable first.
+    if !swaps.is_empty() {
+        durable::sync_dir(dir)?;
+    }
+
     // Give the `.swap` files their final names, starting with the `.log` file. In the opposite order, a crash could
     // leave renamed indexes next to a `.log.swap` file. The next startup would mistake them for the old segment's
     // indexes, and delete them.
