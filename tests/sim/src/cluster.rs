@@ -32,6 +32,7 @@ use crate::options::Options;
 use crate::os;
 use crate::outcome::{Outcome, Totals};
 use crate::random::Random;
+use crate::situation::Situation;
 
 /// A thread that keeps its turn for this much real time is in an endless loop.
 const LONGEST_TURN: Duration = Duration::from_secs(30);
@@ -121,5 +122,12 @@ async fn crash_once(world: &'static World, operation: Operation, point: u64) -> 
     if has_crashed {
         audit::run(world).await;
     }
-    Totals { is_past_the_end: !has_crashed, ..world.totals() }
+
+    // Nobody writes during the compaction, so recovery must find no damage.
+    let totals = world.totals();
+    assert!(
+        operation != Operation::Compaction || !totals.situations.contains(&Situation::Quarantine),
+        "recovery has quarantined records after a crash during a compaction"
+    );
+    Totals { is_past_the_end: !has_crashed, ..totals }
 }
