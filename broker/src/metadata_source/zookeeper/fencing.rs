@@ -24,7 +24,7 @@ pub(super) struct Stamp {
     broker_epoch: i64,
 }
 
-/// When and where a control request has arrived.
+/// The state of this broker when a control request arrived, and the connection that carried the request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Arrival {
     /// The epoch of this broker.

@@ -271,8 +271,9 @@ impl Log {
         let mut doomed = DoomedFiles { paths: Vec::new(), log_bytes: group.bytes_before() };
         doomed.paths = rename_all(&swap::remove_old(&self.dir, &base_offsets))?;
 
-        // If a power loss kept the next renames but undid some of those, the cleaned segment would overlap old ones. A failed
-        // sync is reported only at the end, because the segments in memory must match the files.
+        // The removals must be durable first, or a power loss could leave old segments that overlap the cleaned one.
+        // A single old segment has the same name as the cleaned one, so it cannot survive beside it. A failed sync is
+        // reported only at the end, because the segments in memory must match the files.
         let synced = if base_offsets.len() > 1 { durable::sync_dir(&self.dir) } else { Ok(()) };
         rename_all(&swap::complete(&self.dir, group.base_offset()))?;
         self.swapping = None;
