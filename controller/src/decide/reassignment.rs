@@ -141,25 +141,42 @@ fn change(
     }
 
     // Until the reassignment completes, the partition has both the target replicas and the ones being removed.
-    let removing = difference(&partition.replicas, target);
-    let adding = difference(target, &partition.replicas);
-    let mut replicas = target.to_vec();
-    replicas.extend(&removing);
-
     let mut change = PartitionChange::new(view, &TopicRules::of(view, topic), id, partition);
-    change.replicas = replicas;
     if view.rules.new_targets_replace_old_ones {
-        change.adding = difference(&new, &[]);
-        change.removing = removing;
+        replace_target(&mut change, partition, target);
     } else {
-        if !removing.is_empty() {
-            change.removing = removing;
-        }
-        if !adding.is_empty() {
-            change.adding = adding;
-        }
+        extend_target(&mut change, partition, target);
     }
     Ok(change.build())
+}
+
+/// Reassigns from the original replicas, so that a cancellation restores them. Replicas that only the previous target
+/// added are dropped at once, unless no other replica is in sync.
+fn replace_target(change: &mut PartitionChange<'_>, partition: &PartitionRegistration, target: &[i32]) {
+    let mut abandoned = without(&partition.adding_replicas, target);
+    if without(&partition.isr, &abandoned).is_empty() {
+        abandoned.clear();
+    }
+
+    let original = without(&partition.replicas, &partition.adding_replicas);
+    change.isr = without(&partition.isr, &abandoned);
+    change.removing = difference(&without(&partition.replicas, &abandoned), target);
+    change.replicas = [target, &change.removing].concat();
+    change.adding = difference(&change.replicas, &original);
+}
+
+/// Reassigns from the current replicas, which include those that the previous target added.
+fn extend_target(change: &mut PartitionChange<'_>, partition: &PartitionRegistration, target: &[i32]) {
+    let removing = difference(&partition.replicas, target);
+    let adding = difference(target, &partition.replicas);
+
+    change.replicas = [target, &removing].concat();
+    if !removing.is_empty() {
+        change.removing = removing;
+    }
+    if !adding.is_empty() {
+        change.adding = adding;
+    }
 }
 
 /// Cancels a reassignment by removing the replicas that it added.

@@ -147,6 +147,31 @@ fn offline_replica_blocks_a_reassignment_only_in_zookeeper_mode() {
 }
 
 #[test]
+fn redirecting_a_reassignment_in_zookeeper_mode_drops_the_replicas_that_it_added() {
+    let world = &mut with_a_replica_down(World::in_zookeeper_mode());
+    let first = ["reassign t-0 replicas=4,2,3", "alter-isr t-0 isr=1,2,4"];
+    assert_after(world, &first, "replicas=[4, 2, 3, 1] isr=[1, 2, 4]");
+
+    assert_after(world, &["reassign t-0 replicas=3,2"], "replicas=[3, 2, 1] isr=[1, 2] ");
+    assert_after(world, &["reassign t-0"], "replicas=[3, 2, 1] isr=[1, 2] ");
+}
+
+#[test]
+fn redirecting_a_reassignment_in_zookeeper_mode_keeps_the_last_replica_in_sync() {
+    let world = &mut with_a_replica_down(World::in_zookeeper_mode());
+    let commands = [
+        "reassign t-0 replicas=4,2,3",
+        "alter-isr t-0 isr=1,4",
+        "heartbeat 1 want-fence",
+        "reassign t-0 replicas=3,2",
+    ];
+    assert_after(world, &commands, "replicas=[3, 2, 1, 4] isr=[4] ");
+
+    // It does not become an original replica, so a cancellation would need an unclean election.
+    assert!(world.run("reassign t-0").concat().contains("INVALID_REPLICA_ASSIGNMENT"));
+}
+
+#[test]
 fn replica_removed_by_a_reassignment_leaves_the_elr() {
     let commands = ["heartbeat 2 want-fence", "reassign t-0 replicas=4,2,3", "alter-isr t-0 isr=1,4"];
     assert_after(&mut with_a_replica_down(World::new()), &commands, "replicas=[4, 2, 3] isr=[4] elr=[2] ");
