@@ -426,6 +426,11 @@ impl Shard {
         while let Some(effect) = queue.pop_front() {
             match effect {
                 Effect::Join(token, reply) => cx.responses.push((token, ShardResponse::Join(reply))),
+                // The assignment may come from the previous leader's last records, which can still be truncated.
+                Effect::Sync(token, reply) if self.loaded_end > self.high_watermark => {
+                    let written = Written { end_offset: self.loaded_end, ..self.written(cx.now) };
+                    self.defer(Deferred::Response(token, Box::new(ShardResponse::Sync(reply))), written);
+                }
                 Effect::Sync(token, reply) => cx.responses.push((token, ShardResponse::Sync(reply))),
                 Effect::SetTimer(timer, at) => self.timers.set(ShardTimer::Group(id.clone(), timer), at),
                 Effect::CancelTimer(timer) => {

@@ -285,6 +285,22 @@ fn failed_assignment_write_fails_sync_group_and_starts_a_rebalance() {
 }
 
 #[test]
+fn new_coordinator_returns_a_loaded_assignment_only_after_it_is_committed() {
+    let mut world = with_member();
+    let end = world.log.high_watermark();
+    world.shard = world.replayed();
+    world.log.held_at.replace(Some(end - 1));
+    world.run(|shard, cx| shard.loaded(end, end - 1, cx));
+
+    world.run(|shard, cx| shard.sync("g", sync_of("m", 1), Token(51), cx));
+    assert!(!world.responses.contains_key(&Token(51)));
+
+    world.log.held_at.replace(None);
+    world.pass(0);
+    assert_eq!(world.responses[&Token(51)], world.responses[&Token(99)]);
+}
+
+#[test]
 fn only_empty_groups_can_be_deleted() {
     let mut world = with_member();
     let delete = |world: &mut World, id: &str| world.run(|shard, cx| shard.delete_group(id, Token(77), cx));
