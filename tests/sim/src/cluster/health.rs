@@ -6,6 +6,7 @@ use protocol::messages::MetadataResponse;
 
 use super::client::{Client, check};
 use super::history;
+use super::plan::{Mode, Plan};
 use super::work::consumer::{Boundary, fetch, list_offset};
 use super::world::{World, back_off, eventually};
 use crate::os;
@@ -78,7 +79,7 @@ fn in_sync(world: &World, metadata: &MetadataResponse) -> Result<Vec<InSync>, St
         let [replicas, isr] = [&partition.replica_nodes, &partition.isr_nodes]
             .map(|ids| ids.iter().map(|id| id.0).collect::<Vec<_>>());
         let leader = partition.leader_id.0;
-        if leader < 0 || isr.len() != replicas.len() || replicas.len() != world.plan.replication_factor() {
+        if leader < 0 || isr.len() != replicas.len() || !is_replica_count_valid(world.plan, replicas.len()) {
             return Err(format!(
                 "{topic}-{index} has the leader {leader}, the replicas {replicas:?} and the ISR {isr:?}"
             ));
@@ -121,4 +122,9 @@ async fn check_replicas(client: &mut Client, partitions: &[InSync]) -> Result<()
         }
     }
     Ok(())
+}
+
+/// In KRaft mode, as in Apache Kafka, cancelling a redirected reassignment keeps the replicas of the first target.
+fn is_replica_count_valid(plan: &Plan, count: usize) -> bool {
+    count == plan.replication_factor() || (plan.mode == Mode::KRaft && count > plan.replication_factor())
 }

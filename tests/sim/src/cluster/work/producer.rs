@@ -314,12 +314,21 @@ async fn deliver_or_fail(
     batches: &[Batch],
 ) -> Attempt<()> {
     let (world, mut first_refusal) = (client.world, None);
+    let (mut pending, mut may_be_truncated) = (batches.to_vec(), false);
     loop {
-        let Err(error) = session.deliver(client, partition, batches.to_vec()).await else { return Ok(()) };
+        let Err(error) = session.try_deliver(client, partition, &mut pending).await else { return Ok(()) };
+        if !FATAL_ERRORS.contains(&error) {
+            may_be_truncated = true;
+            client.back_off().await;
+            continue;
+        }
         let name = name(world.partitions[partition]);
+        pending = batches.to_vec();
 
-        // A replica that rebuilds its state from a compacted log may know only the producer's last batch.
-        let may_forget_batches = batches.len() > 1 && world.ledger.borrow().is_compacted(&name);
+        // As in Apache Kafka, compaction keeps only the producer's last batch, even if that is not committed. A replica
+        // that copies the compacted log knows no earlier batch, and none at all if it then truncates the last one.
+        let may_forget_batches =
+            (batches.len() > 1 || may_be_truncated) && world.ledger.borrow().is_compacted(&name);
         if may_forget_batches || world.ledger.borrow().may_forget_producers(&name) {
             return Err(error);
         }

@@ -83,7 +83,9 @@ async fn heartbeat(member: &mut Member) -> Attempt<()> {
         member.has_late_request |= member.identity.epoch == 0 && *error == ErrorCode::NETWORK_EXCEPTION;
     })?;
 
-    member.reported = Some(member.owned());
+    // A heartbeat that arrives late can get the only response with a new assignment, as in Apache Kafka. Full
+    // heartbeats always get the assignment.
+    member.reported = (member.unanswered_heartbeats == 0).then(|| member.owned());
     let Some(assignment) = response.assignment else {
         assert!(!is_full, "{} gets no assignment from {GROUP} for a full heartbeat", member.identity);
         member.assign(response.member_epoch, member.assignment.clone());
