@@ -296,7 +296,7 @@ fn new_coordinator_returns_a_loaded_assignment_only_after_it_is_committed() {
     assert!(!world.responses.contains_key(&Token(51)));
 
     world.log.held_at.replace(None);
-    world.pass(0);
+    world.run(|_, _| ());
     assert_eq!(world.responses[&Token(51)], world.responses[&Token(99)]);
 }
 
