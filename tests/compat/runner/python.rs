@@ -29,7 +29,7 @@ pub(crate) fn kafka_python(suite: &Suite) -> Vec<TestOutcome> {
     // The source package does not contain these files.
     copy(&ours("kafka-python"), &sources);
     let words = ["test/integration"];
-    pytest(suite, &sources, &[&sources], &[("KAFKA_VERSION", setup::KAFKA)], &words)
+    pytest(suite, &sources, &[&sources], &[("KAFKA_VERSION", setup::NEW_KAFKA)], &words)
 }
 
 /// The suite starts a node through the docker client. Our own module replaces that client.
