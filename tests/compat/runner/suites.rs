@@ -262,8 +262,11 @@ fn kafka_go(suite: &Suite) -> Vec<TestOutcome> {
         "SCRAM-SHA-512=[name=adminscram512,password=admin-secret-512]",
     ];
     let mut node = suite.node_with(&format!("SASL://{SASL_ADDRESS},"), &users);
-    let outcomes =
-        go_test(suite, "github.com/segmentio/kafka-go", &[("KAFKA_VERSION", setup::KAFKA)], &["./..."]);
+
+    // These tests call a nil function in their helper `getOffsets`. The panic would end all other tests of the package.
+    let skip = "-skip=TestReaderConsumerGroup/(verify_offset_committed|consumer_group_commits_on_close)";
+    let env = [("KAFKA_VERSION", setup::KAFKA)];
+    let outcomes = go_test(suite, "github.com/segmentio/kafka-go", &env, &[skip, "./..."]);
     node.stop();
     outcomes
 }
