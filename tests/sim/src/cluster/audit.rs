@@ -130,8 +130,11 @@ async fn read_replicas(client: &mut Client, partition: &InSync) -> Result<Vec<Re
             ));
         }
         if let Some(first) = readings.first() {
-            // A transaction that hangs after a loss holds back only the replicas that still have its first record.
-            let is_comparable = first.log_start == reading.log_start || client.world.is_lossless();
+            // A transaction can hang after a loss. If its first record is deleted, it holds back only the replicas that
+            // still remember it.
+            let is_held_at_start = first.last_stable_offset.min(*last_stable_offset) <= reading.log_start;
+            let is_comparable =
+                (first.log_start == reading.log_start && !is_held_at_start) || client.world.is_lossless();
             if first.high_watermark != *high_watermark || (is_comparable && first.to != *to) {
                 return Err(format!(
                     "{name} ends at {to} on broker {broker}, and at {} on another",
