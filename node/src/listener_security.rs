@@ -64,7 +64,8 @@ impl NodeSecurity {
     pub(crate) fn read(config: &NodeConfig, java_options: &str) -> Result<Self, String> {
         ignored_keys::check_java_options(config, java_options)?;
         let file = jaas::named_file(java_options, settings::properties::jaas_text)
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| error.to_string())
+            .inspect_err(|error| tracing::warn!("The JAAS file cannot be used: {error}"));
         let reader = Reader { properties: &config.properties, jaas: file };
         let mut listeners = BTreeMap::new();
         for endpoint in &config.listeners {
@@ -128,7 +129,8 @@ impl NodeSecurity {
 
 struct Reader<'a> {
     properties: &'a StaticConfig,
-    jaas: JaasFile,
+    /// An unreadable file is an error only with SASL. Without it, Apache Kafka starts too.
+    jaas: Result<JaasFile, String>,
 }
 
 impl<'a> Reader<'a> {
@@ -335,6 +337,7 @@ impl Listener<'_> {
 
     /// The login modules of a mechanism. There is at least one.
     fn entries(&self, mechanism: Mechanism) -> Result<Vec<JaasEntry>, String> {
+        let file = self.reader.jaas.as_ref()?;
         let key = format!("{}.sasl.jaas.config", mechanism.name().to_lowercase());
         let full = self.keys.name_of(&key);
         if let Some(text) = self.keys.own(&key) {
@@ -345,7 +348,7 @@ impl Listener<'_> {
             };
         }
         let own = format!("{}.KafkaServer", self.name);
-        let block = self.reader.jaas.get(&own).or_else(|| self.reader.jaas.get("KafkaServer"));
+        let block = file.get(&own).or_else(|| file.get("KafkaServer"));
         let missing = || {
             format!("Could not find a 'KafkaServer' or '{own}' entry in the JAAS configuration. Set {full}")
         };
@@ -456,8 +459,15 @@ mod tests {
         std::fs::write(file.path(), format!("KafkaServer {{ {PLAIN} required user_ann=\"x\"; }};")).unwrap();
         let options = format!("-Xmx1g -D{JAAS_FILE}={}", file.path().display());
         assert!(read(&[("sasl.enabled.mechanisms", "PLAIN")], &options).is_ok());
-        let missing = format!("-D{JAAS_FILE}=/no/such/file");
-        assert!(read(&[], &missing).err().unwrap().contains("/no/such/file"));
+    }
+
+    #[test]
+    fn missing_jaas_file_is_an_error_only_if_a_listener_has_sasl() {
+        let (missing, plain) = (format!("-D{JAAS_FILE}=/no/such/file"), ("sasl.enabled.mechanisms", "PLAIN"));
+        assert!(read(&[plain], &missing).err().unwrap().contains("/no/such/file"));
+
+        let without_sasl = "OPEN:PLAINTEXT,CLIENTS:PLAINTEXT,CONTROLLER:PLAINTEXT";
+        assert!(read(&[("listener.security.protocol.map", without_sasl)], &missing).is_ok());
     }
 
     const BEARER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;";
