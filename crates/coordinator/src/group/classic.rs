@@ -225,6 +225,9 @@ pub struct ClassicGroup {
     initial_delay: Option<InitialDelay>,
     /// Whether a member has joined during the current initial delay.
     new_member_added: bool,
+    /// The end offset of the record that this group was loaded from. The previous leader may not have
+    /// committed it, so it can be truncated until the high watermark reaches this offset.
+    pub(super) loaded_end: i64,
 }
 
 impl ClassicGroup {

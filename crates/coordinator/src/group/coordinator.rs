@@ -94,6 +94,10 @@ impl GroupCoordinator {
         });
         parked.map(|response| match response {
             ShardResponse::Sync(reply) => reply,
+            // The Java consumer does not retry this error in SyncGroup. As in Kafka 3.9, make it join again.
+            ShardResponse::Done(Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)) => {
+                SyncReply::error(ErrorCode::REBALANCE_IN_PROGRESS)
+            }
             other => SyncReply::error(other.error()),
         })
     }
@@ -379,17 +383,17 @@ impl GroupCoordinator {
             Ok((result, None)) => Reply::ready(result),
             Ok((result, Some(parked))) => parked.map(move |response| match response {
                 ShardResponse::Done(Ok(())) => result,
-                other => Err(write_error(other.error()).into()),
+                other => Err(other.error().into()),
             }),
         }
     }
 }
 
 impl ShardResponse {
-    /// The error in this response, or UNKNOWN_SERVER_ERROR if it has none.
+    /// The error code for the client, or UNKNOWN_SERVER_ERROR if this response has no error.
     fn error(&self) -> ErrorCode {
         match self {
-            ShardResponse::Done(Err(error)) => *error,
+            ShardResponse::Done(Err(error)) => write_error(*error),
             ShardResponse::Done(Ok(())) | ShardResponse::Join(_) | ShardResponse::Sync(_) => {
                 ErrorCode::UNKNOWN_SERVER_ERROR
             }

@@ -167,6 +167,11 @@ impl runtime::Shard for Shard {
             OffsetsRecord::OffsetCommit(key, None) => {
                 self.offsets.remove(&key.group, &key.topic, key.partition);
             }
+            OffsetsRecord::Group(key, Some(value)) => {
+                let mut group = ClassicGroup::from_stored(value);
+                group.loaded_end = record_offset + 1;
+                self.groups.insert(key.group.into(), group);
+            }
             other => self.apply(other),
         }
         Ok(())
@@ -307,13 +312,9 @@ impl Shard {
         }
     }
 
-    /// Applies a group record that is in the log.
+    /// Applies a record in the log that changes a consumer, share or streams group, or deletes a classic group.
     fn apply(&mut self, record: OffsetsRecord) {
         match record {
-            OffsetsRecord::Group(key, Some(value)) => {
-                let group = ClassicGroup::from_stored(value);
-                self.groups.insert(key.group.into(), group);
-            }
             OffsetsRecord::Group(key, None) => drop(self.groups.remove(key.group.as_str())),
             other => {
                 let created = if ShareGroup::id_in(&other).is_some() {
@@ -426,12 +427,7 @@ impl Shard {
         while let Some(effect) = queue.pop_front() {
             match effect {
                 Effect::Join(token, reply) => cx.responses.push((token, ShardResponse::Join(reply))),
-                // The assignment may come from the previous leader's last records, which can still be truncated.
-                Effect::Sync(token, reply) if self.loaded_end > self.high_watermark => {
-                    let written = Written { end_offset: self.loaded_end, ..self.written(cx.now) };
-                    self.defer(Deferred::Response(token, Box::new(ShardResponse::Sync(reply))), written);
-                }
-                Effect::Sync(token, reply) => cx.responses.push((token, ShardResponse::Sync(reply))),
+                Effect::Sync(token, reply) => self.respond_to_sync(id, token, reply, cx),
                 Effect::SetTimer(timer, at) => self.timers.set(ShardTimer::Group(id.clone(), timer), at),
                 Effect::CancelTimer(timer) => {
                     if let Timer::Session(member) = &timer {
@@ -459,6 +455,17 @@ impl Shard {
                     queue.extend(more);
                 }
             }
+        }
+    }
+
+    /// Sends a classic group's SyncGroup response, but holds back a loaded assignment until it is committed.
+    fn respond_to_sync(&mut self, id: &str, token: Token, reply: SyncReply, cx: &mut Cx<'_>) {
+        let end_offset = self.groups.get(id).map_or(0, |group| group.loaded_end);
+        if reply.error == ErrorCode::NONE && end_offset > self.high_watermark {
+            let written = Written { end_offset, ..self.written(cx.now) };
+            self.defer(Deferred::Response(token, Box::new(ShardResponse::Sync(reply))), written);
+        } else {
+            cx.responses.push((token, ShardResponse::Sync(reply)));
         }
     }
 

@@ -348,6 +348,35 @@ async fn join_and_session_timers_fire_while_no_requests_arrive() {
     assert_eq!(coordinator.describe("g").unwrap().state, "Empty");
 }
 
+#[tokio::test(start_paused = true)]
+async fn new_coordinator_fails_sync_group_only_with_errors_that_the_java_consumer_retries() {
+    let (coordinator, log) = coordinator();
+    let member_id = join(&coordinator, "").await.member_id;
+    let generation = join(&coordinator, &member_id).await.generation;
+    let sync = || {
+        let request = SyncRequest {
+            member_id: member_id.clone(),
+            instance_id: None,
+            generation,
+            protocol_type: None,
+            protocol: None,
+            assignments: HashMap::new(),
+        };
+        coordinator.sync("g", CLIENT, request)
+    };
+    assert_eq!(sync().await.error, ErrorCode::NONE);
+
+    let partition = coordinator.partition_for("g");
+    coordinator.resign(partition, None);
+    let mut load = coordinator.begin_load(partition, 0).unwrap();
+    assert_eq!(sync().await.error, ErrorCode::REBALANCE_IN_PROGRESS);
+
+    // The high watermark stays below the assignment, so the wait for it times out.
+    log.partitions.lock()[&partition].iter().for_each(|batch| load.batches(batch).unwrap());
+    coordinator.finish_load(load, 0);
+    assert_eq!(sync().await.error, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+}
+
 async fn join(coordinator: &GroupCoordinator, member_id: &str) -> JoinReply {
     let request = JoinRequest {
         member_id: member_id.into(),

@@ -179,6 +179,13 @@ impl World {
         }
         shard
     }
+
+    fn reload_with_last_record_uncommitted(&mut self) {
+        let end = self.log.high_watermark();
+        self.shard = self.replayed();
+        self.log.held_at.replace(Some(end - 1));
+        self.run(|shard, cx| shard.loaded(end, end - 1, cx));
+    }
 }
 
 fn commit_of(topic: &str, offset: i64) -> CommitRequest<'_> {
@@ -287,16 +294,33 @@ fn failed_assignment_write_fails_sync_group_and_starts_a_rebalance() {
 #[test]
 fn new_coordinator_returns_a_loaded_assignment_only_after_it_is_committed() {
     let mut world = with_member();
-    let end = world.log.high_watermark();
-    world.shard = world.replayed();
-    world.log.held_at.replace(Some(end - 1));
-    world.run(|shard, cx| shard.loaded(end, end - 1, cx));
+    world.reload_with_last_record_uncommitted();
 
     world.run(|shard, cx| shard.sync("g", sync_of("m", 1), Token(51), cx));
     assert!(!world.responses.contains_key(&Token(51)));
 
     world.log.held_at.replace(None);
     world.run(|_, _| ());
+    assert_eq!(world.responses[&Token(51)], world.responses[&Token(99)]);
+}
+
+#[test]
+fn new_coordinator_does_not_hold_back_a_sync_group_error() {
+    let mut world = with_member();
+    world.reload_with_last_record_uncommitted();
+
+    world.run(|shard, cx| shard.sync("g", sync_of("m", 9), Token(51), cx));
+    let refused = SyncReply::error(ErrorCode::ILLEGAL_GENERATION);
+    assert_eq!(world.responses[&Token(51)], ShardResponse::Sync(refused));
+}
+
+#[test]
+fn committed_assignment_does_not_wait_for_the_loaded_records_of_another_group() {
+    let mut world = with_member();
+    world.commit("other", "t", 5).unwrap();
+    world.reload_with_last_record_uncommitted();
+
+    world.run(|shard, cx| shard.sync("g", sync_of("m", 1), Token(51), cx));
     assert_eq!(world.responses[&Token(51)], world.responses[&Token(99)]);
 }
 
