@@ -1,6 +1,7 @@
 //! The consumers of a group. They commit to the partitions that they own, and they leave, crash and stall.
 
 mod classic;
+mod errors;
 mod incremental;
 mod member;
 

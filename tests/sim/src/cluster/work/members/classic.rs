@@ -9,6 +9,7 @@ use protocol::messages::{
 };
 use protocol::{Encodable, ErrorCode, Request};
 
+use super::errors::Api;
 use super::member::{self, Member, REMOVAL_ERRORS};
 use crate::cluster::client::{Attempt, Coordinator, check, send, text};
 use crate::invariants::cluster::groups::GROUP;
@@ -40,7 +41,7 @@ async fn heartbeat(member: &mut Member) -> Attempt<()> {
         .with_group_instance_id(member.identity.instance_id.clone())
         .with_generation_id(member.identity.epoch);
     let coordinator = member.client.coordinator(Coordinator::Group).await?;
-    check(member.client.call(coordinator, 4, &request).await?.error_code)
+    Api::Heartbeat.check(member.client.call(coordinator, 4, &request).await?.error_code)
 }
 
 async fn rebalance(member: &mut Member) -> Attempt<()> {
@@ -67,7 +68,7 @@ async fn rebalance(member: &mut Member) -> Attempt<()> {
         .with_protocol_name(Some(text(ASSIGNOR)))
         .with_assignments(if is_leader { assign(member, &joined) } else { Vec::new() });
     let response = call_and_wait(member, 5, &request).await?;
-    check(response.error_code)?;
+    Api::SyncGroup.check(response.error_code)?;
 
     let (world, partitions) = (member.world, decode_assignment(&response.assignment));
     if member::has_rising_epochs(world) {
@@ -94,7 +95,7 @@ async fn join(member: &mut Member) -> Attempt<JoinGroupResponse> {
     let response = call_and_wait(member, 9, &request).await;
     let response =
         response.inspect_err(|error| member.has_late_request |= *error == ErrorCode::NETWORK_EXCEPTION)?;
-    let result = check(response.error_code);
+    let result = Api::JoinGroup.check(response.error_code);
     if matches!(result, Ok(()) | Err(ErrorCode::MEMBER_ID_REQUIRED)) {
         member.identity.member_id = response.member_id.clone();
     }

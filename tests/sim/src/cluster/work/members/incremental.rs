@@ -4,6 +4,7 @@ use protocol::ErrorCode;
 use protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use protocol::messages::{ConsumerGroupHeartbeatRequest, GroupId};
 
+use super::errors::Api;
 use super::member::{self, Member, REMOVAL_ERRORS};
 use crate::cluster::client::{Attempt, Coordinator, check, text, topic_name};
 use crate::invariants::cluster::groups::GROUP;
@@ -76,7 +77,8 @@ async fn heartbeat(member: &mut Member) -> Attempt<()> {
     let coordinator = member.client.coordinator(Coordinator::Group).await?;
     member.client.connect(coordinator).await?;
     let response = member.client.call(coordinator, 1, &request).await;
-    let response = response.and_then(|own| check(own.error_code).map(|()| own)).inspect_err(|error| {
+    let response = response.and_then(|own| Api::ConsumerGroupHeartbeat.check(own.error_code).map(|()| own));
+    let response = response.inspect_err(|error| {
         let is_refused = REMOVAL_ERRORS.contains(error) || *error == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
         member.lost_heartbeats += u32::from(!is_refused);
         member.unanswered_heartbeats += u32::from(*error == ErrorCode::NETWORK_EXCEPTION);
