@@ -24,6 +24,9 @@ const HEADER_CHUNK: usize = 4096;
 /// Read size for a scan of whole batches.
 const BATCH_CHUNK: usize = 256 * 1024;
 
+/// A disk writes sectors of at least this size, in any order. A power loss can therefore tear even a single page.
+pub(crate) const SECTOR_BYTES: u64 = 512;
+
 /// The [`Step::Bad`] reason for a complete but invalid message of format 0 or 1. The bytes may also be a format 2 batch
 /// whose magic byte is corrupted.
 pub(crate) const OLD_FORMAT: &str = "damaged message of format 0 or 1";

@@ -14,11 +14,11 @@ use std::ops::Range;
 use protocol::batch::BatchHeader;
 
 use super::epoch_scan::EpochScan;
-use crate::scan::{BatchScan, Bounds, CUT_OFF, Depth, OLD_FORMAT, Search, Step, is_unknown_magic};
+use crate::scan::{
+    BatchScan, Bounds, CUT_OFF, Depth, OLD_FORMAT, SECTOR_BYTES, Search, Step, is_unknown_magic,
+};
 use crate::segment_file::SegmentFile;
 
-/// A disk writes sectors of at least this size, in any order. A power loss can therefore tear even a single page.
-const SECTOR_BYTES: u64 = 512;
 /// The [`Step::Bad`] reason for a batch that seems to have a newer message format.
 const LATER_FORMAT: &str = "unknown magic";
 

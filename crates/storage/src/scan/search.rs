@@ -4,7 +4,7 @@ use std::io;
 
 use protocol::batch::{self, BatchHeader, RawBatch};
 
-use super::{BatchScan, Depth, Step, has_offsets, is_unknown_format};
+use super::{BatchScan, Depth, SECTOR_BYTES, Step, has_offsets, is_unknown_format};
 use crate::segment_file::SegmentFile;
 
 /// Bytes that are searched in one step.
@@ -93,6 +93,7 @@ impl<'a> Search<'a> {
                 self.left = left;
                 if let Some(base_offset) = self.base_offset_if_good(position, size)?
                     && base_offset >= next_offset
+                    && !self.begins_in_zeros(from, position)?
                 {
                     return Ok(Some((position, base_offset)));
                 }
@@ -112,6 +113,19 @@ impl<'a> Search<'a> {
             return Ok(None);
         }
         Ok(RawBatch { position: 0, bytes }.exact_header().ok().map(|header| header.base_offset))
+    }
+
+    /// Whether zeros in the damage after `from` may have overwritten the base offset of the batch at `position`. That
+    /// would lower the offset, and the CRC would still match. The zeros must reach the end of either the sector or the
+    /// base offset, because the high bytes of every base offset are zeros.
+    fn begins_in_zeros(&self, from: u64, position: u64) -> io::Result<bool> {
+        let sector_start = position - position % SECTOR_BYTES;
+        let start = from.max(sector_start);
+        let end = (position + size_of::<i64>() as u64).min(sector_start + SECTOR_BYTES);
+
+        let mut sector = [0; SECTOR_BYTES as usize];
+        let filled = self.file.read_at(&mut sector[..(end - start) as usize], start)?;
+        Ok(sector[..filled].iter().all(|byte| *byte == 0))
     }
 }
 

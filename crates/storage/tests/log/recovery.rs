@@ -182,6 +182,31 @@ fn recovery_removes_only_the_batch_whose_base_offset_is_corrupted() {
     }
 }
 
+#[test]
+fn batch_whose_base_offset_lies_in_a_zeroed_sector_is_not_served_at_a_lower_offset() {
+    // Seven zeroed bytes turn the third batch's base offset from 301 into 45, and more turn it into 0.
+    for zeroed in 7..=11 {
+        let temp = super::temp_dir();
+        let dir = temp.path().join("t-0");
+        let third_at = |filler| batch(300, 0, NOW).len() + batch(1, filler, NOW).len();
+        let filler = (100..1000).find(|filler| (third_at(*filler) + zeroed) % 512 == 0).unwrap();
+        let (mut log, _) = open(&dir, &LogConfig::default(), OpenArgs::new_log(NOW));
+        for (count, size) in [(300, 0), (1, filler), (1, 10), (1, 10)] {
+            append(&mut log, count, size);
+        }
+        let mut bytes = read_all(&log, 0, 1 << 20);
+        drop(log);
+
+        bytes[..third_at(filler) + zeroed].fill(0);
+        fs::write(&segments(&dir)[0], &bytes).unwrap();
+        let (log, report) = crashed(&dir, 303);
+
+        let [damage] = &report.quarantined[..] else { panic!("{report:?}") };
+        assert_eq!((damage.first_offset, damage.next_offset, report.missing_from), (0, 302, Some(0)));
+        assert_eq!(read_all(&log, 0, 1000), bytes[bytes.len() - batch(1, 10, NOW).len()..]);
+    }
+}
+
 /// Reads from each offset, and expects its batch, or an error if the batch is damaged.
 fn assert_readable(log: &Log, all: &[u8], size: usize, damaged: Range<i64>) {
     for offset in 0..54 {
