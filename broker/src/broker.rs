@@ -111,7 +111,7 @@ pub enum StartError {
     /// which one is valid.
     #[error(
         "Duplicate log directories for {name} are found in both {} and {}. Either one of the directories was missing \
-         at an earlier start, or a crash interrupted a move between them. Delete one of the two: the newer one, \
+         at an earlier start, or a failure interrupted a move between them. Delete one of the two: the newer one, \
          unless the other one has fewer records",
         .paths[0].display(), .paths[1].display()
     )]

@@ -584,10 +584,19 @@ impl ReplicaManager {
         let dir = &self.dirs[ending.to].dir;
         let place = dir.partition_path(&partition.name);
         std::fs::rename(&path, &place).map_err(StorageError::of("rename", &path))?;
-        dir.sync()?;
 
-        let (log, _) = Log::open(&place, state.settings.log.clone(), args)?;
-        partition.replace_log(state, log)?;
+        let mut reopen = || -> Result<(), MoveError> {
+            dir.sync()?;
+            let (log, _) = Log::open(&place, state.settings.log.clone(), args)?;
+            Ok(partition.replace_log(state, log)?)
+        };
+        if let Err(error) = reopen() {
+            // The next startup may choose the renamed copy, so the old log must not get any more records.
+            partition.set_offline();
+            self.report_lost(partition);
+            return Err(error);
+        }
+
         partition.moved_to(ending.to);
         Ok(())
     }
@@ -598,6 +607,7 @@ mod tests {
     use protocol::batch::BatchBuilder;
     use protocol::records::{Record, RemoveTopicRecord};
     use storage::AppendOrigin;
+    use storage::names::FileKind;
 
     use super::super::tests::{apply, manager, topic};
     use super::*;
@@ -650,6 +660,26 @@ mod tests {
         assert_eq!(moving.copy_piece(manager.stall_detector()).unwrap(), Progress::CaughtUp);
         assert_eq!(manager.finish_move(&moving).unwrap(), Progress::Over);
         assert_eq!(partition.lock().log.log_start_offset(), 4);
+    }
+
+    #[test]
+    fn replica_goes_offline_if_its_renamed_copy_cannot_be_opened() {
+        let root = tempfile::tempdir().unwrap();
+        let (manager, mut inlets) = manager(root.path());
+        apply(&manager, &mut metadata::image::MetadataImage::empty(), &topic(1, 0));
+        let partition = manager.by_id(Uuid::from_u128(1), 0).unwrap();
+        manager.begin_move(&partition, 1).unwrap();
+        let moving = manager.move_of(&partition).unwrap();
+
+        // Only opening the copy notices this folder, which has the name of a segment.
+        let copy = moving.copy.lock().as_ref().unwrap().path().to_owned();
+        std::fs::create_dir(copy.join(FileKind::Log.name(7))).unwrap();
+        let ended = manager.finish_move(&moving);
+
+        assert!(matches!(ended, Err(MoveError::HalfDone(_))), "{ended:?}");
+        assert!(root.path().join("0/t1-0").is_dir() && root.path().join("1/t1-0").is_dir());
+        assert!(partition.is_offline());
+        assert_eq!(inlets.assignments.try_recv().unwrap().dir, metadata::directory::LOST);
     }
 
     #[test]
