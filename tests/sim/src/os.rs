@@ -159,6 +159,11 @@ pub(crate) fn await_situation(wanted: Vec<Situation>, timeout: Duration) -> Opti
     enter().await_situation(wanted, timeout.as_nanos() as u64)
 }
 
+/// How often a situation has occurred since the last call of [`take_situations`].
+pub(crate) fn occurrences(situation: Situation) -> u64 {
+    enter().situations.get(&situation).copied().unwrap_or(0)
+}
+
 /// The situations that have occurred since the last call.
 pub(crate) fn take_situations() -> Vec<Situation> {
     std::mem::take(&mut enter().situations).into_keys().collect()

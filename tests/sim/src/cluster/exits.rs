@@ -9,7 +9,7 @@ use crate::os::{self, FileCall, Machine, MachineId};
 pub(super) fn handle(machine: MachineId, reason: &str) {
     let is_allowed = os::with_machine(machine, |machine| {
         finish_interrupted_move(machine, reason)
-            || machine.disks.iter().any(|(_, disk)| disk.has_misbehaved)
+            || machine.has_misbehaved_disk()
             || reason.contains("ZooKeeper")
     });
     assert!(is_allowed, "the node exits although its disks work: {reason}");

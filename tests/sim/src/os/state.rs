@@ -148,6 +148,11 @@ impl Machine {
         }
         files
     }
+
+    /// Whether an operation on one of its disks has failed or blocked since its node started.
+    pub(crate) fn has_misbehaved_disk(&self) -> bool {
+        self.disks.iter().any(|(_, disk)| disk.has_misbehaved)
+    }
 }
 
 /// A crash that comes just before a file operation.

@@ -49,8 +49,12 @@ async fn compare(
 
     let had_records = has_records(client).await?;
     let is_omitted = !fetch(client, session, positions).await?.contains(&partition);
+    let is_hidden = had_records && is_omitted && has_records(client).await?;
+
+    // A broker does not wait for a stalled disk, so any one response can lack its partitions.
+    let may_have_stalled = client.world.nodes.with_machine(broker, |machine| machine.has_misbehaved_disk());
     assert!(
-        !(had_records && is_omitted && has_records(client).await?),
+        !is_hidden || may_have_stalled,
         "a fetch session on broker {broker} leaves out offset {offset} of {}",
         name(partition)
     );

@@ -18,6 +18,7 @@ use crate::feature::Feature;
 use crate::invariants::cluster::batches::{self, Content, Producer};
 use crate::invariants::cluster::codec::Codec;
 use crate::invariants::cluster::records::{RecordId, TransactionId, Write};
+use crate::os;
 use crate::situation::Situation;
 
 pub(super) const TRANSACTION_TIMEOUT: Duration = Duration::from_millis(3_000);
@@ -183,6 +184,7 @@ impl Session {
 
         // From version 12 on, a request adds its partition to the transaction.
         let version = if client.world.plan.work.has_transactions_v2 { 12 } else { 11 };
+        let leader_changes = os::occurrences(Situation::LeaderAndIsr);
         let mut in_flight = Vec::new();
         for batch in std::mem::take(batches) {
             let data =
@@ -219,7 +221,7 @@ impl Session {
             match offset {
                 // With `acks=1`, an acknowledgement promises nothing.
                 Ok(_) if self.id < 0 => {}
-                Ok(offset) => acknowledge(client.world, (topic, index), records, offset),
+                Ok(offset) => acknowledge(client.world, (topic, index), records, offset, leader_changes),
                 Err(error) => {
                     if error == ErrorCode::NOT_ENOUGH_REPLICAS {
                         client.observe(Situation::TooFewReplicas, leader);
@@ -234,10 +236,16 @@ impl Session {
     }
 }
 
-fn acknowledge(world: &World, partition: Partition, records: &[RecordId], offset: i64) {
+/// `leader_changes` is the number of LeaderAndIsr requests before the batch was sent.
+fn acknowledge(world: &World, partition: Partition, records: &[RecordId], offset: i64, leader_changes: u64) {
     let name = name(partition);
     world.ledger.borrow_mut().acknowledge(records, offset, now_ms());
     world.nodes.check_committed(&name, records);
+
+    // In ZooKeeper mode, a leader can miss another broker's epoch, be elected again, and commit the batch only then.
+    if os::occurrences(Situation::LeaderAndIsr) > leader_changes {
+        return;
+    }
 
     // Without a retry, the leader that has appended the batch has also committed it.
     let leader_epoch = world.nodes.copies.borrow().leader_epoch(records[0]);
