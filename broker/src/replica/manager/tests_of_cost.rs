@@ -9,6 +9,7 @@ use metadata::image::MetadataImage;
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
 use protocol::records::{PartitionChangeRecord, PartitionRecord, Record, RemoveTopicRecord};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use storage::AppendOrigin;
 use storage::dirs::{Checkpoint, LogDir};
 
@@ -158,6 +159,10 @@ fn stop(replicas: ReplicaManager) {
 
 /// Fills a directory with many logs of topic 1, each with one record, and shuts the node down cleanly.
 fn stopped(root: &Path, assigned: &[i32]) -> MetadataImage {
+    // A few such tests together exceed the usual soft limit of 1,024 open files, which a node raises too.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(maximum.unwrap_or(10_240)), maximum });
+
     let mut delta = MetadataDelta::new(MetadataImage::empty());
     delta.replay_all(&wide_topic(1, OPENED_AT_ONCE + LEFT, assigned)).unwrap();
     let (replicas, _inlets) = start(root, delta.after());
