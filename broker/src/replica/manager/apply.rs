@@ -192,7 +192,7 @@ impl ReplicaManager {
     }
 
     /// Whether the replica is offline although its own directory is online. This happens if the replica was
-    /// moving to another directory, which hung or failed while the copy was replacing the replica's log.
+    /// moving to another directory, which hung or failed while the move held the replica's lock.
     fn is_locked_out(&self, partition: &Partition) -> bool {
         partition.is_offline() && !self.dirs[partition.log_dir()].is_offline()
     }
