@@ -684,9 +684,6 @@ async fn catch_up(
 
     let mut reached = backlog.image().map_or(-1, |image| image.provenance.last_offset);
     while reached < offset {
-        if planted::is(planted::Bug::StaleStart) {
-            apply_backlog(ctx, std::mem::take(&mut backlog));
-        }
         let delta = source.next().await.ok_or(StartError::NoMetadata)?;
         reached = delta.after().provenance.last_offset;
         backlog.push(delta);

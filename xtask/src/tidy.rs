@@ -22,14 +22,14 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("planted", &[]),
     ("text", &[]),
     ("security", &["protocol", "text"]),
-    ("metadata", &["protocol", "planted"]),
-    ("raft", &["protocol", "planted"]),
-    ("storage", &["protocol", "planted", "text"]),
+    ("metadata", &["protocol"]),
+    ("raft", &["protocol"]),
+    ("storage", &["protocol", "text"]),
     ("net", &["protocol", "text", "security", "metadata", "raft", "storage"]),
     ("client", &["protocol", "net"]),
-    ("coordinator", &["protocol", "planted", "metadata", "raft", "storage", "net"]),
-    ("broker", &["protocol", "planted", "security", "metadata", "raft", "storage", "net", "coordinator"]),
-    ("controller", &["protocol", "planted", "metadata", "raft", "storage", "net", "zookeeper"]),
+    ("coordinator", &["protocol", "metadata", "raft", "storage", "net"]),
+    ("broker", &["protocol", "security", "metadata", "raft", "storage", "net", "coordinator"]),
+    ("controller", &["protocol", "metadata", "raft", "storage", "net", "zookeeper"]),
     ("zookeeper", &["security", "storage", "net"]),
     (
         "tools",
@@ -96,7 +96,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("kit", &["node", "client"]),
-    ("xtask", &[]),
+    ("xtask", &["planted"]),
 ];
 /// Any crate may run this server in its tests.
 const TEST_SERVER: &str = "zookeeper";

@@ -211,7 +211,6 @@ impl Lookup {
 /// that looks for its position in the log must not wait for this: the leader may be waiting for this follower.
 fn knows_end(state: &PartitionState, bound: ReadBound, high_watermark: i64) -> bool {
     let waits = bound != ReadBound::LogEnd;
-    let waits = waits || planted::is(planted::Bug::FollowerWaitsForCommit);
     match &state.role {
         Role::Leader(leadership) => !waits || high_watermark >= leadership.epoch_start_offset,
         _ => true,

@@ -99,9 +99,6 @@ impl AckQueue {
 
     /// Fails all waiting batches with `error`.
     pub(crate) fn fail(&self, error: ErrorCode) {
-        if planted::is(planted::Bug::AckAfterResignation) {
-            return;
-        }
         self.settle(i64::MAX, error);
     }
 
@@ -128,9 +125,6 @@ pub(crate) struct AckPlace {
 impl AckPlace {
     /// The result of the batch for the producer. `None` while the batch waits.
     pub(crate) fn verdict(&self) -> Option<ErrorCode> {
-        if planted::is(planted::Bug::AckAtAppend) {
-            return Some(ErrorCode::NONE);
-        }
         self.ack.verdicts.lock().by_place[self.place]
     }
 }

@@ -198,15 +198,6 @@ impl Leadership {
         lag_max_ms: i64,
         may_join: impl Fn(i32, i64) -> bool,
     ) -> i64 {
-        if planted::is(planted::Bug::MinimalIsrCommits) {
-            let members = self.followers.iter().filter(|(id, _)| isr.contains(id));
-            return members.map(|(_, follower)| follower.log_end_offset).fold(leader_end, i64::min);
-        }
-        if planted::is(planted::Bug::HighWatermarkPastIsr) {
-            let members = self.followers.iter().filter(|(id, _)| isr.contains(id));
-            return members.map(|(_, follower)| follower.log_end_offset).max().unwrap_or(leader_end);
-        }
-
         let mut high_watermark = leader_end;
         for (&id, follower) in &self.followers {
             if follower.log_end_offset >= leader_end {
@@ -254,8 +245,7 @@ impl Leadership {
         let has_log_start = follower.log_start_offset >= committed.start;
         // A follower without room for the uncommitted records would have to leave again at once.
         let is_stuck = follower.refuses_records(self.data_end_offset);
-        let is_in_sync = (has_committed_records && has_log_start && !is_stuck)
-            || planted::is(planted::Bug::EarlyIsrExpansion);
+        let is_in_sync = (has_committed_records && has_log_start && !is_stuck);
         if isr.contains(&id) || !is_in_sync || !may_join(id, follower.broker_epoch) {
             return None;
         }

@@ -280,11 +280,6 @@ impl Partition {
 
     /// Replaces the log with a copy, which takes over its producer state and high watermark.
     pub(crate) fn replace_log(&self, state: &mut PartitionState, mut copy: Log) -> Result<(), StorageError> {
-        if planted::is(planted::Bug::ProducersForgotten) {
-            state.log = copy;
-            return Ok(());
-        }
-
         copy.take_producers(&mut state.log)?;
         copy.set_high_watermark(self.high_watermark());
         state.log = copy;
@@ -406,10 +401,6 @@ impl Partition {
         state.is_copy = (state.is_copy || is_reassigned) && !state.isr.contains(&self.shared.node_id);
         state.syncs_epochs = state.replicas.len() > 1 && !self.shared.metadata.has_elr();
 
-        if planted::is(planted::Bug::LeaderForEver) && state.is_leader() {
-            return Ok(Applied::Unchanged);
-        }
-
         let new_epoch = if registration.leader_epoch != state.leader_epoch {
             NewEpoch::Leader
         } else if is_new_partition_epoch {
@@ -430,11 +421,6 @@ impl Partition {
         } else {
             self.follow(state, registration.leader, new_epoch)
         };
-        if planted::is(planted::Bug::TruncateToHighWatermark)
-            && matches!(applied, Applied::Follows | Applied::Resigned)
-        {
-            self.truncate(state, Truncation::To(self.high_watermark()))?.remove().ok();
-        }
 
         // A smaller ISR may allow the high watermark to advance.
         self.try_commit(state);
@@ -645,7 +631,7 @@ impl Partition {
 
         // The high watermark does not advance while the ISR is smaller than `min.insync.replicas`, not even
         // for records written with acks=1 (KIP-966).
-        if state.isr.len() < min_isr && !planted::is(planted::Bug::CommitBelowMinIsr) {
+        if state.isr.len() < min_isr {
             return false;
         }
 
@@ -815,9 +801,6 @@ pub(crate) fn recovery_point(log: &Log, loss: Loss, may_be_elected: bool) -> i64
 impl Offsets {
     /// The offset at which a reader must stop.
     pub(crate) fn bound(&self, bound: ReadBound) -> i64 {
-        if planted::is(planted::Bug::UncommittedRead) {
-            return self.log_end;
-        }
         match bound {
             ReadBound::HighWatermark => self.high_watermark,
             ReadBound::LastStableOffset => self.last_stable,

@@ -155,13 +155,6 @@ impl<S: MetadataStore> Controller<S> {
                 None
             }
         };
-        let outgoing = match outgoing {
-            Some((reply, response)) if planted::is(planted::Bug::AnswerBeforeCommit) => {
-                send(reply, response, last_offset);
-                None
-            }
-            outgoing => outgoing,
-        };
 
         // Queue the records and the response until they are committed. Even a response without records of its own must
         // wait, because it may be based on earlier records that are not committed yet.

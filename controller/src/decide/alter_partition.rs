@@ -234,17 +234,13 @@ fn validate(
     }
 
     // Only the current leader may change the ISR, and only starting from the current partition state.
-    let is_stale = request.leader_epoch < partition.leader_epoch;
-    let is_stale = is_stale && !planted::is(planted::Bug::StaleAlterPartition);
-    if is_stale {
+    if request.leader_epoch < partition.leader_epoch {
         return Err(ErrorCode::FENCED_LEADER_EPOCH);
     }
     if broker != partition.leader {
         return Err(ErrorCode::INVALID_REQUEST);
     }
-    let is_stale = request.partition_epoch < partition.partition_epoch;
-    let is_stale = is_stale && !planted::is(planted::Bug::StaleAlterPartition);
-    if is_stale {
+    if request.partition_epoch < partition.partition_epoch {
         return Err(ErrorCode::INVALID_UPDATE_VERSION);
     }
 

@@ -178,10 +178,6 @@ fn registration_records(
 /// The partition changes that remove a broker's previous process from the ISRs and move its leaderships. `clean` is
 /// whether that process shut down cleanly.
 fn shutdown_changes(view: View<'_>, broker: i32, clean: bool) -> Changes {
-    if planted::is(planted::Bug::UncleanRestartForgiven) {
-        return Changes::default();
-    }
-
     let in_isr = |partition: &PartitionRegistration| partition.isr.contains(&broker);
     if clean || !view.image.features.metadata_version().is_elr_supported() {
         let transition = Transition { leaving: Some(broker), ..Transition::default() };

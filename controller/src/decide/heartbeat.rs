@@ -156,9 +156,6 @@ fn fence(view: View<'_>, broker: &BrokerRegistration) -> Changes {
     let epoch = broker.epoch;
     let transition = Transition { leaving: Some(id), ..Transition::default() };
     let mut changes = leader_and_isr_updates(view, transition, |partition| partition.isr.contains(&id));
-    if planted::is(planted::Bug::FencedStaysInIsr) {
-        changes = Changes::default();
-    }
 
     if changes.is_last {
         changes.records.push(

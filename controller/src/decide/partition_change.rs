@@ -154,7 +154,6 @@ impl<'a> PartitionChange<'a> {
         let cluster = &self.view.image.cluster;
         let Some(registration) = cluster.broker(broker) else { return false };
         let active = transition.arriving == Some(broker) || registration.is_active();
-        let active = active || planted::is(planted::Bug::FencedLeader);
         let directory = self.known_directory(broker);
         active && directory.is_none_or(|directory| registration.has_online_directory(directory))
     }
@@ -256,7 +255,6 @@ impl<'a> PartitionChange<'a> {
 
         // As a last resort, an unclean election takes any live replica.
         let is_unclean = self.election == Election::Unclean;
-        let is_unclean = is_unclean || planted::is(planted::Bug::UncleanElection);
         if is_unclean && let Some(leader) = self.replicas.iter().copied().find(|id| self.is_acceptable(*id)) {
             return (leader, true);
         }

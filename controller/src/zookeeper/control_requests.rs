@@ -249,10 +249,8 @@ impl BrokerSender {
                         continue;
                     }
                 }
-                Err(error) => {
-                    self.warn(&error);
-                    self.queue.on_connection_lost();
-                }
+                // The request stays queued, and is sent again on the next connection.
+                Err(error) => self.warn(&error),
             }
 
             // After an error or a rejection, reconnect and back off.

@@ -66,7 +66,7 @@ impl Stamp {
         if self.broker_epoch != ANY_BROKER_EPOCH && self.broker_epoch < arrival.own_epoch {
             return Err(ErrorCode::STALE_BROKER_EPOCH);
         }
-        if self.controller_epoch < newest.epoch && !planted::is(planted::Bug::StaleControllerObeyed) {
+        if self.controller_epoch < newest.epoch {
             return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
         }
 

@@ -225,7 +225,6 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_
 /// Returns -1, which reports an unclean shutdown, if `clean` is `None` or if a log has lost records since the
 /// shutdown (`has_lost`).
 fn previous_epoch(clean: Option<i64>, has_lost: bool) -> i64 {
-    let has_lost = has_lost && !planted::is(planted::Bug::LossForgotten);
     if has_lost { -1 } else { clean.unwrap_or(-1) }
 }
 

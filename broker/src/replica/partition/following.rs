@@ -118,11 +118,7 @@ impl Partition {
     /// Follows the leader's high watermark, as far as this log reaches. The leader must have confirmed that the two
     /// logs do not diverge.
     pub(crate) fn follow_high_watermark(&self, state: &mut PartitionState, leader_high_watermark: i64) {
-        let committed = if planted::is(planted::Bug::HighWatermarkBeyondLog) {
-            leader_high_watermark
-        } else {
-            leader_high_watermark.min(state.log.log_end_offset())
-        };
+        let committed = leader_high_watermark.min(state.log.log_end_offset());
         if committed > self.high_watermark() {
             self.high_watermark.store(committed, Ordering::Release);
             self.waiters.readable(i64::MAX);

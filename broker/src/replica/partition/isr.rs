@@ -163,7 +163,7 @@ impl Partition {
 
         // Ignore the response if newer metadata has arrived first and cancelled this proposal. A newer proposal
         // may be pending by now, and must not be cleared.
-        let is_stale = state.partition_epoch != partition_epoch && !planted::is(planted::Bug::StaleIsrAnswer);
+        let is_stale = state.partition_epoch != partition_epoch;
         if state.leader_epoch != leader_epoch || is_stale {
             return;
         }

@@ -55,7 +55,7 @@ impl PartitionState {
         let (epoch, end) =
             self.log.end_offset_for_epoch(reader.last_fetched_epoch).ok_or(ErrorCode::OFFSET_OUT_OF_RANGE)?;
         let diverges = epoch < reader.last_fetched_epoch || end < reader.fetch_offset;
-        if !diverges || planted::is(planted::Bug::NoDivergingEpoch) {
+        if !diverges {
             return Ok(None);
         }
         Ok(Some((epoch, end)))

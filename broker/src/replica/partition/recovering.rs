@@ -66,7 +66,7 @@ impl Recovery {
         now_ms: i64,
     ) -> Option<Self> {
         // A sole replica has no other log to compare with.
-        if registration.replicas.len() <= 1 || planted::is(planted::Bug::LeaderUnheard) {
+        if registration.replicas.len() <= 1 {
             return None;
         }
 

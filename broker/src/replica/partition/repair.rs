@@ -31,7 +31,7 @@ impl PartitionState {
     /// The first offset that is missing or damaged, if the log has records after it.
     pub(crate) fn hole(&self) -> Option<i64> {
         match self.loss {
-            Loss::Hole(offset) if !planted::is(planted::Bug::TailAfterDamage) => Some(offset),
+            Loss::Hole(offset) => Some(offset),
             _ => None,
         }
     }

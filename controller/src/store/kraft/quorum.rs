@@ -302,9 +302,6 @@ impl<P: Peers> Quorum<P> {
     }
 
     fn sync(&mut self) -> Result<(), String> {
-        if planted::is(planted::Bug::MetadataNotSynced) {
-            return Ok(());
-        }
         self.node.log_mut().sync().map_err(|error| error.to_string())
     }
 

@@ -46,10 +46,7 @@ impl MultiBuilder {
     pub(super) fn multis(&mut self, deltas: &[MetadataDelta]) -> Result<Vec<Vec<Op>>, AppendError> {
         let mut multis = Vec::new();
         for delta in deltas {
-            let mut new = ops::ops(delta, &self.writer());
-            if planted::is(planted::Bug::ControllerEpochUnchecked) {
-                new.iter_mut().for_each(|multi| multi.retain(|op| !matches!(op, Op::Check { .. })));
-            }
+            let new = ops::ops(delta, &self.writer());
             if new.iter().flatten().any(|op| op.size() > MAX_OP_BYTES) {
                 return Err(AppendError::TooLarge);
             }

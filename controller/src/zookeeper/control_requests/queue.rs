@@ -18,7 +18,6 @@ use metadata::zookeeper::control_requests::plan::{
     ControlRequest, Sender, delete_replicas, everything, plan, plan_as_full_update,
 };
 use metadata::{MetadataDelta, MetadataImage};
-use planted::Bug;
 use protocol::ErrorCode;
 use protocol::messages::{
     BrokerHeartbeatRequest, BrokerId, LeaderAndIsrResponse, StopReplicaResponse, UpdateMetadataResponse,
@@ -167,13 +166,6 @@ impl ControlQueue {
             }
         }
         self.requests.front().cloned()
-    }
-
-    /// Handles a connection that was lost before the response came. The request stays queued, and is sent again.
-    pub(crate) fn on_connection_lost(&mut self) {
-        if planted::is(Bug::ControlRequestForgotten) {
-            self.requests.pop_front();
-        }
     }
 
     /// Handles the response to the request from [`ControlQueue::next`]. Returns an event for the controller's loop, if
@@ -334,11 +326,9 @@ mod tests {
     }
 
     #[test]
-    fn request_stays_queued_after_a_lost_connection() {
+    fn request_stays_queued_until_its_response_arrives() {
         let mut queue = queue();
         let request = queue.next().unwrap();
-
-        queue.on_connection_lost();
 
         assert_eq!(queue.next(), Some(request));
     }

@@ -18,7 +18,6 @@ mod clock_advances;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
-use planted::Bug;
 use protocol::ErrorCode;
 use protocol::batch::NO_SEQUENCE;
 use protocol::internal_topics::transactions::{decode_key, decode_value};
@@ -311,8 +310,7 @@ impl TransactionShard {
     /// Whether the markers of an order are still missing.
     pub(super) fn is_wanted(&self, order: &Order) -> bool {
         let is_newest = self.orders.get(&order.id) == Some(&order.number);
-        (is_newest || planted::is(Bug::StaleOrderFinishes))
-            && self.transactions.get(&order.id).is_some_and(|current| !current.is_changing)
+        is_newest && self.transactions.get(&order.id).is_some_and(|current| !current.is_changing)
     }
 
     fn check_loaded(&self) -> Result<(), ErrorCode> {
@@ -389,9 +387,6 @@ impl TransactionShard {
             current.is_changing = true;
         }
 
-        let (early_response, answer) =
-            if planted::is(Bug::DecisionToldEarly) { (answer, None) } else { (None, answer) };
-        cx.responses.extend(early_response);
         self.await_commit(appended, Change::To(id.clone(), next), answer, cx);
         Ok(())
     }

@@ -21,7 +21,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use planted::Bug;
 use protocol::ErrorCode;
 
 /// The highest epoch that a client can get.
@@ -295,9 +294,6 @@ impl Transaction {
         if !is_open {
             next.started_ms = now_ms;
         }
-        if planted::is(Bug::EarlierPartitionsForgotten) {
-            next.partitions.clear();
-        }
 
         for (topic, added) in partitions {
             next.partitions.entry(topic.clone()).or_default().extend(added);
@@ -428,7 +424,6 @@ impl Transaction {
     /// Whether the transaction has been open for longer than its timeout.
     pub(crate) fn has_timed_out(&self, now_ms: i64) -> bool {
         self.state == State::Ongoing
-            && !planted::is(Bug::LateTransactionForgotten)
             && !self.is_changing
             && self.started_ms.saturating_add(i64::from(self.timeout_ms)) < now_ms
     }
@@ -483,7 +478,6 @@ impl Transaction {
 
     fn with_next_epoch(self) -> Self {
         let Producer { id, epoch } = self.producer;
-        let next = if planted::is(Bug::ProducerEpochKept) { epoch } else { epoch.saturating_add(1) };
-        Self { producer: Producer { id, epoch: next }, last_epoch: epoch, ..self }
+        Self { producer: Producer { id, epoch: epoch.saturating_add(1) }, last_epoch: epoch, ..self }
     }
 }

@@ -63,7 +63,6 @@ impl<L: Log> Node<L> {
         // Raft's election restriction: the candidate's log must be at least as up to date as ours.
         let is_up_to_date = (request.last_epoch, request.last_offset) >= self.log_in_elections()
             && !self.withholds_vote(&request.candidate, request.last_offset);
-        let is_up_to_date = is_up_to_date || planted::is(planted::Bug::VoteWithoutLogCheck);
 
         // A pre-vote is not binding, so it is not recorded.
         if request.pre_vote {

@@ -258,15 +258,11 @@ impl<L: Log> Node<L> {
             })
             .collect();
         offsets.sort_unstable_by(|a, b| b.cmp(a));
-        if planted::is(planted::Bug::MinorityCommits) {
-            offsets.truncate(1);
-        }
         let Some(&offset) = offsets.get(offsets.len() / 2) else { return Ok(()) };
 
         // A record of an earlier epoch can still be overwritten even if a majority has it (Raft paper, section 5.4.2).
         // It is committed only together with a record of this epoch.
-        let is_of_epoch =
-            offset > leader.epoch_start_offset || planted::is(planted::Bug::EarlierEpochCommitted);
+        let is_of_epoch = offset > leader.epoch_start_offset;
         if !is_of_epoch || leader.high_watermark.is_some_and(|old| old >= offset) {
             return Ok(());
         }

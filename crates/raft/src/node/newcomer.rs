@@ -84,9 +84,6 @@ impl<L: Log> Node<L> {
         if !self.newcomers.own {
             return false;
         }
-        if planted::is(planted::Bug::NewcomerVotes) {
-            return false;
-        }
 
         // A candidate with an empty log is a newcomer like this node, so this node may vote for it.
         if last_offset == 0 {

@@ -85,17 +85,8 @@ fn decode_entry(bytes: &[u8; ENTRY_BYTES]) -> (i64, ProducerEntry) {
     (producer_id, entry)
 }
 
-/// The batches of a producer that are stored in a snapshot, oldest first.
-fn stored_batches(entry: &ProducerEntry) -> &[BatchMetadata] {
-    let batches = entry.batches();
-    if planted::is(planted::Bug::ProducersForgotten) {
-        return &batches[batches.len().saturating_sub(1)..];
-    }
-    batches
-}
-
 fn encode(producers: &[(i64, ProducerEntry)]) -> Vec<u8> {
-    let count: usize = producers.iter().map(|(_, entry)| stored_batches(entry).len().max(1)).sum();
+    let count: usize = producers.iter().map(|(_, entry)| entry.batches().len().max(1)).sum();
     let mut out = Vec::with_capacity(HEADER_BYTES + count * ENTRY_BYTES);
     out.put_i16(VERSION);
     out.put_u32(0);

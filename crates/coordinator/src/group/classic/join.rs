@@ -540,7 +540,6 @@ impl ClassicGroup {
             .members
             .iter()
             .filter(|(_, member)| member.joining.is_none() && member.instance_id.is_none())
-            .filter(|_| !planted::is(planted::Bug::AbsentMemberKept))
             .map(|(id, _)| id.clone())
             .collect();
         for id in absent {

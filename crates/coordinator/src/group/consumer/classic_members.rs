@@ -61,7 +61,7 @@ impl ConsumerGroup {
         }
 
         let was_removed = !is_unknown && !self.members.contains_key(member_id);
-        if was_removed && !owned.is_empty() && !planted::is(planted::Bug::RemovedMemberForgiven) {
+        if was_removed && !owned.is_empty() {
             // The member was removed from the group but still claims partitions, which may have new owners by
             // now. UNKNOWN_MEMBER_ID makes it give them up. Apache Kafka instead readmits the member, which
             // then keeps reading those partitions until its next assignment.

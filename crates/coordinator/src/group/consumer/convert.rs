@@ -25,7 +25,6 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use planted::Bug;
 use protocol::ErrorCode;
 use protocol::guard::{self, Embedded};
 use protocol::internal_topics::offsets::OffsetsRecord;
@@ -207,11 +206,7 @@ impl ConsumerGroup {
         // Store the partitions that the members currently own, not their target assignments. If the group is
         // upgraded again before they rejoin, the joining member must not get partitions that they still read.
         let assigned = |member_id: &str, metadata: &Bytes| {
-            let held = if planted::is(Bug::TargetsTakenForHeld) {
-                self.targets.get(member_id).cloned()
-            } else {
-                self.members.get(member_id).map(|member| member.current.held().collect())
-            };
+            let held = self.members.get(member_id).map(|member| member.current.held().collect());
             assignment(&held.unwrap_or_default(), version_of(metadata), &view.metadata.topics)
         };
 
@@ -281,7 +276,7 @@ fn keep_claimed(members: &mut [(&Arc<str>, MemberMetadata, Partitions)], mut cla
     let mut taken: HashSet<(Uuid, i32)> =
         members.iter().flat_map(|(_, _, assigned)| assigned.iter()).collect();
     claims.sort_by_key(|claim| Reverse(claim.generation));
-    for claim in claims.into_iter().filter(|_| !planted::is(Bug::ClaimsForgotten)) {
+    for claim in claims {
         let Some((_, _, assigned)) = members.get_mut(claim.member) else { continue };
         for (topic, partition) in claim.partitions.iter().filter(|partition| taken.insert(*partition)) {
             assigned.insert(topic, partition);

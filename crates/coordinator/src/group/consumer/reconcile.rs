@@ -17,7 +17,6 @@
 
 use std::collections::HashSet;
 
-use planted::Bug;
 use uuid::Uuid;
 
 use super::member::Current;
@@ -44,10 +43,7 @@ pub(super) fn next(
     owned: Option<&Partitions>,
     is_held: impl Fn(Uuid, i32) -> bool,
 ) -> Result<Current, UnknownState> {
-    let still_has = |partitions: &Partitions| {
-        !planted::is(Bug::RevocationAssumed) && owned.is_none_or(|owned| owned.intersects(partitions))
-    };
-    let is_held = |topic, partition| !planted::is(Bug::HeldPartitionGiven) && is_held(topic, partition);
+    let still_has = |partitions: &Partitions| owned.is_none_or(|owned| owned.intersects(partitions));
 
     // Nothing changes if the member is already reconciled, or has yet to confirm a revocation.
     let from_epoch = match current.state {

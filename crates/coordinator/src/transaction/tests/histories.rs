@@ -8,9 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use planted::Bug;
 use proptest::prelude::*;
-use proptest::test_runner::TestRunner;
 
 use super::*;
 
@@ -336,29 +334,5 @@ proptest! {
     #[test]
     fn every_transaction_has_the_same_outcome_in_all_partitions((version, steps) in histories()) {
         run_history(version, steps)?;
-    }
-}
-
-#[test]
-#[cfg_attr(not(debug_assertions), ignore = "only a debug build has planted bugs")]
-fn planted_bugs_are_found() {
-    let bugs = [
-        Bug::ProducerEpochKept,
-        Bug::DecisionToldEarly,
-        Bug::StaleOrderFinishes,
-        Bug::LateTransactionForgotten,
-        Bug::EarlierPartitionsForgotten,
-    ];
-    for bug in bugs {
-        planted::plant(Some(bug));
-        let config = ProptestConfig {
-            cases: 5_000,
-            max_shrink_iters: 0,
-            failure_persistence: None,
-            ..ProptestConfig::default()
-        };
-        let found = TestRunner::new(config).run(&histories(), |(version, steps)| run_history(version, steps));
-        planted::plant(None);
-        assert!(found.is_err(), "{} was not found", bug.name());
     }
 }

@@ -8,7 +8,6 @@
 //!
 //! When the faults end, every partition has exactly one reader.
 
-use planted::Bug;
 use protocol::guard::{self, Embedded};
 use protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use protocol::messages::{
@@ -415,24 +414,4 @@ fn partition_is_never_consumed_by_two_members_during_random_rebalances() {
 #[ignore = "takes minutes"]
 fn partition_is_never_consumed_by_two_members_in_ten_thousand_rebalances_per_protocol_mix() {
     KINDS.iter().for_each(|kinds| rebalance(kinds, 10_000));
-}
-
-#[test]
-#[ignore = "takes minutes"]
-fn planted_bugs_are_found() {
-    let bugs = [
-        (Bug::HeldPartitionGiven, Kind::Newer),
-        (Bug::RevocationAssumed, Kind::Newer),
-        (Bug::ClaimsForgotten, Kind::Cooperative),
-        (Bug::TargetsTakenForHeld, Kind::Cooperative),
-        (Bug::RemovedMemberForgiven, Kind::Cooperative),
-        (Bug::AbsentMemberKept, Kind::Eager),
-    ];
-    for (bug, kind) in bugs {
-        let kinds = if bug == Bug::AbsentMemberKept { vec![kind] } else { vec![kind, Kind::Newer] };
-        planted::plant(Some(bug));
-        let found = (0..3_000).any(|seed| run_history(seed, &kinds).is_err());
-        planted::plant(None);
-        assert!(found, "{} was not found", bug.name());
-    }
 }
