@@ -95,7 +95,7 @@ fn encode(producers: &[(i64, ProducerEntry)]) -> Vec<u8> {
     // Write one entry for each retained batch, and at least one entry for each producer. The first offset of an open
     // transaction is stored only in the producer's last entry.
     for producer in producers {
-        let (last, earlier) = match stored_batches(&producer.1) {
+        let (last, earlier) = match producer.1.batches() {
             [earlier @ .., last] => (Some(last), earlier),
             [] => (None, &[][..]),
         };
