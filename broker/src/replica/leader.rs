@@ -245,7 +245,7 @@ impl Leadership {
         let has_log_start = follower.log_start_offset >= committed.start;
         // A follower without room for the uncommitted records would have to leave again at once.
         let is_stuck = follower.refuses_records(self.data_end_offset);
-        let is_in_sync = (has_committed_records && has_log_start && !is_stuck);
+        let is_in_sync = has_committed_records && has_log_start && !is_stuck;
         if isr.contains(&id) || !is_in_sync || !may_join(id, follower.broker_epoch) {
             return None;
         }
