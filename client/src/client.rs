@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use net::client::ClientSecurity;
 use parking_lot::Mutex;
 use protocol::ErrorCode;
@@ -298,7 +299,7 @@ impl Client {
     /// calls do not depend on the bootstrap broker. If discovery fails, the next such call tries again.
     async fn discover_nodes(&self, target: Target<'_>) {
         if target == Target::Any && self.pinned.is_none() && self.metadata().nodes().next().is_none() {
-            let _ = tokio::time::timeout(DISCOVERY_TIMEOUT, Box::pin(self.learn(&[], Absent::Stays))).await;
+            let _ = tokio::time::timeout(DISCOVERY_TIMEOUT, self.learn(&[], Absent::Stays)).await;
         }
     }
 
@@ -546,43 +547,45 @@ impl Client {
         }
     }
 
-    async fn coordinator(&self, kind: i8, name: &str) -> Result<Arc<Node>> {
-        let key = (kind, name.to_owned());
-        if let Some(node) = self.shared.coordinators.lock().get(&key) {
-            return Ok(node.clone());
-        }
-
-        // Discover the other brokers even if only coordinators are used: the bootstrap broker may go away.
-        if !self.metadata().has_nodes(Instant::now()) {
-            self.learn(&[], Absent::Stays).await?;
-        }
-
-        let name = text(name);
-        let request = |version| {
-            let request = FindCoordinatorRequest::default().with_key_type(kind);
-            if version < 4 {
-                request.with_key(name.clone())
-            } else {
-                request.with_coordinator_keys(vec![name.clone()])
+    fn coordinator<'a>(&'a self, kind: i8, name: &'a str) -> BoxFuture<'a, Result<Arc<Node>>> {
+        Box::pin(async move {
+            let key = (kind, name.to_owned());
+            if let Some(node) = self.shared.coordinators.lock().get(&key) {
+                return Ok(node.clone());
             }
-        };
-        let answer = self.ask_any(&request).await?;
 
-        let (body, api) = (answer.body, "FindCoordinator");
-        let node = match body.coordinators.first() {
-            Some(found) => {
-                accepted(api, &answer.node, found.error_code, found.error_message.as_deref())?;
-                metadata::node(found.node_id, &found.host, found.port, None)
+            // Discover the other brokers even if only coordinators are used: the bootstrap broker may go away.
+            if !self.metadata().has_nodes(Instant::now()) {
+                self.learn(&[], Absent::Stays).await?;
             }
-            None => {
-                accepted(api, &answer.node, body.error_code, body.error_message.as_deref())?;
-                metadata::node(body.node_id, &body.host, body.port, None)
-            }
-        };
 
-        let node = Arc::new(node);
-        self.shared.coordinators.lock().insert(key, node.clone());
-        Ok(node)
+            let name = text(name);
+            let request = |version| {
+                let request = FindCoordinatorRequest::default().with_key_type(kind);
+                if version < 4 {
+                    request.with_key(name.clone())
+                } else {
+                    request.with_coordinator_keys(vec![name.clone()])
+                }
+            };
+            let answer = self.ask_any(&request).await?;
+
+            let (body, api) = (answer.body, "FindCoordinator");
+            let node = match body.coordinators.first() {
+                Some(found) => {
+                    accepted(api, &answer.node, found.error_code, found.error_message.as_deref())?;
+                    metadata::node(found.node_id, &found.host, found.port, None)
+                }
+                None => {
+                    accepted(api, &answer.node, body.error_code, body.error_message.as_deref())?;
+                    metadata::node(body.node_id, &body.host, body.port, None)
+                }
+            };
+
+            let node = Arc::new(node);
+            self.shared.coordinators.lock().insert(key, node.clone());
+            Ok(node)
+        })
     }
 
     /// The endpoint type for DescribeCluster.

@@ -11,6 +11,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use futures_util::future::BoxFuture;
 use net::client::{ClientLimits, ClientSecurity, Connection, Connector};
 use parking_lot::Mutex;
 
@@ -50,17 +51,19 @@ impl Connections {
     }
 
     /// Returns the open connection to this node, connecting first if necessary.
-    pub(crate) async fn to(&self, node: &Arc<Node>) -> Result<Connection> {
-        let address = (node.host.clone(), node.port);
-        let new = || Arc::new(Connector::new(self.limits.clone()));
-        let connector = self.connectors.lock().entry(address).or_insert_with(new).clone();
+    pub(crate) fn to<'a>(&'a self, node: &'a Arc<Node>) -> BoxFuture<'a, Result<Connection>> {
+        Box::pin(async move {
+            let address = (node.host.clone(), node.port);
+            let new = || Arc::new(Connector::new(self.limits.clone()));
+            let connector = self.connectors.lock().entry(address).or_insert_with(new).clone();
 
-        let start = Instant::now();
-        let opened = connector.connection(&node.host, node.port).await;
-        let opened = opened.map_err(|error| Error::connection(node, error));
-        opened.inspect_err(|error| {
-            retry::log_failed_connection(node, error, start.elapsed());
-            self.health.iter().for_each(|health| health.cannot_connect(node, error, Instant::now()));
+            let start = Instant::now();
+            let opened = connector.connection(&node.host, node.port).await;
+            let opened = opened.map_err(|error| Error::connection(node, error));
+            opened.inspect_err(|error| {
+                retry::log_failed_connection(node, error, start.elapsed());
+                self.health.iter().for_each(|health| health.cannot_connect(node, error, Instant::now()));
+            })
         })
     }
 

@@ -1,13 +1,16 @@
 //! Sends a request and retries it.
 //!
 //! The client has about 70 request types, so only encoding and decoding are generic. The async code that
-//! connects, sends and backs off is compiled only once.
+//! connects, sends and backs off is compiled only once. It returns boxed futures, because the body of an
+//! `async fn` is compiled again in every crate that awaits it, and deep nesting would bring applications close
+//! to the compiler's recursion limit.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use net::client::{ClientError, Connection, Outgoing};
 use protocol::versions::{self, ApiKey, Listener};
 use protocol::{ErrorCode, guard};
@@ -36,9 +39,7 @@ impl Client {
         let mut call = Call { client: self, target, attempts, unanswered: 0 };
 
         loop {
-            // Boxed, because this deeply nested future would bring applications close to the compiler's
-            // recursion limit.
-            let exchange = Box::pin(call.connect(Q::KEY, max, limit)).await?;
+            let exchange = call.connect(Q::KEY, max, limit).await?;
             let encoded = exchange.encode(&request(exchange.version));
             let body = within(&call.attempts, exchange.send(self, encoded)).await;
             let (error, unanswered) = match body.and_then(|body| exchange.decode::<Q>(body)) {
@@ -110,18 +111,23 @@ struct Call<'a> {
 
 impl Call<'_> {
     /// Finds the target and connects to it, with retries.
-    async fn connect(&mut self, key: i16, max: i16, limit: Option<Duration>) -> Result<Exchange> {
-        loop {
-            let attempt =
-                async { self.client.exchange_with(self.client.find(self.target).await?, key, max).await };
-            match (within(&self.attempts, attempt).await, limit) {
-                (Ok(exchange), None) => return Ok(exchange),
-                (Ok(exchange), Some(limit)) => {
-                    return Ok(Exchange { connection: exchange.connection.with_timeout(limit), ..exchange });
+    fn connect(&mut self, key: i16, max: i16, limit: Option<Duration>) -> BoxFuture<'_, Result<Exchange>> {
+        Box::pin(async move {
+            loop {
+                let attempt =
+                    async { self.client.exchange_with(self.client.find(self.target).await?, key, max).await };
+                match (within(&self.attempts, attempt).await, limit) {
+                    (Ok(exchange), None) => return Ok(exchange),
+                    (Ok(exchange), Some(limit)) => {
+                        return Ok(Exchange {
+                            connection: exchange.connection.with_timeout(limit),
+                            ..exchange
+                        });
+                    }
+                    (Err(error), _) => self.back_off(error, None).await?,
                 }
-                (Err(error), _) => self.back_off(error, None).await?,
             }
-        }
+        })
     }
 
     /// Invalidates the cached target and sleeps for the retry backoff, or returns an error if the call cannot
@@ -154,27 +160,29 @@ impl Exchange {
         Ok(outgoing)
     }
 
-    async fn send(&self, client: &Client, encoded: Result<Outgoing>) -> Result<Bytes> {
-        let failed = |error| Error::connection(&self.node, error);
-        let response = self.connection.begin(encoded?).await.map_err(failed)?;
+    fn send<'a>(&'a self, client: &'a Client, encoded: Result<Outgoing>) -> BoxFuture<'a, Result<Bytes>> {
+        Box::pin(async move {
+            let failed = |error| Error::connection(&self.node, error);
+            let response = self.connection.begin(encoded?).await.map_err(failed)?;
 
-        // Await the response in a separate task, so that the request timeout fires even if the caller is
-        // cancelled. Otherwise the connection to an unresponsive node would stay open, and every later call
-        // would choose that node.
-        let body = match tokio::spawn(response).await.unwrap_or(Err(ClientError::Disconnected)) {
-            Ok(body) => body,
-            Err(error) => {
-                let error = failed(error);
-                client.health().request_failed(&error, Instant::now());
-                return Err(client.explain(error).await);
-            }
-        };
-        client.health().responded(&self.node);
+            // Await the response in a separate task, so that the request timeout fires even if the caller is
+            // cancelled. Otherwise the connection to an unresponsive node would stay open, and every later call
+            // would choose that node.
+            let body = match tokio::spawn(response).await.unwrap_or(Err(ClientError::Disconnected)) {
+                Ok(body) => body,
+                Err(error) => {
+                    let error = failed(error);
+                    client.health().request_failed(&error, Instant::now());
+                    return Err(client.explain(error).await);
+                }
+            };
+            client.health().responded(&self.node);
 
-        // An ApiVersions response does not prove that `security.protocol` is correct, because a SASL listener
-        // sends one without authentication.
-        client.shared.is_understood.fetch_or(self.key != ApiKey::API_VERSIONS, Ordering::Relaxed);
-        Ok(body)
+            // An ApiVersions response does not prove that `security.protocol` is correct, because a SASL listener
+            // sends one without authentication.
+            client.shared.is_understood.fetch_or(self.key != ApiKey::API_VERSIONS, Ordering::Relaxed);
+            Ok(body)
+        })
     }
 
     fn decode<Q: Ask>(&self, body: Bytes) -> Result<Answer<Q::Response>> {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use protocol::ErrorCode;
 use protocol::messages::{DescribeClusterRequest, MetadataResponse};
@@ -124,30 +125,32 @@ impl Task {
 impl Client {
     /// Refreshes the nodes and these topics with a request that is sent after this call. Cancelling the call does not
     /// cancel the refresh.
-    pub(super) async fn look_up(&self, topics: &[&str], absent: Absent) -> Outcome {
-        loop {
-            let (mut outcome, (number, must_start)) = {
-                let mut lookups = self.shared.lookups.lock();
-                (lookups.join(topics, absent), lookups.start(Instant::now()))
-            };
-            if must_start {
-                let client =
-                    Client { connections: self.shared.connections.clone(), pinned: None, ..self.clone() };
-                tokio::spawn(Task { client, number }.run());
-            }
+    pub(super) fn look_up<'a>(&'a self, topics: &'a [&'a str], absent: Absent) -> BoxFuture<'a, Outcome> {
+        Box::pin(async move {
+            loop {
+                let (mut outcome, (number, must_start)) = {
+                    let mut lookups = self.shared.lookups.lock();
+                    (lookups.join(topics, absent), lookups.start(Instant::now()))
+                };
+                if must_start {
+                    let client =
+                        Client { connections: self.shared.connections.clone(), pinned: None, ..self.clone() };
+                    tokio::spawn(Task { client, number }.run());
+                }
 
-            // Wait for as long as the task runs.
-            while timeout(PATIENCE, outcome.changed()).await.is_err()
-                && self.shared.lookups.lock().is_running(number, Instant::now())
-            {}
-            if let Some(outcome) = &*outcome.borrow() {
-                return outcome.clone();
+                // Wait for as long as the task runs.
+                while timeout(PATIENCE, outcome.changed()).await.is_err()
+                    && self.shared.lookups.lock().is_running(number, Instant::now())
+                {}
+                if let Some(outcome) = &*outcome.borrow() {
+                    return outcome.clone();
+                }
+                if outcome.has_changed().is_err() {
+                    let what = "the runtime of the metadata lookup has ended";
+                    return Err(Error::missing(ErrorCode::BROKER_NOT_AVAILABLE, what));
+                }
             }
-            if outcome.has_changed().is_err() {
-                let what = "the runtime of the metadata lookup has ended";
-                return Err(Error::missing(ErrorCode::BROKER_NOT_AVAILABLE, what));
-            }
-        }
+        })
     }
 
     async fn fetch_metadata(&self, topics: &[&str], absent: Absent) -> Result<Answer<MetadataResponse>> {

@@ -1,15 +1,20 @@
 //! Groups of tasks that can be cancelled and awaited together, and helpers for blocking work.
+//!
+//! The functions here erase the type of the future or closure before they pass it to tokio. Otherwise each
+//! caller would get its own copy of tokio's task machinery, which lengthens the build considerably.
 
 pub mod changes;
 pub mod lock;
 
+use std::any::Any;
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::time::Duration;
 
-use tokio::runtime::{Builder, Handle};
-use tokio::task::JoinHandle;
+use futures_util::FutureExt;
+use tokio::runtime::{Builder, Handle, RuntimeFlavor};
+use tokio::task::{JoinError, JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -17,17 +22,25 @@ thread_local! {
     static IS_CONTAINED: Cell<bool> = const { Cell::new(false) };
 }
 
+/// Starts a task that belongs to no group, like [`tokio::spawn`].
+pub fn spawn<T: Send + 'static>(future: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+    tokio::spawn(future.boxed())
+}
+
 /// Runs `work` on the blocking thread pool, and waits for its result. A panic in `work` propagates to the
 /// caller.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(value) => value,
-        Err(e) => match e.try_into_panic() {
-            Ok(panic) => std::panic::resume_unwind(panic),
-            // The runtime is shutting down, and this task ends with it.
-            Err(_) => std::future::pending().await,
-        },
+    let result = spawn_erased(Box::new(|| Box::new(work()))).await;
+    match result.map_err(JoinError::try_into_panic) {
+        Ok(value) => *value.downcast().expect("`work` returns a `T`"),
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        // The runtime is shutting down, and this task ends with it.
+        Err(Err(_)) => std::future::pending().await,
     }
+}
+
+fn spawn_erased(work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>) -> JoinHandle<Box<dyn Any + Send>> {
+    tokio::task::spawn_blocking(work)
 }
 
 /// Runs a short command on a new single-threaded runtime. It does not wait for abandoned blocking calls, such
@@ -99,7 +112,7 @@ impl Tasks {
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
-        self.tracker.spawn(future)
+        self.tracker.spawn(future.boxed())
     }
 
     /// Like [`Tasks::spawn`], but starts the task on `runtime`.
@@ -108,7 +121,7 @@ impl Tasks {
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
-        self.tracker.spawn_on(future, runtime)
+        self.tracker.spawn_on(future.boxed(), runtime)
     }
 
     /// Runs blocking file I/O on the runtime's blocking thread pool.
@@ -117,7 +130,7 @@ impl Tasks {
         F: FnOnce() -> T + Send + 'static,
         T: Send + 'static,
     {
-        self.tracker.spawn_blocking(work)
+        self.tracker.spawn_blocking(Box::new(work) as Box<dyn FnOnce() -> T + Send>)
     }
 
     /// Tells all tasks to stop, and waits for them, at most for `grace`.
@@ -139,8 +152,14 @@ impl Tasks {
 /// Unlike `block_in_place`, this may also be called on a current-thread runtime, such as the one that serves
 /// metrics. There, `f` simply blocks the thread.
 pub fn aside<T>(f: impl FnOnce() -> T) -> T {
-    match tokio::runtime::Handle::try_current().map(|handle| handle.runtime_flavor()) {
-        Ok(tokio::runtime::RuntimeFlavor::MultiThread) => tokio::task::block_in_place(f),
+    let (mut f, mut result) = (Some(f), None);
+    block_if_possible(&mut || result = f.take().map(|f| f()));
+    result.expect("the closure has been called")
+}
+
+fn block_if_possible(f: &mut dyn FnMut()) {
+    match Handle::try_current().map(|handle| handle.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(f),
         _ => f(),
     }
 }
