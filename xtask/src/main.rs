@@ -18,6 +18,7 @@ mod notices;
 mod package;
 mod setup;
 mod shell;
+mod sim;
 mod test;
 mod tidy;
 
@@ -113,7 +114,7 @@ fn main() -> ExitCode {
             Some(options) => fuzz::run(&shell, &options),
             None => return usage(),
         },
-        ["sim", words @ ..] => sim(&shell, words),
+        ["sim", words @ ..] => sim::run(&shell, words),
         ["soak", "kill", options @ ..] => match soak_options(options) {
             Some(env) => soak_kill(&shell, &env),
             None => return usage(),
@@ -166,12 +167,6 @@ fn fuzz_options<'a>(mut words: &[&'a str]) -> Option<fuzz::Options<'a>> {
             _ => return None,
         };
     }
-}
-
-/// Builds the simulation with optimization and with all debug checks, and runs it.
-fn sim(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
-    shell.run("cargo", &["build", "-q", "--profile", "sim", "-p", "minikafka-sim"])?;
-    shell.run(&shell.program("sim/minikafka-sim"), words)
 }
 
 /// Builds the node and runs a soak, whose light load needs no optimized generator.

@@ -9,8 +9,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::shell::{Failed, Shell};
-use crate::tidy::files;
+use crate::shell::{Failed, Shell, files};
 
 const CRATES: &str = "notices/crates.txt";
 /// Selects the binary's dependencies on all packaged platforms, for both cargo and cargo-deny.

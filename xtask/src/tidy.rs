@@ -8,7 +8,8 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::cycles::Uses;
-use crate::shell::{Failed, Shell, WORKSPACE};
+use crate::shell::{Failed, Shell, WORKSPACE, files};
+use crate::sim;
 
 /// The most lines of code in a Rust file. Files that contain only tests are exempt.
 const FILE_CAP: usize = 1000;
@@ -159,6 +160,7 @@ pub(crate) fn sources(shell: &Shell) -> Result<(), Failed> {
     }
     complaints.extend(cycles(&sources)?);
     complaints.extend(full_folders(&sources));
+    complaints.extend(sim::edited_files(shell.root()).err().map(|Failed(why)| why));
     for complaint in &complaints {
         eprintln!("tidy: {complaint}");
     }
@@ -272,27 +274,6 @@ fn cycles(sources: &[(String, String)]) -> Result<Vec<String>, Failed> {
 fn rust_files(root: &Path) -> Vec<(String, String)> {
     let paths = files(root).into_iter().filter(|path| path.ends_with(".rs"));
     paths.filter_map(|path| fs::read_to_string(root.join(&path)).ok().map(|text| (path, text))).collect()
-}
-
-/// The paths of the project's files, from its root and in order.
-pub(crate) fn files(root: &Path) -> Vec<String> {
-    let mut found = Vec::new();
-    let mut open = vec![root.to_path_buf()];
-    while let Some(dir) = open.pop() {
-        for entry in fs::read_dir(&dir).into_iter().flatten().flatten() {
-            let path = entry.path();
-            let name = entry.file_name().to_string_lossy().into_owned();
-            if path.is_dir() {
-                if !name.starts_with('.') && name != "target" && name != "node_modules" {
-                    open.push(path);
-                }
-            } else {
-                found.push(path.strip_prefix(root).unwrap_or(&path).display().to_string());
-            }
-        }
-    }
-    found.sort();
-    found
 }
 
 /// Checks the header and the sizes of one file.

@@ -44,6 +44,11 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     };
 
+    if (options.bugs || options.bug.is_some()) && !planted::IS_APPLIED {
+        eprintln!("This build has no deliberate bugs. Run `cargo xtask sim`, which plants them in a copy.");
+        return ExitCode::from(2);
+    }
+
     let has_passed = match options.only.zip(options.seed) {
         Some((kind, seed)) => replay(kind, seed, &options),
         None if options.bugs => search::find_bugs(&options),

@@ -56,3 +56,9 @@ fn kraft_cluster_keeps_every_invariant_and_its_replay_is_exact() {
     assert!(quiet.contains("fingerprint"), "{quiet}");
     assert_eq!(traced.lines().last(), quiet.lines().last());
 }
+
+#[test]
+fn build_without_deliberate_bugs_rejects_a_search_for_one() {
+    let error = simulate("--only quorum --bug minority-commits --seeds 1").unwrap_err();
+    assert!(error.contains("This build has no deliberate bugs"), "{error}");
+}
