@@ -29,6 +29,7 @@ use shell::{Failed, Shell};
 
 const USAGE: &str = "\
 cargo xtask setup                     download what the tests need into target/test-setup (only missing parts)
+cargo xtask setup --prefetch          the same as far as possible without installing a Debian package
 cargo xtask tidy                      formatting, lints, sizes, layers, and the links of rustdoc
 cargo xtask codegen                   generate the protocol's tables and structs from Apache Kafka's schemas
 cargo xtask run [ARGUMENTS]           the same as `cargo run`
@@ -81,6 +82,7 @@ fn main() -> ExitCode {
     let started = Instant::now();
     let result = match words.as_slice() {
         ["setup"] => setup::run(&shell),
+        ["setup", "--prefetch"] => shell.in_background("prefetch", test::prefetch),
         ["tidy"] => tidy::run(&shell),
         ["codegen"] => codegen::run(&shell),
         ["run", words @ ..] => shell.build_node("dev").and_then(|node| shell.run(&node, words)),

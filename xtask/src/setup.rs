@@ -101,6 +101,18 @@ pub(crate) fn what_it_can(shell: &Shell) -> BTreeMap<Need, String> {
     Need::ALL.iter().filter_map(|need| Some((*need, meet(shell, *need).err()?.0))).collect()
 }
 
+/// Downloads what [`what_it_can`] will need, but installs no program. So a concurrent `cargo test` still shows
+/// that it needs no set-up. Failures are ignored, because the real set-up tries again and reports them.
+pub(crate) fn prefetch(shell: &Shell) {
+    let missing = missing_packages(Need::ALL);
+    if !missing.is_empty() {
+        let _ = install(shell, &[&["--download-only"], &missing[..]].concat());
+    }
+    for need in [Need::Java, Need::Python, Need::Node, Need::Go, Need::Rdkafka] {
+        let _ = meet(shell, need);
+    }
+}
+
 /// Like [`what_it_can`] on a machine that has only Rust.
 pub(crate) fn only_rust(shell: &Shell) -> BTreeMap<Need, String> {
     let is_unmet = |need: &&Need| match need {
@@ -164,9 +176,13 @@ pub(crate) fn meet(shell: &Shell, need: Need) -> Result<(), Failed> {
 
 /// Installs the programs that these needs lack.
 pub(crate) fn programs(shell: &Shell, needs: &[Need]) -> Result<(), Failed> {
-    let all = needs.iter().flat_map(|need| programs_of(*need));
-    let missing: Vec<&str> = all.filter(|(program, _)| !has(program)).map(|(_, package)| *package).collect();
+    let missing = missing_packages(needs);
     if missing.is_empty() { Ok(()) } else { install(shell, &missing) }
+}
+
+fn missing_packages(needs: &[Need]) -> Vec<&'static str> {
+    let all = needs.iter().flat_map(|need| programs_of(*need));
+    all.filter(|(program, _)| !has(program)).map(|(_, package)| *package).collect()
 }
 
 fn is_root(shell: &Shell) -> bool {

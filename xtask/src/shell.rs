@@ -15,6 +15,8 @@ pub(crate) const WORKSPACE: &[&str] = if cfg!(target_os = "linux") {
     &["--workspace", "--exclude", "minikafka-bench"]
 };
 
+const SLOW_COMMAND_SECONDS: u64 = 10;
+
 /// Why a task failed.
 pub(crate) struct Failed(pub(crate) String);
 
@@ -132,6 +134,7 @@ impl Shell {
         args: &[&str],
     ) -> Result<(), Failed> {
         self.announce(env, program, args);
+        let started = Instant::now();
         let status = self
             .command(program)
             .stdout(self.output())
@@ -139,6 +142,7 @@ impl Shell {
             .envs(env.iter().copied())
             .current_dir(dir)
             .status();
+        self.report_duration(started);
         verdict(program, status)
     }
 
@@ -160,6 +164,7 @@ impl Shell {
         mut each: impl FnMut(&str),
     ) -> Result<(), Failed> {
         self.announce(&[], program, arguments);
+        let started = Instant::now();
         let mut command = self.command(program);
         command.args(arguments).current_dir(&self.root).stdout(Stdio::piped());
         let status = command.spawn().and_then(|mut child| {
@@ -167,13 +172,25 @@ impl Shell {
             lines.map_while(Result::ok).for_each(|line| each(&line));
             child.wait()
         });
+        self.report_duration(started);
         verdict(program, status)
     }
 
     /// Prints a command.
     pub(crate) fn announce(&self, env: &[(&str, &str)], program: &str, arguments: &[&str]) {
         let set: String = env.iter().map(|(k, v)| format!("{k}={v} ")).collect();
-        let line = format!("$ {set}{program} {}", arguments.join(" "));
+        self.print(&format!("$ {set}{program} {}", arguments.join(" ")));
+    }
+
+    /// Prints how long a command took, unless it was quick.
+    fn report_duration(&self, started: Instant) {
+        let seconds = started.elapsed().as_secs();
+        if seconds >= SLOW_COMMAND_SECONDS {
+            self.print(&format!("done after {seconds} s"));
+        }
+    }
+
+    fn print(&self, line: &str) {
         match self.log.as_deref() {
             Some(mut log) => drop(writeln!(log, "{line}")),
             None => eprintln!("{line}"),

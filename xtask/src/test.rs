@@ -108,6 +108,14 @@ pub(crate) fn against_release(shell: &Shell, env: &[(&str, &str)], options: &[&s
     )
 }
 
+/// Downloads ahead of a whole run. CI calls this while it compiles.
+pub(crate) fn prefetch(shell: &Shell) -> Result<(), Failed> {
+    setup::prefetch(shell);
+    // The whole run tries again, and reports a failure.
+    let _ = cross::setup(shell);
+    Ok(())
+}
+
 /// Installs what the tests of this scope need.
 fn set_up(shell: &Shell, scope: Scope) -> Result<Unmet, Failed> {
     if scope == Scope::Check {
