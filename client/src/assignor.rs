@@ -114,10 +114,10 @@ fn all(counts: &BTreeMap<String, i32>) -> impl Iterator<Item = TopicPartition> {
 }
 
 fn round_robin(members: &[&Member], counts: &BTreeMap<String, i32>, assignment: &mut Assignment) {
-    let mut turn = members.iter().cycle();
+    let mut rotation = members.iter().cycle();
     for partition in all(counts) {
         let reader =
-            turn.by_ref().take(members.len()).find(|member| member.topics.contains(&partition.topic));
+            rotation.by_ref().take(members.len()).find(|member| member.topics.contains(&partition.topic));
         if let Some(reader) = reader {
             give(assignment, reader, partition);
         }
@@ -284,7 +284,7 @@ mod tests {
             member.owned = first[&member.id].iter().cloned().collect();
         }
         let second = assign(Assignor::CooperativeSticky, &members, &counts);
-        assert!(first.iter().all(|(id, kept)| kept.is_subset(&second[id])), "{first:?} {second:?}");
+        assert!(first.iter().all(|(id, retained)| retained.is_subset(&second[id])), "{first:?} {second:?}");
         assert_eq!(second.values().flatten().count(), 9);
     }
 
@@ -324,11 +324,11 @@ mod tests {
                         }
                     }
                 }
-                let mut given: Vec<&TopicPartition> = assignment.values().flatten().collect();
-                given.sort_unstable();
-                let wanted = |partition: &TopicPartition| members.iter().any(|m| m.topics.contains(&partition.topic));
-                let expected: Vec<TopicPartition> = all(&counts).filter(wanted).collect();
-                prop_assert_eq!(given, expected.iter().collect::<Vec<_>>());
+                let mut all_assigned: Vec<&TopicPartition> = assignment.values().flatten().collect();
+                all_assigned.sort_unstable();
+                let is_subscribed = |partition: &TopicPartition| members.iter().any(|m| m.topics.contains(&partition.topic));
+                let expected: Vec<TopicPartition> = all(&counts).filter(is_subscribed).collect();
+                prop_assert_eq!(all_assigned, expected.iter().collect::<Vec<_>>());
                 for member in &members {
                     prop_assert!(assignment[&member.id].iter().all(|p| member.topics.contains(&p.topic)));
                 }

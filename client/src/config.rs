@@ -499,7 +499,7 @@ impl Config {
         };
 
         let key = "enable.idempotence";
-        if self.enable_idempotence && self.acks != Acks::All && pairs.iter().any(|(given, _)| *given == key) {
+        if self.enable_idempotence && self.acks != Acks::All && pairs.iter().any(|(name, _)| *name == key) {
             ignore(key, "true", "requires acks=all, so a retry can write a record twice");
         }
         if self.later().retries == 0 && !self.transactional_id.is_empty() {
@@ -619,7 +619,7 @@ mod tests {
     #[test]
     fn invalid_producer_property_in_a_file_does_not_affect_consumers() {
         let scopes = [Scope::Client, Scope::Producer, Scope::Consumer];
-        for (pairs, refused) in [
+        for (pairs, rejected) in [
             (&[("interceptor.classes", "")][..], [false; 3]),
             (&[("linger.ms", "many")], [false, true, false]),
             (&[("auto.offset.reset", "smallest")], [false, false, true]),
@@ -629,7 +629,7 @@ mod tests {
             let (config, left_out) = of_file(pairs);
             assert_eq!(
                 scopes.map(|scope| config.later().refusals.check(scope).is_err()),
-                refused,
+                rejected,
                 "{pairs:?}"
             );
             assert_eq!(left_out, [""; 0]);

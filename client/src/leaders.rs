@@ -34,12 +34,12 @@ impl Client {
         loop {
             let mut failed: Vec<(TopicPartition, Error)> = Vec::new();
             let by_leader = self.by_leader(&open, &mut failed).await;
-            let asked = by_leader.into_values().map(|(node, questions)| async {
+            let requests = by_leader.into_values().map(|(node, questions)| async {
                 let answer = self.ask(&node, &|_| request(&questions)).await;
                 (node, questions, answer)
             });
 
-            for (node, questions, answer) in join_all(asked).await {
+            for (node, questions, answer) in join_all(requests).await {
                 let answer = match answer {
                     Ok(answer) => answer.body,
                     Err(error) => {

@@ -367,9 +367,9 @@ mod tests {
     #[test]
     fn unauthorized_topic_causes_a_non_retriable_authorization_error() {
         let mut metadata = Metadata::new(AGE);
-        let mut refused = answer(1, 0);
-        refused.topics[0].error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED.code();
-        metadata.learn(&refused, Instant::now());
+        let mut rejected = answer(1, 0);
+        rejected.topics[0].error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED.code();
+        metadata.learn(&rejected, Instant::now());
         let error = metadata.no_leader("orders", 0);
         assert!(error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) && !error.is_retriable());
         metadata.learn(&answer(1, 0), Instant::now());

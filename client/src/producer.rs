@@ -259,7 +259,7 @@ impl Producer {
             return Ok(delivery);
         }
         // Boxed, so that the usual send needs only a small future.
-        Box::pin(self.send_in_turn(&record, size)).await
+        Box::pin(self.send_queued(&record, size)).await
     }
 
     /// Appends a record behind those that wait for the same topic. `None` if its topic or partition is not known.
@@ -287,17 +287,17 @@ impl Producer {
     }
 
     /// Queues a record, and waits until this call or a later one has appended it.
-    async fn send_in_turn(&self, record: &Addressed<'_>, size: usize) -> Result<Delivery> {
+    async fn send_queued(&self, record: &Addressed<'_>, size: usize) -> Result<Delivery> {
         let (number, mut appended) = self.shared.accumulator.lock().turns.join(record);
-        let mut turn = Turn { producer: self, topic: record.topic, number, size, permit: None };
+        let mut queued = QueuedSend { producer: self, topic: record.topic, number, size, permit: None };
         let result = tokio::select! {
             biased;
             Ok(delivery) = &mut appended => return Ok(delivery),
-            result = turn.wait_and_append() => result,
+            result = queued.wait_and_append() => result,
         };
 
         // Until the turn is given up, a later call can still append the record.
-        drop(turn);
+        drop(queued);
         appended.try_recv().map_err(|_| result.err().unwrap_or(Error::Closed))
     }
 
@@ -348,7 +348,7 @@ impl Producer {
 }
 
 /// A waiting send's place in its topic's queue. Dropping it withdraws the record, unless it has been appended.
-struct Turn<'a> {
+struct QueuedSend<'a> {
     producer: &'a Producer,
     topic: &'a str,
     number: u64,
@@ -356,7 +356,7 @@ struct Turn<'a> {
     permit: Option<SemaphorePermit<'a>>,
 }
 
-impl Turn<'_> {
+impl QueuedSend<'_> {
     async fn wait_and_append(&mut self) -> Result<()> {
         self.permit = Some(self.producer.wait_for_memory(self.size).await?);
         let (Shared { client, accumulator, created, .. }, topic) = (&*self.producer.shared, self.topic);
@@ -394,7 +394,7 @@ impl Turn<'_> {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for QueuedSend<'_> {
     fn drop(&mut self) {
         let Shared { accumulator, memory, .. } = &*self.producer.shared;
         if !accumulator.lock().turns.leave(self.topic, self.number) {

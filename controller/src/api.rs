@@ -391,8 +391,8 @@ where
         controller.shared().mutations.charge(&controller.image(), client, (version, now_ms), &mut request)
     });
 
-    let answered = controller.decide(version, request).await;
-    let DecidedResponse { mut response, committed_offset, is_refused } = answered;
+    let decided = controller.decide(version, request).await;
+    let DecidedResponse { mut response, committed_offset, is_refused } = decided;
     if let Some(charged) = charged {
         controller.shared().mutations.settle(charged, &mut response);
     }

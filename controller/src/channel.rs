@@ -508,7 +508,7 @@ mod tests {
     }
 
     /// A controller that refuses every envelope with this error.
-    async fn refuse_envelopes(listener: TcpListener, code: ErrorCode) -> std::io::Result<()> {
+    async fn reject_envelopes(listener: TcpListener, code: ErrorCode) -> std::io::Result<()> {
         let (mut stream, _) = listener.accept().await?;
         loop {
             let mut frame = vec![0; stream.read_i32().await? as usize];
@@ -544,7 +544,7 @@ mod tests {
         ] {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let port = listener.local_addr().unwrap().port();
-            let serving = tokio::spawn(refuse_envelopes(listener, error));
+            let serving = tokio::spawn(reject_envelopes(listener, error));
             let connection = Connection::open("127.0.0.1", port, Arc::default()).await.unwrap();
             let result =
                 send_envelope(&connection, &request, &Requester::anonymous(Ipv4Addr::LOCALHOST.into()))

@@ -130,9 +130,9 @@ fn decide_request(view: View<'_>, entropy: &mut Entropy, version: i16, request: 
         Request::AssignReplicasToDirs(request) => directories::assign(view, request),
         Request::CreateAcls(request) => acls::create(view, entropy, request),
         Request::DeleteAcls(request) => acls::delete(view, request),
-        Request::CreateDelegationToken(asked) => tokens::create(view, entropy, version, asked),
-        Request::RenewDelegationToken(asked) => tokens::renew(view, asked),
-        Request::ExpireDelegationToken(asked) => tokens::expire(view, asked),
+        Request::CreateDelegationToken(attributed) => tokens::create(view, entropy, version, attributed),
+        Request::RenewDelegationToken(attributed) => tokens::renew(view, attributed),
+        Request::ExpireDelegationToken(attributed) => tokens::expire(view, attributed),
         Request::SteerPartition(request) => steered::steer(view, request),
     }
 }

@@ -88,22 +88,22 @@ pub(crate) fn refuse(version: i16, request: &Request, error: &ApiError) -> Respo
             IncrementalAlterConfigsResponse::default().with_responses(results.collect()).into()
         }
         Request::ElectLeaders(request) => refuse_elections(version, request, error).into(),
-        Request::AlterClientQuotas(request) => refuse_quotas(request, error).into(),
-        Request::AlterUserScramCredentials(request) => refuse_credentials(request, error).into(),
+        Request::AlterClientQuotas(request) => reject_quotas(request, error).into(),
+        Request::AlterUserScramCredentials(request) => reject_credentials(request, error).into(),
         Request::CreateAcls(request) => {
-            let refused = AclCreationResult::default().with_error_code(code).with_error_message(message);
-            let results = vec![refused; request.creations.len()];
+            let failure = AclCreationResult::default().with_error_code(code).with_error_message(message);
+            let results = vec![failure; request.creations.len()];
             CreateAclsResponse::default().with_results(results).into()
         }
         Request::DeleteAcls(request) => {
-            let refused = DeleteAclsFilterResult::default().with_error_code(code).with_error_message(message);
-            let results = vec![refused; request.filters.len()];
+            let failure = DeleteAclsFilterResult::default().with_error_code(code).with_error_message(message);
+            let results = vec![failure; request.filters.len()];
             DeleteAclsResponse::default().with_filter_results(results).into()
         }
-        Request::CreateDelegationToken(asked) => asked.request.refused(version, &asked.by, error.code).into(),
-        Request::RenewDelegationToken(asked) => asked.request.refused(version, &asked.by, error.code).into(),
-        Request::ExpireDelegationToken(asked) => asked.request.refused(version, &asked.by, error.code).into(),
-        other => refuse_at_top_level(version, other, error),
+        Request::CreateDelegationToken(attributed) => attributed.request.refused(version, &attributed.by, error.code).into(),
+        Request::RenewDelegationToken(attributed) => attributed.request.refused(version, &attributed.by, error.code).into(),
+        Request::ExpireDelegationToken(attributed) => attributed.request.refused(version, &attributed.by, error.code).into(),
+        other => reject_at_top_level(version, other, error),
     }
 }
 
@@ -129,7 +129,7 @@ pub(crate) fn refuse_elections(
         .with_replica_election_results(topics.collect())
 }
 
-fn refuse_quotas(request: &AlterClientQuotasRequest, error: &ApiError) -> AlterClientQuotasResponse {
+fn reject_quotas(request: &AlterClientQuotasRequest, error: &ApiError) -> AlterClientQuotasResponse {
     let entries = request.entries.iter().map(|entry| {
         let parts = entry.entity.iter().map(|part| {
             EntityData::default()
@@ -144,7 +144,7 @@ fn refuse_quotas(request: &AlterClientQuotasRequest, error: &ApiError) -> AlterC
     AlterClientQuotasResponse::default().with_entries(entries.collect())
 }
 
-fn refuse_credentials(
+fn reject_credentials(
     request: &AlterUserScramCredentialsRequest,
     error: &ApiError,
 ) -> AlterUserScramCredentialsResponse {
@@ -159,7 +159,7 @@ fn refuse_credentials(
     AlterUserScramCredentialsResponse::default().with_results(results.collect())
 }
 
-fn refuse_reassignments(
+fn reject_reassignments(
     request: &AlterPartitionReassignmentsRequest,
     error: &ApiError,
 ) -> AlterPartitionReassignmentsResponse {
@@ -181,7 +181,7 @@ fn refuse_reassignments(
 }
 
 /// The responses that have an error at top level.
-fn refuse_at_top_level(version: i16, request: &Request, error: &ApiError) -> Response {
+fn reject_at_top_level(version: i16, request: &Request, error: &ApiError) -> Response {
     let code = error.code();
     let message = error.wire_message();
     match request {
@@ -206,7 +206,7 @@ fn refuse_at_top_level(version: i16, request: &Request, error: &ApiError) -> Res
             ControllerRegistrationResponse::default().with_error_code(code).with_error_message(message).into()
         }
         Request::AlterPartition(_) => AlterPartitionResponse::default().with_error_code(code).into(),
-        Request::AlterPartitionReassignments(request) => refuse_reassignments(request, error).into(),
+        Request::AlterPartitionReassignments(request) => reject_reassignments(request, error).into(),
         Request::ListPartitionReassignments(_) => ListPartitionReassignmentsResponse::default()
             .with_error_code(code)
             .with_error_message(message)

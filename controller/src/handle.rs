@@ -208,14 +208,14 @@ impl ControllerHandle {
         }
 
         // If the loop stops or steps down before it responds, the response is NOT_CONTROLLER.
-        let refused = refusal(version, &request);
+        let rejection = refusal(version, &request);
         let (reply, receiver) = oneshot::channel();
         // Sending waits while the queue is full. That applies backpressure, because the caller's connection stops
         // reading requests.
         if self.shared.commands.send(Command { version, request, reply }).await.is_err() {
-            return refused;
+            return rejection;
         }
-        receiver.await.unwrap_or(refused)
+        receiver.await.unwrap_or(rejection)
     }
 
     /// Subscribes to the committed metadata: deltas in order and without gaps. The first delta leads from the empty

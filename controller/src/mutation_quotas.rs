@@ -18,7 +18,7 @@ use protocol::throttle::rate::Window;
 use crate::event::{Request, Response};
 
 const KEY: &str = "controller_mutation_rate";
-const REFUSED: i16 = ErrorCode::THROTTLING_QUOTA_EXCEEDED.code();
+const QUOTA_EXCEEDED: i16 = ErrorCode::THROTTLING_QUOTA_EXCEEDED.code();
 /// Once there are this many token buckets, the full ones are removed to save memory.
 const PRUNE_THRESHOLD: usize = 10_000;
 
@@ -34,7 +34,7 @@ pub(crate) struct MutationQuotas {
 /// The partitions that were charged to the client's quota for one request. Once the response is known,
 /// [`MutationQuotas::settle`] uses this to refund the charges for the topics that failed.
 pub(crate) struct Charged {
-    refused: Option<Response>,
+    rejected: Option<Response>,
     is_throttled: bool,
     quota: Quota,
     now_ms: u64,
@@ -107,10 +107,10 @@ impl MutationQuotas {
         let is_strict = version >= strict_since;
         let mut allowance =
             Allowance { bucket, limit, now_ms, is_strict, throttle_ms: 0, taken: HashMap::new() };
-        let refused = charge(image, self.default_partitions, &mut allowance, request);
+        let rejected = charge(image, self.default_partitions, &mut allowance, request);
         let is_throttled = allowance.throttle_ms > 0;
         Some(Charged {
-            refused,
+            rejected,
             is_throttled,
             quota: Quota { limit, sharers },
             now_ms,
@@ -174,8 +174,8 @@ fn charge(
                 let exists = image.topics.by_name(&topic.name).is_some();
                 let is_allowed = exists || allowance.take(&topic.name, count);
                 if !is_allowed {
-                    let refused = CreatableTopicResult::default().with_name(topic.name.clone());
-                    response.topics.push(refused.with_error_code(REFUSED).with_configs(Some(Vec::new())));
+                    let rejected = CreatableTopicResult::default().with_name(topic.name.clone());
+                    response.topics.push(rejected.with_error_code(QUOTA_EXCEEDED).with_configs(Some(Vec::new())));
                 }
                 is_allowed
             });
@@ -187,8 +187,8 @@ fn charge(
                 let known = image.topics.by_name(&topic.name).map_or(0, |topic| topic.partitions.len());
                 let is_allowed = allowance.take(&topic.name, size(topic.count).saturating_sub(known));
                 if !is_allowed {
-                    let refused = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
-                    response.results.push(refused.with_error_code(REFUSED));
+                    let rejected = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
+                    response.results.push(rejected.with_error_code(QUOTA_EXCEEDED));
                 }
                 is_allowed
             });
@@ -196,10 +196,10 @@ fn charge(
         }
         Request::DeleteTopics(request) => {
             let mut response = protocol::messages::DeleteTopicsResponse::default();
-            let mut take = |found: Option<(&str, usize)>, refused: DeletableTopicResult| {
+            let mut take = |found: Option<(&str, usize)>, rejected: DeletableTopicResult| {
                 let is_allowed = found.is_none_or(|(name, count)| allowance.take(name, count));
                 if !is_allowed {
-                    response.responses.push(refused.with_error_code(REFUSED));
+                    response.responses.push(rejected.with_error_code(QUOTA_EXCEEDED));
                 }
                 is_allowed
             };
@@ -213,9 +213,9 @@ fn charge(
                     Some(name) => topics.by_name(name),
                     None => topics.by_id(topic.topic_id),
                 };
-                let refused = DeletableTopicResult::default().with_topic_id(topic.topic_id);
+                let rejected = DeletableTopicResult::default().with_topic_id(topic.topic_id);
                 let found = found.map(|topic| (topic.name.as_str(), topic.partitions.len()));
-                take(found, refused.with_name(topic.name.clone()))
+                take(found, rejected.with_name(topic.name.clone()))
             });
             Some(response.into())
         }
@@ -226,18 +226,18 @@ fn charge(
 impl Charged {
     /// Adds the refused topics and the throttle time to the response.
     fn complete(self, throttle_ms: i32, response: &mut Response) {
-        match (response, self.refused) {
-            (Response::CreateTopics(response), Some(Response::CreateTopics(refused))) => {
+        match (response, self.rejected) {
+            (Response::CreateTopics(response), Some(Response::CreateTopics(rejected))) => {
                 response.throttle_time_ms = throttle_ms;
-                response.topics.extend(refused.topics);
+                response.topics.extend(rejected.topics);
             }
-            (Response::CreatePartitions(response), Some(Response::CreatePartitions(refused))) => {
+            (Response::CreatePartitions(response), Some(Response::CreatePartitions(rejected))) => {
                 response.throttle_time_ms = throttle_ms;
-                response.results.extend(refused.results);
+                response.results.extend(rejected.results);
             }
-            (Response::DeleteTopics(response), Some(Response::DeleteTopics(refused))) => {
+            (Response::DeleteTopics(response), Some(Response::DeleteTopics(rejected))) => {
                 response.throttle_time_ms = throttle_ms;
-                response.responses.extend(refused.responses);
+                response.responses.extend(rejected.responses);
             }
             _ => {}
         }

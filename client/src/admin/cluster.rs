@@ -89,13 +89,13 @@ impl Admin {
     /// The cluster cannot be described. The failure of a single node is reported in that node's result.
     pub async fn api_versions(&self) -> Result<Vec<(Node, Result<NodeVersions>)>> {
         let nodes = self.describe_cluster().await?.nodes;
-        let asked = nodes.into_iter().map(|node| async {
+        let requests = nodes.into_iter().map(|node| async {
             let shared = Arc::new(node.clone());
             let answer = self.client.ask(&shared, &|_| versions_request()).await;
             let versions = answer.map(|answer| NodeVersions { node: shared, versions: answer.body });
             (node, versions)
         });
-        Ok(join_all(asked).await)
+        Ok(join_all(requests).await)
     }
 }
 

@@ -170,7 +170,7 @@ impl Admin {
         }
 
         for (target, resources) in requests {
-            let asked = resources.iter().map(|(resource, ())| {
+            let requested = resources.iter().map(|(resource, ())| {
                 let (kind, name) = resource.in_message();
                 DescribeConfigsResource::default()
                     .with_resource_type(kind)
@@ -178,7 +178,7 @@ impl Admin {
                     .with_configuration_keys(None)
             });
             let request =
-                DescribeConfigsRequest::default().with_resources(asked.collect()).with_include_synonyms(true);
+                DescribeConfigsRequest::default().with_resources(requested.collect()).with_include_synonyms(true);
             let answer = self.client.send(target, &request).await?;
 
             // Results are not in the order of the request: unauthorized resources come last.

@@ -98,9 +98,9 @@ impl Admin {
     /// ```
     pub async fn list_offsets(
         &self,
-        places: impl IntoIterator<Item = (TopicPartition, OffsetAt)>,
+        positions: impl IntoIterator<Item = (TopicPartition, OffsetAt)>,
     ) -> Each<TopicPartition, FoundOffset> {
-        let questions = places.into_iter().map(|(partition, at)| (partition, at.timestamp())).collect();
+        let questions = positions.into_iter().map(|(partition, at)| (partition, at.timestamp())).collect();
         let isolation = self.client.config().isolation_level;
         let request = |questions: &Questions| {
             let topics = by_topic(questions).into_iter().map(|(topic, partitions)| {

@@ -21,7 +21,7 @@ use crate::answers::Ask;
 use crate::error::{Error, Result};
 
 /// How long a node may take before a lookup also asks another one.
-const PATIENCE: Duration = Duration::from_secs(1);
+const HEDGE_DELAY: Duration = Duration::from_secs(1);
 
 /// A task that has not run for this long is in a runtime that nobody drives, and is replaced.
 const LEASE: Duration = Duration::from_secs(3);
@@ -112,7 +112,7 @@ impl Task {
 
             let mut fetched = pin!(self.client.fetch_metadata(&topics, round.absent));
             let outcome = loop {
-                match timeout(PATIENCE, &mut fetched).await {
+                match timeout(HEDGE_DELAY, &mut fetched).await {
                     Ok(outcome) => break outcome,
                     Err(_) => lookups.lock().renew(self.number, Instant::now()),
                 }
@@ -139,7 +139,7 @@ impl Client {
                 }
 
                 // Wait for as long as the task runs.
-                while timeout(PATIENCE, outcome.changed()).await.is_err()
+                while timeout(HEDGE_DELAY, outcome.changed()).await.is_err()
                     && self.shared.lookups.lock().is_running(number, Instant::now())
                 {}
                 if let Some(outcome) = &*outcome.borrow() {
@@ -180,7 +180,7 @@ impl Client {
                 pending.push(async move { (self.ask(&node, request).await, node) });
             }
 
-            match timeout(PATIENCE, pending.next()).await {
+            match timeout(HEDGE_DELAY, pending.next()).await {
                 Ok(Some((Err(error), node))) if error.is_retriable() && !pending.is_empty() => {
                     failed.push(node)
                 }

@@ -63,14 +63,14 @@ impl Fetcher {
         }
     }
 
-    pub(super) async fn run(mut self, mut orders: mpsc::UnboundedReceiver<Order>, ended: CancellationToken) {
+    pub(super) async fn run(mut self, mut requests: mpsc::UnboundedReceiver<Order>, ended: CancellationToken) {
         let work = async {
-            while let Some((node, wanted)) = orders.recv().await {
-                let fetched = self.fetch(&node, &wanted).await;
+            while let Some((node, targets)) = requests.recv().await {
+                let fetched = self.fetch(&node, &targets).await;
                 let (parts, now) = (fetched.map(|()| &mut self.parts[..]), Instant::now());
                 self.shared.update(|state| {
                     if !ended.is_cancelled() {
-                        state.fetched(&node, wanted, parts, now);
+                        state.fetched(&node, targets, parts, now);
                     }
                 });
             }
@@ -88,11 +88,11 @@ impl Fetcher {
     }
 
     /// Sends one request, and puts the response into `parts`.
-    async fn fetch(&mut self, node: &Arc<Node>, wanted: &[Wanted]) -> Result<()> {
+    async fn fetch(&mut self, node: &Arc<Node>, targets: &[Wanted]) -> Result<()> {
         self.parts.clear();
-        self.parts.resize_with(wanted.len(), || None);
+        self.parts.resize_with(targets.len(), || None);
 
-        let response = self.exchange(node, wanted).await.inspect_err(|_| self.session.failed())?;
+        let response = self.exchange(node, targets).await.inspect_err(|_| self.session.failed())?;
         match ErrorCode(response.error_code) {
             ErrorCode::NONE => self.session.answered(response.session_id),
             // The session was evicted or is out of sync. The next request starts a new one.
@@ -106,15 +106,15 @@ impl Fetcher {
         }
 
         for topic in response.responses {
-            let Some(name) = name_of(wanted, topic.topic_id, &topic.topic) else { continue };
+            let Some(name) = name_of(targets, topic.topic_id, &topic.topic) else { continue };
             for part in topic.partitions {
-                let found = wanted
+                let found = targets
                     .binary_search_by_key(&(name, part.partition_index), |Wanted { asked, .. }| {
                         (&asked.partition.topic, asked.partition.partition)
                     });
                 let Ok(at) = found else { continue };
                 if part.records.as_ref().is_some_and(|records| !records.is_empty()) {
-                    self.last_served = Some(wanted[at].asked.partition.clone());
+                    self.last_served = Some(targets[at].asked.partition.clone());
                 }
                 self.parts[at] = Some(part);
             }
@@ -122,7 +122,7 @@ impl Fetcher {
         Ok(())
     }
 
-    async fn exchange(&mut self, node: &Arc<Node>, wanted: &[Wanted]) -> Result<FetchResponse> {
+    async fn exchange(&mut self, node: &Arc<Node>, targets: &[Wanted]) -> Result<FetchResponse> {
         let open = self.connection.take().filter(|(to, connection)| to == node && connection.is_open());
         let open = match open {
             Some(open) => open,
@@ -131,24 +131,24 @@ impl Fetcher {
         };
         self.connection = Some(open);
 
-        let mut changes = self.session.next(wanted);
+        let mut changes = self.session.next(targets);
         let served = changes
             .updated
-            .partition_point(|at| Some(&wanted[*at].asked.partition) <= self.last_served.as_ref());
+            .partition_point(|at| Some(&targets[*at].asked.partition) <= self.last_served.as_ref());
         changes.updated.rotate_left(served);
 
         let Some((_, connection)) = &self.connection else { return Err(Error::Closed) };
         let versions = if changes.has_ids { VERSIONS_WITH_IDS } else { VERSIONS };
-        let response = connection.request(versions, |version| self.request(wanted, &changes, version)).await;
+        let response = connection.request(versions, |version| self.request(targets, &changes, version)).await;
         let response = response.map(|(_, response)| response).map_err(|error| Error::connection(node, error));
         response.inspect_err(|error| self.shared.client.health().request_failed(error, Instant::now()))
     }
 
-    fn request(&self, wanted: &[Wanted], changes: &Changes, version: i16) -> FetchRequest {
+    fn request(&self, targets: &[Wanted], changes: &Changes, version: i16) -> FetchRequest {
         let config = self.shared.client.config();
         let name = |topic: &str| topic_name(if version < FIRST_VERSION_WITH_IDS { topic } else { "" });
         let partition = |at: &usize| {
-            let Wanted { asked, leader_epoch, offset, last_epoch, .. } = &wanted[*at];
+            let Wanted { asked, leader_epoch, offset, last_epoch, .. } = &targets[*at];
             FetchPartition::default()
                 .with_partition(asked.partition.partition)
                 .with_current_leader_epoch(*leader_epoch)
@@ -160,11 +160,11 @@ impl Fetcher {
                 })
                 .with_partition_max_bytes(config.max_partition_fetch_bytes)
         };
-        let topic_of = |at: &usize| &wanted[*at].asked.partition.topic;
+        let topic_of = |at: &usize| &targets[*at].asked.partition.topic;
         let topics = changes.updated.chunk_by(|a, b| topic_of(a) == topic_of(b)).map(|run| {
             FetchTopic::default()
                 .with_topic(name(topic_of(&run[0])))
-                .with_topic_id(wanted[run[0]].topic)
+                .with_topic_id(targets[run[0]].topic)
                 .with_partitions(run.iter().map(partition).collect())
         });
 
@@ -191,9 +191,9 @@ impl Fetcher {
 }
 
 /// The name of a response's topic. From version 13 on, the response has only its id.
-fn name_of<'a>(wanted: &'a [Wanted], id: Uuid, name: &str) -> Option<&'a String> {
-    let is_meant = |wanted: &&Wanted| {
-        if id.is_nil() { wanted.asked.partition.topic == name } else { wanted.topic == id }
+fn name_of<'a>(targets: &'a [Wanted], id: Uuid, name: &str) -> Option<&'a String> {
+    let is_meant = |target: &&Wanted| {
+        if id.is_nil() { target.asked.partition.topic == name } else { target.topic == id }
     };
-    wanted.iter().find(is_meant).map(|wanted| &wanted.asked.partition.topic)
+    targets.iter().find(is_meant).map(|target| &target.asked.partition.topic)
 }

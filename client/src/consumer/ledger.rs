@@ -200,7 +200,7 @@ mod tests {
         ledger
     }
 
-    fn is_refused(ledger: &mut Ledger) -> bool {
+    fn is_rejected(ledger: &mut Ledger) -> bool {
         ledger.refuse(&[(name(), 10)].into(), |_| Some(10)).is_some()
     }
 
@@ -218,10 +218,10 @@ mod tests {
         let mut ledger = after_a_loss();
         ledger.receives();
         ledger.returned(&name(), 3..10);
-        assert!(is_refused(&mut ledger) && is_refused(&mut ledger));
+        assert!(is_rejected(&mut ledger) && is_rejected(&mut ledger));
 
         ledger.receives();
-        assert!(!is_refused(&mut ledger));
+        assert!(!is_rejected(&mut ledger));
     }
 
     #[test]
@@ -230,11 +230,11 @@ mod tests {
             let mut ledger = Ledger::default();
             ledger.returned(&name(), 0..10);
             ledger.releasing(&name(), false);
-            assert!(!is_refused(&mut ledger));
+            assert!(!is_rejected(&mut ledger));
 
             ledger.committed(&name(), next, false);
             ledger.released(&name());
-            assert_eq!(is_refused(&mut ledger), is_left);
+            assert_eq!(is_rejected(&mut ledger), is_left);
         }
     }
 
@@ -252,9 +252,9 @@ mod tests {
         ledger.receives();
 
         // This may be a second batch of the old assignment, or the position after another member's commit.
-        assert!(is_refused(&mut ledger) && is_refused(&mut ledger));
+        assert!(is_rejected(&mut ledger) && is_rejected(&mut ledger));
         ledger.receives();
-        assert!(!is_refused(&mut ledger));
+        assert!(!is_rejected(&mut ledger));
         assert!(ledger.refuse(&[(name(), 6)].into(), |_| Some(10)).is_some());
     }
 

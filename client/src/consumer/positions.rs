@@ -337,8 +337,8 @@ impl Positions {
 
                     tracked.fetch_state = FetchState::At { position, fetch_from, topic };
                     let Mark { offset, epoch: last_epoch } = fetch_from;
-                    let wanted = Wanted { asked, topic, offset, leader_epoch: epoch, last_epoch };
-                    requests.records.entry(node.id).or_insert_with(|| (node, Vec::new())).1.push(wanted);
+                    let target = Wanted { asked, topic, offset, leader_epoch: epoch, last_epoch };
+                    requests.records.entry(node.id).or_insert_with(|| (node, Vec::new())).1.push(target);
                 }
             }
             tracked.is_in_flight = true;
@@ -489,12 +489,12 @@ mod tests {
         let (mut positions, now) = (Positions::default(), Instant::now());
         positions.assign([name(), TopicPartition::new("orders", 1)]);
         (0..2).for_each(|index| _ = positions.seek(&TopicPartition::new("orders", index), Ok(0)));
-        let wanted = ask(&mut positions, now).records.pop_first().unwrap().1.1;
+        let targets = ask(&mut positions, now).records.pop_first().unwrap().1.1;
         positions.answered(1);
-        wanted.iter().for_each(|wanted| _ = positions.fetched(&wanted.asked, Some(((10, None), 500))));
+        targets.iter().for_each(|target| _ = positions.fetched(&target.asked, Some(((10, None), 500))));
         assert!(ask(&mut positions, now).records.is_empty());
 
-        positions.passed(&wanted[0].asked, (10, None), true);
+        positions.passed(&targets[0].asked, (10, None), true);
         assert_eq!(fetching(&mut positions, now).offset, 10);
     }
 
@@ -535,12 +535,12 @@ mod tests {
         let (mut positions, now) = (Positions::default(), Instant::now());
         positions.assign([name()]);
         positions.seek(&name(), Ok(0));
-        let wanted = fetching(&mut positions, now);
+        let target = fetching(&mut positions, now);
         positions.answered(1);
-        positions.prefer(&wanted.asked, 2, now + Duration::from_secs(1));
+        positions.prefer(&target.asked, 2, now + Duration::from_secs(1));
         assert_eq!(ask(&mut positions, now).records.into_keys().collect::<Vec<_>>(), [2]);
         positions.answered(2);
-        positions.failed(&wanted.asked, now, Duration::ZERO);
+        positions.failed(&target.asked, now, Duration::ZERO);
         assert_eq!(ask(&mut positions, now).records.into_keys().collect::<Vec<_>>(), [1]);
     }
 
@@ -549,8 +549,8 @@ mod tests {
         let (mut positions, now, pause) = (Positions::default(), Instant::now(), Duration::from_secs(1));
         positions.assign([name()]);
         positions.seek(&name(), Ok(0));
-        let wanted = fetching(&mut positions, now);
-        positions.failed(&wanted.asked, now, pause);
+        let target = fetching(&mut positions, now);
+        positions.failed(&target.asked, now, pause);
         assert_eq!(positions.next_retry_at(), Some(now + pause));
         positions.pause(&name(), true);
         ask(&mut positions, now + pause);
@@ -575,13 +575,13 @@ mod tests {
         let now = Instant::now();
         for (end, next) in [(6, 6), (15, 10)] {
             let mut positions = at_ten(now);
-            let wanted = fetching(&mut positions, now);
-            assert_eq!((wanted.offset, wanted.last_epoch), (10, 2));
+            let target = fetching(&mut positions, now);
+            assert_eq!((target.offset, target.last_epoch), (10, 2));
             positions.answered(1);
-            positions.truncate(&wanted.asked, end, 1);
-            let wanted = fetching(&mut positions, now);
+            positions.truncate(&target.asked, end, 1);
+            let target = fetching(&mut positions, now);
             assert_eq!(
-                (wanted.offset, wanted.last_epoch, positions.position(&name())),
+                (target.offset, target.last_epoch, positions.position(&name())),
                 (next, 1, Some(next))
             );
         }
@@ -594,8 +594,8 @@ mod tests {
             positions.assign([name()]);
             let asked = ask(&mut positions, now).committed.remove(0);
             positions.resume(&asked, Mark { offset: 10, epoch });
-            let wanted = fetching(&mut positions, now);
-            assert_eq!((wanted.offset, wanted.last_epoch), (10, sent_epoch));
+            let target = fetching(&mut positions, now);
+            assert_eq!((target.offset, target.last_epoch), (10, sent_epoch));
         }
     }
 

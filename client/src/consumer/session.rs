@@ -21,13 +21,13 @@ struct SentPartition {
 }
 
 impl SentPartition {
-    fn new(wanted: &Wanted) -> Self {
+    fn new(target: &Wanted) -> Self {
         Self {
-            partition: wanted.asked.partition.clone(),
-            topic_id: wanted.topic,
-            fetch_offset: wanted.offset,
-            leader_epoch: wanted.leader_epoch,
-            last_fetched_epoch: wanted.last_epoch,
+            partition: target.asked.partition.clone(),
+            topic_id: target.topic,
+            fetch_offset: target.offset,
+            leader_epoch: target.leader_epoch,
+            last_fetched_epoch: target.last_epoch,
         }
     }
 
@@ -36,10 +36,10 @@ impl SentPartition {
         Arc::ptr_eq(&self.partition, partition) || self.partition == *partition
     }
 
-    fn has_position_of(&self, wanted: &Wanted) -> bool {
-        self.fetch_offset == wanted.offset
-            && self.leader_epoch == wanted.leader_epoch
-            && self.last_fetched_epoch == wanted.last_epoch
+    fn has_position_of(&self, target: &Wanted) -> bool {
+        self.fetch_offset == target.offset
+            && self.leader_epoch == target.leader_epoch
+            && self.last_fetched_epoch == target.last_epoch
     }
 }
 
@@ -73,35 +73,35 @@ impl Session {
         Some(self.id).filter(|id| *id != 0)
     }
 
-    /// Computes what the next request must contain to fetch all of `wanted`, which is sorted by partition.
-    pub(super) fn next(&mut self, wanted: &[Wanted]) -> Changes {
+    /// Computes what the next request must contain to fetch all of `targets`, which is sorted by partition.
+    pub(super) fn next(&mut self, targets: &[Wanted]) -> Changes {
         // Switching between topic names and topic ids requires a new session.
-        let has_ids = wanted.iter().all(|wanted| !wanted.topic.is_nil());
+        let has_ids = targets.iter().all(|target| !target.topic.is_nil());
         if has_ids != self.sent.iter().all(|sent| !sent.topic_id.is_nil()) {
             self.failed();
         }
 
         // A full fetch lists every partition, so it ignores what was sent before.
-        let before = std::mem::replace(&mut self.sent, wanted.iter().map(SentPartition::new).collect());
+        let before = std::mem::replace(&mut self.sent, targets.iter().map(SentPartition::new).collect());
         let is_incremental = self.epoch != 0;
         let mut before = before.into_iter().filter(|_| is_incremental).peekable();
 
         // Both lists are sorted, so one pass finds the removed, new and changed partitions.
         let mut changes = Changes { id: self.id, epoch: self.epoch, has_ids, ..Changes::default() };
-        for (at, wanted) in wanted.iter().enumerate() {
-            let name = &wanted.asked.partition;
+        for (at, target) in targets.iter().enumerate() {
+            let name = &target.asked.partition;
             while let Some(old) = before.next_if(|old| !old.is_for(name) && old.partition < *name) {
                 changes.forgotten.push((old.partition, old.topic_id));
             }
 
             match before.next_if(|old| old.is_for(name)) {
                 // The topic was recreated. A new session is simpler than tracking both topic ids.
-                Some(old) if old.topic_id != wanted.topic => {
+                Some(old) if old.topic_id != target.topic => {
                     self.epoch = 0;
                     let updated = (0..self.sent.len()).collect();
                     return Changes { epoch: 0, updated, forgotten: Vec::new(), ..changes };
                 }
-                Some(old) if old.has_position_of(wanted) => {}
+                Some(old) if old.has_position_of(target) => {}
                 _ => changes.updated.push(at),
             }
         }
@@ -137,18 +137,18 @@ mod tests {
     use super::super::positions::Asked;
     use super::*;
 
-    fn wanted(places: &[(i32, i64)]) -> Vec<Wanted> {
-        let wanted = |(index, offset): &(i32, i64)| {
+    fn wanted(positions: &[(i32, i64)]) -> Vec<Wanted> {
+        let target = |(index, offset): &(i32, i64)| {
             let partition = Arc::new(TopicPartition::new("orders", *index));
             let (asked, topic) = (Asked { partition, round: 1 }, Uuid::from_u128(1));
             Wanted { asked, topic, offset: *offset, leader_epoch: 3, last_epoch: 3 }
         };
-        places.iter().map(wanted).collect()
+        positions.iter().map(target).collect()
     }
 
     /// Returns the session epoch of the next request, its updated partitions and its forgotten partitions.
-    fn next(session: &mut Session, places: &[(i32, i64)]) -> (i32, Vec<i32>, Vec<i32>) {
-        let wanted = wanted(places);
+    fn next(session: &mut Session, positions: &[(i32, i64)]) -> (i32, Vec<i32>, Vec<i32>) {
+        let wanted = wanted(positions);
         let changes = session.next(&wanted);
         let updated = changes.updated.iter().map(|at| wanted[*at].asked.partition.partition).collect();
         (changes.epoch, updated, changes.forgotten.iter().map(|(name, _)| name.partition).collect())

@@ -115,13 +115,13 @@ impl Shared {
                 Effect::Commit(commit) => drop(commits.send(commit)),
                 Effect::Tell(command) => drop(commands.send(command)),
                 Effect::Run(job) => drop(jobs.send(job)),
-                Effect::Fetch(node, wanted) => {
+                Effect::Fetch(node, targets) => {
                     let fetcher = fetchers.entry(node.id).or_insert_with(|| {
-                        let (fetcher, orders) = mpsc::unbounded_channel();
-                        let _ = new_fetchers.send(orders);
+                        let (fetcher, requests) = mpsc::unbounded_channel();
+                        let _ = new_fetchers.send(requests);
                         fetcher
                     });
-                    let _ = fetcher.send((node, wanted));
+                    let _ = fetcher.send((node, targets));
                 }
             }
         }

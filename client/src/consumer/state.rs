@@ -269,7 +269,7 @@ impl State {
         drop(metadata);
         let Requests { committed, list_offsets, records, lost, replaced } = requests;
 
-        self.effects.extend(records.into_values().map(|(node, wanted)| Effect::Fetch(node, wanted)));
+        self.effects.extend(records.into_values().map(|(node, targets)| Effect::Fetch(node, targets)));
         if !committed.is_empty() {
             self.effects.push(Effect::Run(Job::FetchCommitted(committed)));
         }

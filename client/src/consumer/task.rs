@@ -67,8 +67,8 @@ async fn start_fetchers(
     ended: &CancellationToken,
     mut new: mpsc::UnboundedReceiver<mpsc::UnboundedReceiver<Order>>,
 ) {
-    while let Some(orders) = new.recv().await {
-        tokio::spawn(Fetcher::new(shared.clone()).run(orders, ended.clone()));
+    while let Some(requests) = new.recv().await {
+        tokio::spawn(Fetcher::new(shared.clone()).run(requests, ended.clone()));
     }
 }
 

@@ -326,14 +326,14 @@ impl Accumulator {
     }
 
     /// Adjusts a verdict for the state of the batch and its partition. See [`Lane::explain`].
-    pub(super) fn explain(&self, taken: &Taken, verdict: Verdict) -> Verdict {
-        self.lanes[taken.lane].lane.explain(&taken.batch, verdict, &self.rules.pace)
+    pub(super) fn explain(&self, taken: &Taken, batch_result: Verdict) -> Verdict {
+        self.lanes[taken.lane].lane.explain(&taken.batch, batch_result, &self.rules.pace)
     }
 
     /// Completes a sent batch, or keeps it for a retry. Returns the bytes of `buffer.memory` that this frees.
-    pub(super) fn complete_batch(&mut self, taken: Taken, verdict: Verdict, now: Instant) -> usize {
+    pub(super) fn complete_batch(&mut self, taken: Taken, batch_result: Verdict, now: Instant) -> usize {
         let lane = &mut self.lanes[taken.lane].lane;
-        let finished = lane.complete_batch(taken.batch, verdict, &self.rules.pace, now);
+        let finished = lane.complete_batch(taken.batch, batch_result, &self.rules.pace, now);
         if lane.needs_identity() {
             // The partition has exhausted its epochs, so a new producer id is needed.
             self.identity = None;

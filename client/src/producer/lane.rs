@@ -38,7 +38,7 @@ pub(super) struct Identity {
 
 /// A batch's sort key within its partition: a serial number and, after a split, the index of its first record
 /// in the original batch.
-type Order = (u64, i32);
+type SortKey = (u64, i32);
 
 /// Records that are sent together.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ pub(super) struct Batch {
     pub(super) reserved: usize,
     /// When the first record was appended.
     pub(super) created: Instant,
-    order: Order,
+    sort_key: SortKey,
     sequence: Option<(Identity, i32)>,
     /// Why the last attempt failed.
     pub(super) last_error: Option<Error>,
@@ -69,14 +69,14 @@ enum Content {
 }
 
 impl Batch {
-    fn new(order: Order, capacity: usize, now: Instant) -> Self {
+    fn new(sort_key: SortKey, capacity: usize, now: Instant) -> Self {
         let (reply, outcome) = outcome();
         Self {
             content: Content::Open(BatchBuilder::with_capacity(0, capacity)),
             count: 0,
             reserved: 0,
             created: now,
-            order,
+            sort_key,
             sequence: None,
             last_error: None,
             failures: 0,
@@ -139,7 +139,7 @@ impl Batch {
     fn split(self, parts: [BatchBuilder; 2], error: &Error) -> [Batch; 2] {
         let at = parts[0].count();
         let mut halves =
-            [0, at].map(|first| Batch::new((self.order.0, self.order.1 + first), 0, self.created));
+            [0, at].map(|first| Batch::new((self.sort_key.0, self.sort_key.1 + first), 0, self.created));
         for ((half, part), first) in halves.iter_mut().zip(parts).zip([0, at]) {
             half.count = part.count();
             half.content = Content::Open(part);
@@ -215,8 +215,8 @@ pub(super) struct Lane {
     /// Batches that failed and will be sent again.
     to_retry: Vec<Batch>,
     /// The result receivers of all incomplete batches.
-    outcomes: VecDeque<(Order, Receiver)>,
-    next_order: u64,
+    outcomes: VecDeque<(SortKey, Receiver)>,
+    next_serial: u64,
     /// A reduced batch size after a split: the size of the larger half.
     limit: Option<usize>,
     /// The size of the last batch sent, used as the initial capacity of the next.
@@ -229,7 +229,7 @@ pub(super) struct Lane {
     /// and cannot detect reordering, so only one batch may be in flight.
     is_known_to_broker: bool,
     /// The first batch after a gap in the sequence. It and all later batches need a new epoch.
-    gap: Option<Order>,
+    gap: Option<SortKey>,
     /// Whether the next batch without a sequence number starts a new producer epoch. That batch must wait
     /// until all older batches have completed.
     is_new_epoch: bool,
@@ -279,10 +279,10 @@ impl Lane {
         if is_new {
             let capacity =
                 self.last_batch_size.clamp(size + MIN_CAPACITY, full_size.max(size + MIN_CAPACITY));
-            let batch = Batch::new((self.next_order, 0), capacity, now);
-            self.outcomes.push_back((batch.order, batch.outcome.clone()));
+            let batch = Batch::new((self.next_serial, 0), capacity, now);
+            self.outcomes.push_back((batch.sort_key, batch.outcome.clone()));
             self.queue.push_back(batch);
-            self.next_order += 1;
+            self.next_serial += 1;
         }
 
         let last = self.queue.len() - 1;
@@ -356,14 +356,14 @@ impl Lane {
             // The batch may have been written, so later batches keep their sequence numbers.
             expired.extend(self.queue.pop_front());
         }
-        expired.iter().for_each(|batch| self.forget(batch.order));
+        expired.iter().for_each(|batch| self.forget(batch.sort_key));
         expired
     }
 
     /// Removes all batches that are not in flight.
     pub(super) fn abandon(&mut self) -> Vec<Batch> {
         let abandoned: Vec<_> = self.queue.drain(..).chain(self.to_retry.drain(..)).collect();
-        abandoned.iter().for_each(|batch| self.forget(batch.order));
+        abandoned.iter().for_each(|batch| self.forget(batch.sort_key));
         abandoned
     }
 
@@ -373,19 +373,19 @@ impl Lane {
         (self.gap, self.is_new_epoch) = (None, false);
     }
 
-    fn forget(&mut self, order: Order) {
-        self.outcomes.retain(|(open, _)| *open != order);
+    fn forget(&mut self, sort_key: SortKey) {
+        self.outcomes.retain(|(open, _)| *open != sort_key);
     }
 
     /// Adjusts a verdict for the state of the lane. An out-of-order error is retriable if an earlier batch is
     /// awaiting a retry. A batch fails permanently if it has no retries left, or is too large and cannot be
     /// split.
-    pub(super) fn explain(&self, batch: &Batch, verdict: Verdict, pace: &Pace) -> Verdict {
-        match verdict {
+    pub(super) fn explain(&self, batch: &Batch, batch_result: Verdict, pace: &Pace) -> Verdict {
+        match batch_result {
             Verdict::Again(error) if batch.failures >= pace.retries => Verdict::Refused(error),
             Verdict::OutOfOrder(error) if !self.to_retry.is_empty() => Verdict::Again(error),
             Verdict::TooLarge(error) if !batch.can_split() => Verdict::Refused(error),
-            verdict => verdict,
+            batch_result => batch_result,
         }
     }
 
@@ -394,14 +394,14 @@ impl Lane {
     pub(super) fn complete_batch(
         &mut self,
         mut batch: Batch,
-        verdict: Verdict,
+        batch_result: Verdict,
         pace: &Pace,
         now: Instant,
     ) -> Option<(Batch, Result<Written>)> {
         self.in_flight -= 1;
         self.retries_in_flight -= usize::from(batch.last_error.is_some());
 
-        let finished = match verdict {
+        let finished = match batch_result {
             Verdict::Written(written) => {
                 self.is_known_to_broker = true;
                 Some((batch, Ok(written)))
@@ -430,7 +430,7 @@ impl Lane {
             Verdict::OutOfOrder(error) => {
                 // If an earlier batch is awaiting a retry, that retry will fill the gap.
                 if self.to_retry.is_empty() {
-                    self.gap.get_or_insert(batch.order);
+                    self.gap.get_or_insert(batch.sort_key);
                     self.needs_backoff = true;
                 }
                 batch.last_error = Some(error);
@@ -440,7 +440,7 @@ impl Lane {
         };
 
         if let Some((batch, _)) = &finished {
-            self.forget(batch.order);
+            self.forget(batch.sort_key);
         }
         if self.in_flight == 0 {
             self.requeue_retries(pace, now);
@@ -452,8 +452,8 @@ impl Lane {
     fn replace(&mut self, halves: &[Batch; 2]) {
         let size = halves.iter().map(Batch::size).max().unwrap_or_default();
         self.limit = Some(self.limit.map_or(size, |limit| limit.min(size)));
-        let outcomes = halves.iter().map(|half| (half.order, half.outcome.clone()));
-        self.outcomes.retain(|(open, _)| *open != halves[0].order);
+        let outcomes = halves.iter().map(|half| (half.sort_key, half.outcome.clone()));
+        self.outcomes.retain(|(open, _)| *open != halves[0].sort_key);
         self.outcomes.extend(outcomes);
     }
 
@@ -463,12 +463,12 @@ impl Lane {
             let failures = self.to_retry.iter().map(|batch| batch.failures).max().unwrap_or_default();
             self.not_before =
                 std::mem::take(&mut self.needs_backoff).then(|| now + pace.backoff_after(failures));
-            self.to_retry.sort_unstable_by_key(|batch| std::cmp::Reverse(batch.order));
+            self.to_retry.sort_unstable_by_key(|batch| std::cmp::Reverse(batch.sort_key));
             self.to_retry.drain(..).for_each(|batch| self.queue.push_front(batch));
         }
 
         if let Some(gap) = self.gap.take() {
-            let behind = self.queue.iter_mut().filter(|batch| batch.order >= gap);
+            let behind = self.queue.iter_mut().filter(|batch| batch.sort_key >= gap);
             behind.for_each(|batch| batch.sequence = None);
             (self.next_sequence, self.is_new_epoch) = (0, true);
             // If the producer epoch overflows, a new producer id is needed.

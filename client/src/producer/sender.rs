@@ -229,7 +229,7 @@ impl Sender {
     /// Also returns the partitions that must be added to the transaction first.
     fn plan(&mut self, now: Instant) -> (Plan, Vec<TopicPartition>) {
         let mut missing = Vec::new();
-        let mut wanted: HashMap<i32, Arc<Node>> = HashMap::new();
+        let mut to_connect: HashMap<i32, Arc<Node>> = HashMap::new();
         let metadata = self.shared.client.metadata();
         let (links, transactions) = (&self.links, self.shared.transactions.as_ref());
         let acks = self.shared.client.config().acks;
@@ -252,7 +252,7 @@ impl Sender {
                 _ => false,
             };
             if !is_open {
-                wanted.insert(node.id, node.clone());
+                to_connect.insert(node.id, node.clone());
                 return Some(None);
             }
 
@@ -265,7 +265,7 @@ impl Sender {
         drop(metadata);
 
         plan.lost.extend(stale);
-        for node in wanted.into_values() {
+        for node in to_connect.into_values() {
             self.open(node);
         }
         (plan, missing)
@@ -379,7 +379,7 @@ impl Sender {
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::Response(node, batches, response) => self.answered(node, batches, response),
+            Event::Response(node, batches, response) => self.handle_response(node, batches, response),
             Event::Connected(node, Ok((connection, version))) => {
                 if let Some((link, backoff)) = self.links.get_mut(&node.id) {
                     backoff.reset();
@@ -420,7 +420,7 @@ impl Sender {
     }
 
     /// Completes or requeues each batch of a Produce request.
-    fn answered(&mut self, node: i32, batches: Vec<Taken>, response: Result<ProduceResponse>) {
+    fn handle_response(&mut self, node: i32, batches: Vec<Taken>, response: Result<ProduceResponse>) {
         let (broker, now, mut moved, mut free) = (self.node(node), Instant::now(), Vec::new(), 0);
         if let Err(error) = &response {
             self.shared.client.health().request_failed(error, now);
@@ -429,22 +429,22 @@ impl Sender {
         let mut accumulator = self.shared.accumulator.lock();
         accumulator.answered(node);
         for taken in batches {
-            let verdict = match &response {
+            let batch_result = match &response {
                 Ok(_) if self.config().acks == Acks::None => Verdict::Written(Written::default()),
-                Ok(response) => verdict(&broker, part(response, &taken)),
+                Ok(response) => classify_response(&broker, part(response, &taken)),
                 Err(error) if error.is_retriable() => Verdict::Again(error.clone()),
                 Err(error) => Verdict::Refused(error.clone()),
             };
-            let verdict = accumulator.explain(&taken, verdict);
-            let verdict = match &self.shared.transactions {
-                Some(transactions) => transactions.lock().judge(verdict),
-                None => verdict,
+            let batch_result = accumulator.explain(&taken, batch_result);
+            let batch_result = match &self.shared.transactions {
+                Some(transactions) => transactions.lock().judge(batch_result),
+                None => batch_result,
             };
 
-            if !matches!(verdict, Verdict::Written(_) | Verdict::TooLarge(_)) {
+            if !matches!(batch_result, Verdict::Written(_) | Verdict::TooLarge(_)) {
                 moved.push((taken.topic.clone(), taken.partition));
             }
-            free += accumulator.complete_batch(taken, verdict, now);
+            free += accumulator.complete_batch(taken, batch_result, now);
         }
         drop(accumulator);
 
@@ -541,7 +541,7 @@ fn part<'a>(response: &'a ProduceResponse, taken: &Taken) -> Option<&'a Partitio
 }
 
 /// Classifies a partition's response to a batch.
-fn verdict(node: &Arc<Node>, part: Option<&PartitionProduceResponse>) -> Verdict {
+fn classify_response(node: &Arc<Node>, part: Option<&PartitionProduceResponse>) -> Verdict {
     let Some(part) = part else {
         let reason = "a partition is missing from the response".to_owned();
         let error = Error::connection(node, ClientError::Malformed { key: ApiKey::PRODUCE, reason });
@@ -549,7 +549,7 @@ fn verdict(node: &Arc<Node>, part: Option<&PartitionProduceResponse>) -> Verdict
     };
 
     let known = |value: i64| Some(value).filter(|value| *value >= 0);
-    let refused = |code| Error::Refused {
+    let rejection = |code| Error::Refused {
         api: "Produce",
         node: node.clone(),
         code,
@@ -562,12 +562,12 @@ fn verdict(node: &Arc<Node>, part: Option<&PartitionProduceResponse>) -> Verdict
         }),
         // An earlier attempt was written, but the broker no longer knows its offset.
         ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Verdict::Written(Written::default()),
-        code @ ErrorCode::MESSAGE_TOO_LARGE => Verdict::TooLarge(refused(code)),
+        code @ ErrorCode::MESSAGE_TOO_LARGE => Verdict::TooLarge(rejection(code)),
         code @ (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
         | ErrorCode::UNKNOWN_PRODUCER_ID
-        | ErrorCode::INVALID_PRODUCER_EPOCH) => Verdict::OutOfOrder(refused(code)),
-        code if code.is_retriable() => Verdict::Again(refused(code)),
-        code => Verdict::Refused(refused(code)),
+        | ErrorCode::INVALID_PRODUCER_EPOCH) => Verdict::OutOfOrder(rejection(code)),
+        code if code.is_retriable() => Verdict::Again(rejection(code)),
+        code => Verdict::Refused(rejection(code)),
     }
 }
 

@@ -45,7 +45,7 @@ struct Partition {
     /// The size of the largest batch; 0 for any size.
     limit: usize,
     /// Batches that were too large.
-    refusals: usize,
+    rejections: usize,
     producer: Option<(i64, i16)>,
     next: i32,
     /// First numbers and offsets of the last batches.
@@ -57,13 +57,13 @@ impl Partition {
         let header = BatchHeader::parse(batch).unwrap();
         protocol::batch::verify_crc(batch).unwrap();
         if self.limit > 0 && batch.len() > self.limit {
-            self.refusals += 1;
-            return Verdict::TooLarge(refused(ErrorCode::MESSAGE_TOO_LARGE));
+            self.rejections += 1;
+            return Verdict::TooLarge(rejection(ErrorCode::MESSAGE_TOO_LARGE));
         }
         if header.has_producer_id() {
             let producer = (header.producer_id, header.producer_epoch);
             if self.producer.is_some_and(|known| known.0 == producer.0 && known.1 > producer.1) {
-                return Verdict::OutOfOrder(refused(ErrorCode::INVALID_PRODUCER_EPOCH));
+                return Verdict::OutOfOrder(rejection(ErrorCode::INVALID_PRODUCER_EPOCH));
             }
             if self.producer != Some(producer) {
                 // A broker that knows nothing of the producer takes any number.
@@ -74,7 +74,7 @@ impl Partition {
                 return Verdict::Written(Written { base_offset: Some(*offset), append_time: None });
             }
             if header.base_sequence != self.next {
-                return Verdict::OutOfOrder(refused(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+                return Verdict::OutOfOrder(rejection(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
             }
             self.producer = Some(producer);
             self.next = increment_sequence(self.next, header.records_count);
@@ -94,7 +94,7 @@ impl Partition {
     }
 }
 
-fn refused(code: ErrorCode) -> Error {
+fn rejection(code: ErrorCode) -> Error {
     Error::missing(code, "the model says so")
 }
 
@@ -163,7 +163,7 @@ impl World {
             let plan = self.accumulator.plan(self.now, |_, _| Some(Some(NODE)));
             for taken in plan.expired {
                 self.reserved -= taken.batch.reserved;
-                taken.batch.finish(Outcome::Done(Err(refused(ErrorCode::REQUEST_TIMED_OUT))));
+                taken.batch.finish(Outcome::Done(Err(rejection(ErrorCode::REQUEST_TIMED_OUT))));
             }
             if plan.needs_identity {
                 self.ids += 1;
@@ -189,19 +189,19 @@ impl World {
         self.accumulator.answered(NODE);
         for (at, (taken, bytes)) in request.into_iter().enumerate() {
             let partition = &mut self.partitions[taken.partition as usize];
-            let verdict = match fate {
+            let batch_result = match fate {
                 Fate::Fine => partition.append(&bytes),
                 Fate::Invalid if at > 0 => partition.append(&bytes),
-                Fate::Invalid => Verdict::Refused(refused(ErrorCode::INVALID_RECORD)),
-                Fate::Lost => Verdict::Again(refused(ErrorCode::NETWORK_EXCEPTION)),
-                Fate::NotLeader => Verdict::Again(refused(ErrorCode::NOT_LEADER_OR_FOLLOWER)),
+                Fate::Invalid => Verdict::Refused(rejection(ErrorCode::INVALID_RECORD)),
+                Fate::Lost => Verdict::Again(rejection(ErrorCode::NETWORK_EXCEPTION)),
+                Fate::NotLeader => Verdict::Again(rejection(ErrorCode::NOT_LEADER_OR_FOLLOWER)),
                 Fate::Unanswered => {
                     partition.append(&bytes);
-                    Verdict::Again(refused(ErrorCode::NETWORK_EXCEPTION))
+                    Verdict::Again(rejection(ErrorCode::NETWORK_EXCEPTION))
                 }
             };
-            let verdict = self.accumulator.explain(&taken, verdict);
-            self.reserved -= self.accumulator.complete_batch(taken, verdict, self.now);
+            let batch_result = self.accumulator.explain(&taken, batch_result);
+            self.reserved -= self.accumulator.complete_batch(taken, batch_result, self.now);
         }
     }
 }
@@ -348,7 +348,7 @@ proptest! {
 fn batches_stay_below_the_size_limit_after_message_too_large() {
     let mut world = World::new(true, 1);
     world.partitions[0].limit = 100;
-    let refusals = [(); 2].map(|()| {
+    let rejections = [(); 2].map(|()| {
         (0..8).for_each(|record| drop(world.append(record)));
         while !world.accumulator.is_idle() {
             world.now += Duration::from_millis(5);
@@ -357,9 +357,9 @@ fn batches_stay_below_the_size_limit_after_message_too_large() {
                 world.answer(Fate::Fine);
             }
         }
-        std::mem::take(&mut world.partitions[0].refusals)
+        std::mem::take(&mut world.partitions[0].rejections)
     });
-    assert_eq!((refusals, world.partitions[0].log.len()), ([3, 0], 16));
+    assert_eq!((rejections, world.partitions[0].log.len()), ([3, 0], 16));
 }
 
 #[test]

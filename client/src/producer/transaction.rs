@@ -172,8 +172,8 @@ impl Transactions {
 
     /// Applies a batch's verdict to the transaction. A batch that fails permanently fails the transaction,
     /// and after that no batch is retried.
-    pub(super) fn judge(&mut self, verdict: Verdict) -> Verdict {
-        match verdict {
+    pub(super) fn judge(&mut self, batch_result: Verdict) -> Verdict {
+        match batch_result {
             Verdict::Again(error) if self.failure.is_none() => Verdict::Again(error),
             Verdict::TooLarge(error) if self.failure.is_none() => Verdict::TooLarge(error),
             Verdict::Again(error)
@@ -561,7 +561,7 @@ pub(super) async fn add_partitions(
 mod tests {
     use super::*;
 
-    fn refused(code: ErrorCode) -> Error {
+    fn rejection(code: ErrorCode) -> Error {
         Error::missing(code, "the test says so")
     }
 
@@ -591,9 +591,9 @@ mod tests {
     #[test]
     fn out_of_order_sequence_error_forces_the_transaction_to_abort() {
         let mut transactions = open(Protocol::Implicit);
-        let again = || Verdict::Again(refused(ErrorCode::NOT_ENOUGH_REPLICAS));
+        let again = || Verdict::Again(rejection(ErrorCode::NOT_ENOUGH_REPLICAS));
         assert!(matches!(transactions.judge(again()), Verdict::Again(_)));
-        let gap = Verdict::OutOfOrder(refused(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+        let gap = Verdict::OutOfOrder(rejection(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
         assert!(matches!(transactions.judge(gap), Verdict::Refused(_)));
         assert!(matches!(transactions.judge(again()), Verdict::Refused(_)));
         assert!(matches!(transactions.check_open(), Err(Error::MustAbort(_))));
@@ -605,7 +605,7 @@ mod tests {
     #[test]
     fn fenced_producer_cannot_begin_another_transaction() {
         let mut transactions = open(Protocol::Implicit);
-        transactions.fail(&refused(ErrorCode::PRODUCER_FENCED));
+        transactions.fail(&rejection(ErrorCode::PRODUCER_FENCED));
         transactions.ended(None);
         assert_eq!(transactions.begin().unwrap_err().code(), Some(ErrorCode::PRODUCER_FENCED));
     }

@@ -156,7 +156,7 @@ mod tests {
         assert_eq!((membership.epoch, membership.heartbeat_at), (3, now + second));
         assert_eq!(membership.handle_heartbeat(ErrorCode::FENCED_MEMBER_EPOCH, 0, second, now), Ok(()));
         assert_eq!(membership.epoch, JOIN_EPOCH);
-        let refused = ErrorCode::GROUP_AUTHORIZATION_FAILED;
-        assert_eq!(membership.handle_heartbeat(refused, 0, second, now), Err(refused));
+        let denied = ErrorCode::GROUP_AUTHORIZATION_FAILED;
+        assert_eq!(membership.handle_heartbeat(denied, 0, second, now), Err(denied));
     }
 }

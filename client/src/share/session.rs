@@ -77,10 +77,10 @@ impl Session {
         // Piggyback the acknowledgements on a fetch only if the fetch includes all their partitions, because
         // every partition listed in a ShareFetch is added to the session.
         let covers =
-            |wanted: &mut BTreeSet<_>| request.acknowledgements.keys().all(|key| wanted.contains(key));
-        if let Some(wanted) = self.wanted.take_if(covers) {
+            |partitions: &mut BTreeSet<_>| request.acknowledgements.keys().all(|key| partitions.contains(key));
+        if let Some(partitions) = self.wanted.take_if(covers) {
             let max_wait = if self.locks.holds_any(now) { WAIT_WHILE_HOLDING } else { Duration::MAX };
-            request.fetch = Some(self.fetch(wanted, Some(max_wait)));
+            request.fetch = Some(self.fetch(partitions, Some(max_wait)));
         } else if request.acknowledgements.is_empty() {
             // The request that closes the session carries no acknowledgements. Closing releases the
             // acquisition locks, so a failed acknowledgement could not be retried.
@@ -90,8 +90,8 @@ impl Session {
         Some(request)
     }
 
-    fn fetch(&mut self, wanted: BTreeSet<Partition>, max_wait: Option<Duration>) -> Fetch {
-        let mut known = std::mem::replace(&mut self.partitions, wanted);
+    fn fetch(&mut self, partitions: BTreeSet<Partition>, max_wait: Option<Duration>) -> Fetch {
+        let mut known = std::mem::replace(&mut self.partitions, partitions);
         if self.epoch == INITIAL_EPOCH {
             known.clear();
         }
@@ -169,8 +169,8 @@ mod tests {
         let partitions =
             |indexes: &[i32]| BTreeSet::from_iter(indexes.iter().map(|index| (Uuid::nil(), *index)));
         let now = Instant::now();
-        let fetch = |session: &mut Session, wanted: &[i32]| {
-            session.wanted = Some(partitions(wanted));
+        let fetch = |session: &mut Session, selected: &[i32]| {
+            session.wanted = Some(partitions(selected));
             let mut request = session.next(false, now).unwrap();
             let (epoch, fetch) = (request.epoch, request.fetch.take().unwrap());
             session.succeeded(request, |_| Ok(()), now);

@@ -110,14 +110,14 @@ pub(super) fn delete_topics(
         })
     };
 
-    let mut refused = Vec::new();
-    let mut refuse = |name: Option<TopicName>, id: Uuid, is_described: bool| {
+    let mut denied = Vec::new();
+    let mut deny = |name: Option<TopicName>, id: Uuid, is_described: bool| {
         let is_missing = name.as_ref().is_some_and(|name| check.image.topics.by_name(name).is_none());
         let error = ApiError::of(match is_described && is_missing {
             true => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             false => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
         });
-        refused.push(
+        denied.push(
             DeletableTopicResult::default()
                 .with_name(name)
                 .with_topic_id(id)
@@ -129,7 +129,7 @@ pub(super) fn delete_topics(
     request.topic_names.retain(|name| {
         let (is_described, is_allowed) = rights(name);
         if !(is_described && is_allowed) {
-            refuse(Some(name.clone()), Uuid::nil(), is_described);
+            deny(Some(name.clone()), Uuid::nil(), is_described);
         }
         is_described && is_allowed
     });
@@ -145,14 +145,14 @@ pub(super) fn delete_topics(
         };
         if !(is_described && is_allowed) {
             let found = found.filter(|_| is_described).map(|found| topic_name(&found.name));
-            refuse(topic.name.clone().or(found), topic.topic_id, is_described);
+            deny(topic.name.clone().or(found), topic.topic_id, is_described);
         }
         is_described && is_allowed
     });
 
     Checked::partly(move |response: &mut DeleteTopicsResponse| {
         // Sort the results, so that their order does not reveal which topics exist.
-        response.responses.extend(refused);
+        response.responses.extend(denied);
         response.responses.sort_by(|a, b| (&a.name, a.topic_id).cmp(&(&b.name, b.topic_id)));
     })
 }
@@ -182,11 +182,11 @@ pub(super) fn alter_configs(
     check: &Check<'_>,
     request: &mut AlterConfigsRequest,
 ) -> Checked<AlterConfigsResponse> {
-    let mut refused = Vec::new();
+    let mut denied = Vec::new();
     request.resources.retain(|resource| {
         let (kind, name) = (resource.resource_type, &resource.resource_name);
         let error = check.access.config_error(Operation::AlterConfigs, kind, name);
-        refused.extend(error.map(|code| {
+        denied.extend(error.map(|code| {
             LegacyResult::default()
                 .with_resource_type(kind)
                 .with_resource_name(name.clone())
@@ -195,7 +195,7 @@ pub(super) fn alter_configs(
         }));
         error.is_none()
     });
-    Checked::partly(move |response: &mut AlterConfigsResponse| response.responses.extend(refused))
+    Checked::partly(move |response: &mut AlterConfigsResponse| response.responses.extend(denied))
 }
 
 /// Requires AlterConfigs on each resource.
@@ -203,11 +203,11 @@ pub(super) fn incremental_alter_configs(
     check: &Check<'_>,
     request: &mut IncrementalAlterConfigsRequest,
 ) -> Checked<IncrementalAlterConfigsResponse> {
-    let mut refused = Vec::new();
+    let mut denied = Vec::new();
     request.resources.retain(|resource| {
         let (kind, name) = (resource.resource_type, &resource.resource_name);
         let error = check.access.config_error(Operation::AlterConfigs, kind, name);
-        refused.extend(error.map(|code| {
+        denied.extend(error.map(|code| {
             AlterConfigsResourceResponse::default()
                 .with_resource_type(kind)
                 .with_resource_name(name.clone())
@@ -216,5 +216,5 @@ pub(super) fn incremental_alter_configs(
         }));
         error.is_none()
     });
-    Checked::partly(move |response: &mut IncrementalAlterConfigsResponse| response.responses.extend(refused))
+    Checked::partly(move |response: &mut IncrementalAlterConfigsResponse| response.responses.extend(denied))
 }

@@ -47,15 +47,15 @@ pub(super) async fn answer(
             // to catch up.
             .with_current_metadata_offset(i64::MAX)
             .with_want_shut_down(true);
-        let answered = controller.decide(0, heartbeat.into()).await;
-        let Response::BrokerHeartbeat(response) = answered.response else {
-            return encode(header, &refused(ErrorCode::UNKNOWN_SERVER_ERROR));
+        let decided = controller.decide(0, heartbeat.into()).await;
+        let Response::BrokerHeartbeat(response) = decided.response else {
+            return encode(header, &error_response(ErrorCode::UNKNOWN_SERVER_ERROR));
         };
-        if answered.is_refused {
-            return encode(header, &refused(ErrorCode::STALE_CONTROLLER_EPOCH));
+        if decided.is_refused {
+            return encode(header, &error_response(ErrorCode::STALE_CONTROLLER_EPOCH));
         }
         if response.error_code != 0 {
-            return encode(header, &refused(ErrorCode(response.error_code)));
+            return encode(header, &error_response(ErrorCode(response.error_code)));
         }
 
         if response.should_shut_down {
@@ -69,7 +69,7 @@ pub(super) async fn answer(
     }
 }
 
-fn refused(error: ErrorCode) -> ControlledShutdownResponse {
+fn error_response(error: ErrorCode) -> ControlledShutdownResponse {
     ControlledShutdownResponse { error_code: error.code(), ..ControlledShutdownResponse::default() }
 }
 

@@ -65,12 +65,12 @@ where
     Q::Response: TryFrom<Response>,
 {
     let version = header.api_version;
-    let asked = match asked::<Q>(access, version, decode(header, body)?) {
-        Ok(asked) => asked,
+    let attributed = match asked::<Q>(access, version, decode(header, body)?) {
+        Ok(attributed) => attributed,
         Err(response) => return encode(header, &response),
     };
     let DecidedResponse { response, committed_offset, is_refused } =
-        controller.decide(version, asked.into()).await;
+        controller.decide(version, attributed.into()).await;
     let response = Q::Response::try_from(response)
         .map_err(|_| invalid(header, "the response belongs to a different API"))?;
     Ok(EncodedResponse { committed_offset, is_refused, ..encode(header, &response)? })

@@ -41,22 +41,22 @@ pub(super) fn read_request(
 }
 
 /// Converts a request from the local Raft node to its wire format.
-pub(crate) fn request(version: i16, asked: &message::EndQuorumEpochRequest) -> EndQuorumEpochRequest {
+pub(crate) fn request(version: i16, raft_request: &message::EndQuorumEpochRequest) -> EndQuorumEpochRequest {
     let mut partition = AskedPartition::default()
-        .with_leader_id(BrokerId(asked.leader_id))
-        .with_leader_epoch(asked.leader_epoch);
-    let mut request = EndQuorumEpochRequest::default().with_cluster_id(cluster_id(&asked.cluster_id));
+        .with_leader_id(BrokerId(raft_request.leader_id))
+        .with_leader_epoch(raft_request.leader_epoch);
+    let mut request = EndQuorumEpochRequest::default().with_cluster_id(cluster_id(&raft_request.cluster_id));
     if version >= 1 {
-        let candidates = asked.preferred_candidates.iter().map(|candidate| {
+        let candidates = raft_request.preferred_candidates.iter().map(|candidate| {
             ReplicaInfo::default()
                 .with_candidate_id(BrokerId(candidate.id))
                 .with_candidate_directory_id(candidate.directory_or_zero())
         });
         partition.preferred_candidates = candidates.collect();
-        request.leader_endpoints = listeners!(LeaderEndpoint, asked.leader_endpoints);
+        request.leader_endpoints = listeners!(LeaderEndpoint, raft_request.leader_endpoints);
     } else {
         partition.preferred_successors =
-            asked.preferred_candidates.iter().map(|candidate| candidate.id).collect();
+            raft_request.preferred_candidates.iter().map(|candidate| candidate.id).collect();
     }
     request.with_topics(vec![
         AskedTopic::default().with_topic_name(topic_name()).with_partitions(vec![partition]),

@@ -27,21 +27,21 @@ pub(super) async fn answer(
     body: Bytes,
 ) -> Result<EncodedResponse, InvalidRequest> {
     let request: EnvelopeRequest = decode(header, body)?;
-    let refuse = |code: ErrorCode| encode(header, &EnvelopeResponse::default().with_error_code(code.code()));
+    let reject = |code: ErrorCode| encode(header, &EnvelopeResponse::default().with_error_code(code.code()));
 
     let shared = controller.shared();
     // Respond with NOT_CONTROLLER unless this node is the leader and has loaded its ACLs. Without the ACLs, the client
     // would be denied, whereas NOT_CONTROLLER makes the broker retry.
     let lacks_acls = shared.authorizer.is_some() && !shared.publisher.is_caught_up();
     if lacks_acls || shared.leader.borrow().leader_id != Some(shared.node_id) {
-        return refuse(ErrorCode::NOT_CONTROLLER);
+        return reject(ErrorCode::NOT_CONTROLLER);
     }
 
     let principal = request.request_principal.as_deref().map(Principal::from_envelope);
     let Some(Ok(principal)) = principal else {
-        return refuse(ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE);
+        return reject(ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE);
     };
-    let Some(host) = address(&request.client_host_address) else { return refuse(ErrorCode::INVALID_REQUEST) };
+    let Some(host) = address(&request.client_host_address) else { return reject(ErrorCode::INVALID_REQUEST) };
 
     // If the inner request has an old version, translate it to a current one. Then validate it.
     let (translation, frame) = match Translation::of_request(&request.request_data, &|_| None) {
@@ -49,28 +49,28 @@ pub(super) async fn answer(
         // The request was not translated, so use it as it is. The checks below reject it if it is invalid.
         Err(_) => (None, request.request_data),
     };
-    let Ok(inner) = RequestHeader::parse(&frame) else { return refuse(ErrorCode::UNSUPPORTED_VERSION) };
+    let Ok(inner) = RequestHeader::parse(&frame) else { return reject(ErrorCode::UNSUPPORTED_VERSION) };
     let inner_body = frame.slice(inner.body_start..);
     let key = inner.api_key;
     let version = inner.api_version;
     let is_taken = versions::is_taken(versions::Listener::Controller, key, version);
     if !is_taken || !is_enveloped(key) || guard::check(key, version, &inner_body).is_err() {
-        return refuse(ErrorCode::UNSUPPORTED_VERSION);
+        return reject(ErrorCode::UNSUPPORTED_VERSION);
     }
 
     let client = Requester { principal: Arc::new(principal), host };
     let access = &controller.access(client, key);
     let incoming = Incoming { listener, access, header: &inner, body: inner_body };
     let answer = Box::pin(super::answer(controller, incoming)).await;
-    let Ok(answer) = answer else { return refuse(ErrorCode::UNSUPPORTED_VERSION) };
+    let Ok(answer) = answer else { return reject(ErrorCode::UNSUPPORTED_VERSION) };
     if answer.is_refused {
-        return refuse(ErrorCode::NOT_CONTROLLER);
+        return reject(ErrorCode::NOT_CONTROLLER);
     }
 
     let bytes = match translation.map(|translation| translation.response(&answer.bytes)) {
         None => answer.bytes,
         Some(Ok(translated)) => translated.freeze(),
-        Some(Err(_)) => return refuse(ErrorCode::UNSUPPORTED_VERSION),
+        Some(Err(_)) => return reject(ErrorCode::UNSUPPORTED_VERSION),
     };
     let response = EnvelopeResponse::default().with_response_data(Some(bytes));
     Ok(EncodedResponse { committed_offset: answer.committed_offset, ..encode(header, &response)? })

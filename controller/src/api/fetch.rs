@@ -32,14 +32,14 @@ pub(super) async fn answer(
     body: Bytes,
 ) -> Result<EncodedResponse, InvalidRequest> {
     let version = header.api_version;
-    let refuse = |code: ErrorCode| encode(header, &FetchResponse::default().with_error_code(code.code()));
-    let Some(asked) = read_request(version, &decode(header, body)?) else {
-        return refuse(ErrorCode::INVALID_REQUEST);
+    let reject = |code: ErrorCode| encode(header, &FetchResponse::default().with_error_code(code.code()));
+    let Some(raft_request) = read_request(version, &decode(header, body)?) else {
+        return reject(ErrorCode::INVALID_REQUEST);
     };
-    match ask(controller, listener, Request::Fetch(asked)).await {
+    match ask(controller, listener, Request::Fetch(raft_request)).await {
         Ok(Response::Fetch(fetched)) => encode(header, &response(version, &fetched)),
-        Ok(_) => refuse(ErrorCode::UNKNOWN_SERVER_ERROR),
-        Err(code) => refuse(code),
+        Ok(_) => reject(ErrorCode::UNKNOWN_SERVER_ERROR),
+        Err(code) => reject(code),
     }
 }
 
@@ -105,29 +105,29 @@ fn partition_data(fetched: &message::FetchResponse) -> PartitionData {
 
 /// Converts a request from the local Raft node to its wire format, for version 13 or later. Fields that Apache Kafka
 /// leaves at zero are zero here too.
-pub(crate) fn request(version: i16, asked: &message::FetchRequest) -> FetchRequest {
+pub(crate) fn request(version: i16, raft_request: &message::FetchRequest) -> FetchRequest {
     let mut partition = FetchPartition::default()
         .with_partition(0)
-        .with_current_leader_epoch(asked.current_leader_epoch)
-        .with_fetch_offset(asked.fetch_offset)
-        .with_last_fetched_epoch(asked.last_fetched_epoch);
+        .with_current_leader_epoch(raft_request.current_leader_epoch)
+        .with_fetch_offset(raft_request.fetch_offset)
+        .with_last_fetched_epoch(raft_request.last_fetched_epoch);
     if version >= 17 {
-        partition.replica_directory_id = asked.replica.directory_or_zero();
+        partition.replica_directory_id = raft_request.replica.directory_or_zero();
     }
     if version >= 18 {
-        partition.high_watermark = asked.high_watermark;
+        partition.high_watermark = raft_request.high_watermark;
     }
 
     let topic = FetchTopic::default().with_topic_id(METADATA_TOPIC_ID).with_partitions(vec![partition]);
     let mut request = FetchRequest::default()
-        .with_cluster_id(cluster_id(&asked.cluster_id))
-        .with_max_wait_ms(asked.max_wait_ms)
-        .with_max_bytes(asked.max_bytes)
+        .with_cluster_id(cluster_id(&raft_request.cluster_id))
+        .with_max_wait_ms(raft_request.max_wait_ms)
+        .with_max_bytes(raft_request.max_bytes)
         .with_session_id(0)
         .with_session_epoch(-1)
         .with_topics(vec![topic]);
 
-    let replica_id = BrokerId(asked.replica.id);
+    let replica_id = BrokerId(raft_request.replica.id);
     if version >= 15 {
         request.replica_state = ReplicaState::default().with_replica_id(replica_id).with_replica_epoch(-1);
     } else {

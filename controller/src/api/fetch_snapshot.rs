@@ -28,15 +28,15 @@ pub(super) async fn answer(
     body: Bytes,
 ) -> Result<EncodedResponse, InvalidRequest> {
     let version = header.api_version;
-    let refuse =
+    let reject =
         |code: ErrorCode| encode(header, &FetchSnapshotResponse::default().with_error_code(code.code()));
-    let Some(asked) = read_request(&decode(header, body)?) else {
-        return refuse(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    let Some(raft_request) = read_request(&decode(header, body)?) else {
+        return reject(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     };
-    match ask(controller, listener, Request::FetchSnapshot(asked)).await {
+    match ask(controller, listener, Request::FetchSnapshot(raft_request)).await {
         Ok(Response::FetchSnapshot(chunk)) => encode(header, &response(version, &chunk)),
-        Ok(_) => refuse(ErrorCode::UNKNOWN_SERVER_ERROR),
-        Err(code) => refuse(code),
+        Ok(_) => reject(ErrorCode::UNKNOWN_SERVER_ERROR),
+        Err(code) => reject(code),
     }
 }
 
@@ -81,20 +81,20 @@ pub(super) fn response(version: i16, chunk: &message::FetchSnapshotResponse) -> 
 }
 
 /// Converts a request from the local Raft node to its wire format.
-pub(crate) fn request(version: i16, asked: &message::FetchSnapshotRequest) -> FetchSnapshotRequest {
-    let id = AskedId::default().with_end_offset(asked.snapshot_id.offset).with_epoch(asked.snapshot_id.epoch);
+pub(crate) fn request(version: i16, raft_request: &message::FetchSnapshotRequest) -> FetchSnapshotRequest {
+    let id = AskedId::default().with_end_offset(raft_request.snapshot_id.offset).with_epoch(raft_request.snapshot_id.epoch);
     let mut partition = AskedPartition::default()
-        .with_current_leader_epoch(asked.current_leader_epoch)
+        .with_current_leader_epoch(raft_request.current_leader_epoch)
         .with_snapshot_id(id)
-        .with_position(asked.position);
+        .with_position(raft_request.position);
     if version >= 1 {
-        partition.replica_directory_id = asked.replica.directory_or_zero();
+        partition.replica_directory_id = raft_request.replica.directory_or_zero();
     }
     let topic = AskedTopic::default().with_name(topic_name()).with_partitions(vec![partition]);
     FetchSnapshotRequest::default()
-        .with_cluster_id(cluster_id(&asked.cluster_id))
-        .with_replica_id(BrokerId(asked.replica.id))
-        .with_max_bytes(asked.max_bytes)
+        .with_cluster_id(cluster_id(&raft_request.cluster_id))
+        .with_replica_id(BrokerId(raft_request.replica.id))
+        .with_max_bytes(raft_request.max_bytes)
         .with_topics(vec![topic])
 }
 

@@ -84,8 +84,8 @@ fn raft_messages_recorded_from_kafka_decode_and_encode_to_the_same_bytes() {
             ApiKey::BEGIN_QUORUM_EPOCH => check::<BeginQuorumEpochRequest>(
                 &frame,
                 |read| {
-                    let asked = begin_quorum_epoch::read_request(version, read).unwrap();
-                    begin_quorum_epoch::request(version, &asked)
+                    let raft_request = begin_quorum_epoch::read_request(version, read).unwrap();
+                    begin_quorum_epoch::request(version, &raft_request)
                 },
                 |read| {
                     let answer = begin_quorum_epoch::read_response(LISTENER, read).unwrap();
@@ -95,8 +95,8 @@ fn raft_messages_recorded_from_kafka_decode_and_encode_to_the_same_bytes() {
             ApiKey::END_QUORUM_EPOCH => check::<EndQuorumEpochRequest>(
                 &frame,
                 |read| {
-                    let asked = end_quorum_epoch::read_request(version, read).unwrap();
-                    end_quorum_epoch::request(version, &asked)
+                    let raft_request = end_quorum_epoch::read_request(version, read).unwrap();
+                    end_quorum_epoch::request(version, &raft_request)
                 },
                 |read| {
                     let answer = end_quorum_epoch::read_response(LISTENER, read).unwrap();

@@ -22,11 +22,11 @@ pub(super) fn alter(
     }
 
     let results = request.resources.iter().map(|resource| {
-        let refusal = match access.config_error(Operation::AlterConfigs, kind, &resource.resource_name) {
+        let rejection = match access.config_error(Operation::AlterConfigs, kind, &resource.resource_name) {
             Some(error) => Some((error, error.message().to_owned())),
             None => net::logging::levels::alter(node_id, resource, request.validate_only).err(),
         };
-        let (code, message) = refusal.unzip();
+        let (code, message) = rejection.unzip();
         AlterConfigsResourceResponse::default()
             .with_resource_type(kind)
             .with_resource_name(resource.resource_name.clone())

@@ -17,14 +17,14 @@ macro_rules! quorum_epoch {
 
             use $crate::api::{decode, encode, raft::ask};
             let version = header.api_version;
-            let refuse = |code: ErrorCode| encode(header, &$response::default().with_error_code(code.code()));
-            let Some(asked) = read_request(version, &decode(header, body)?) else {
-                return refuse(ErrorCode::INVALID_REQUEST);
+            let reject = |code: ErrorCode| encode(header, &$response::default().with_error_code(code.code()));
+            let Some(raft_request) = read_request(version, &decode(header, body)?) else {
+                return reject(ErrorCode::INVALID_REQUEST);
             };
-            match ask(controller, listener, Request::$api(asked)).await {
+            match ask(controller, listener, Request::$api(raft_request)).await {
                 Ok(Response::$api(answer)) => encode(header, &response(version, &answer)),
-                Ok(_) => refuse(ErrorCode::UNKNOWN_SERVER_ERROR),
-                Err(code) => refuse(code),
+                Ok(_) => reject(ErrorCode::UNKNOWN_SERVER_ERROR),
+                Err(code) => reject(code),
             }
         }
 

@@ -17,8 +17,8 @@ pub(crate) fn topic_name() -> TopicName {
 }
 
 /// A nullable string of a request.
-pub(super) fn text(given: &Option<StrBytes>) -> Option<String> {
-    given.as_ref().map(StrBytes::to_string)
+pub(super) fn text(value: &Option<StrBytes>) -> Option<String> {
+    value.as_ref().map(StrBytes::to_string)
 }
 
 /// The leader's id on the wire; -1 if there is none.

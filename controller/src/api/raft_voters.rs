@@ -31,14 +31,14 @@ pub(super) async fn add(
     body: Bytes,
 ) -> Result<EncodedResponse, InvalidRequest> {
     let request: AddRaftVoterRequest = decode(header, body)?;
-    let asked = AddVoterRequest {
+    let raft_request = AddVoterRequest {
         cluster_id: text(&request.cluster_id),
         timeout_ms: request.timeout_ms,
         voter: ReplicaKey::new(request.voter_id, request.voter_directory_id),
         endpoints: endpoints!(request.listeners),
         ack_when_committed: request.ack_when_committed,
     };
-    let answer = match ask(controller, listener, Request::AddVoter(asked)).await {
+    let answer = match ask(controller, listener, Request::AddVoter(raft_request)).await {
         Ok(Response::AddVoter(answer)) => answer,
         Ok(_) => ErrorCode::UNKNOWN_SERVER_ERROR.into(),
         Err(code) => code.into(),
@@ -56,11 +56,11 @@ pub(super) async fn remove(
     body: Bytes,
 ) -> Result<EncodedResponse, InvalidRequest> {
     let request: RemoveRaftVoterRequest = decode(header, body)?;
-    let asked = RemoveVoterRequest {
+    let raft_request = RemoveVoterRequest {
         cluster_id: text(&request.cluster_id),
         voter: ReplicaKey::new(request.voter_id, request.voter_directory_id),
     };
-    let answer = match ask(controller, listener, Request::RemoveVoter(asked)).await {
+    let answer = match ask(controller, listener, Request::RemoveVoter(raft_request)).await {
         Ok(Response::RemoveVoter(answer)) => answer,
         Ok(_) => ErrorCode::UNKNOWN_SERVER_ERROR.into(),
         Err(code) => code.into(),
@@ -77,8 +77,8 @@ pub(super) async fn update(
     header: &RequestHeader,
     body: Bytes,
 ) -> Result<EncodedResponse, InvalidRequest> {
-    let asked = read_update(&decode(header, body)?);
-    let response = match ask(controller, listener, Request::UpdateVoter(asked)).await {
+    let raft_request = read_update(&decode(header, body)?);
+    let response = match ask(controller, listener, Request::UpdateVoter(raft_request)).await {
         Ok(Response::UpdateVoter(answer)) => updated(&answer),
         Ok(_) => UpdateRaftVoterResponse::default().with_error_code(ErrorCode::UNKNOWN_SERVER_ERROR.code()),
         Err(code) => UpdateRaftVoterResponse::default().with_error_code(code.code()),
@@ -98,16 +98,16 @@ pub(super) fn read_update(request: &UpdateRaftVoterRequest) -> UpdateVoterReques
 }
 
 /// Encodes the UpdateRaftVoter request of this node.
-pub(crate) fn update_request(asked: &UpdateVoterRequest) -> UpdateRaftVoterRequest {
+pub(crate) fn update_request(raft_request: &UpdateVoterRequest) -> UpdateRaftVoterRequest {
     let range = KRaftVersionFeature::default()
-        .with_min_supported_version(asked.min_kraft_version)
-        .with_max_supported_version(asked.max_kraft_version);
+        .with_min_supported_version(raft_request.min_kraft_version)
+        .with_max_supported_version(raft_request.max_kraft_version);
     UpdateRaftVoterRequest::default()
-        .with_cluster_id(cluster_id(&asked.cluster_id))
-        .with_current_leader_epoch(asked.current_leader_epoch)
-        .with_voter_id(asked.voter.id)
-        .with_voter_directory_id(asked.voter.directory_or_zero())
-        .with_listeners(listeners!(Listener, asked.endpoints))
+        .with_cluster_id(cluster_id(&raft_request.cluster_id))
+        .with_current_leader_epoch(raft_request.current_leader_epoch)
+        .with_voter_id(raft_request.voter.id)
+        .with_voter_directory_id(raft_request.voter.directory_or_zero())
+        .with_listeners(listeners!(Listener, raft_request.endpoints))
         .with_k_raft_version_feature(range)
 }
 

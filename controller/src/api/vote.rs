@@ -24,14 +24,14 @@ pub(super) async fn answer(
     body: Bytes,
 ) -> Result<EncodedResponse, InvalidRequest> {
     let version = header.api_version;
-    let refuse = |code: ErrorCode| encode(header, &VoteResponse::default().with_error_code(code.code()));
-    let Some(asked) = read_request(version, &decode(header, body)?) else {
-        return refuse(ErrorCode::INVALID_REQUEST);
+    let reject = |code: ErrorCode| encode(header, &VoteResponse::default().with_error_code(code.code()));
+    let Some(raft_request) = read_request(version, &decode(header, body)?) else {
+        return reject(ErrorCode::INVALID_REQUEST);
     };
-    match ask(controller, listener, Request::Vote(asked)).await {
+    match ask(controller, listener, Request::Vote(raft_request)).await {
         Ok(Response::Vote(vote)) => encode(header, &response(version, &vote)),
-        Ok(_) => refuse(ErrorCode::UNKNOWN_SERVER_ERROR),
-        Err(code) => refuse(code),
+        Ok(_) => reject(ErrorCode::UNKNOWN_SERVER_ERROR),
+        Err(code) => reject(code),
     }
 }
 

@@ -58,7 +58,7 @@ impl<S: MetadataStore> Controller<S> {
                 // as a broker registration does.
                 Err(AppendError::Overtaken) if decision.kraft_version.is_none() => {}
                 Err(error) => {
-                    refuse_unwritten(event, error, reply);
+                    reject_unwritten(event, error, reply);
                     return Ok(());
                 }
             }
@@ -176,7 +176,7 @@ impl<S: MetadataStore> Controller<S> {
 }
 
 /// Sends the error response for a decision whose records could not be appended.
-fn refuse_unwritten(event: &Event, error: AppendError, reply: Option<oneshot::Sender<DecidedResponse>>) {
+fn reject_unwritten(event: &Event, error: AppendError, reply: Option<oneshot::Sender<DecidedResponse>>) {
     tracing::warn!(%error, "A metadata change could not be written");
     let (Some(reply), Event::Request { version, request }) = (reply, event) else { return };
     match append_error(error) {

@@ -42,7 +42,7 @@ async fn externally_created_topic_can_be_deleted() {
     let Bench { setup, publisher, commands, stop } = bench();
     let (store, writer) = MemoryStore::shared();
     let running = async { run(setup, store).await.unwrap() };
-    let asking = async {
+    let requests = async {
         ask(&commands, DeleteTopicsRequest::default().into()).await;
         let topic_id = uuid::Uuid::from_u128(7);
         let topic = TopicRecord { name: "from-a-tool".into(), topic_id };
@@ -58,14 +58,14 @@ async fn externally_created_topic_can_be_deleted() {
         assert!(publisher.image().topics.by_id(topic_id).is_none());
         stop.send(()).unwrap();
     };
-    tokio::join!(running, asking);
+    tokio::join!(running, requests);
 }
 
 #[tokio::test]
 async fn response_is_sent_after_its_records_are_published() {
     let Bench { setup, publisher, commands, stop } = bench();
     let running = async { run(setup, MemoryStore::new()).await.unwrap() };
-    let asking = async {
+    let requests = async {
         let ask = async |request: Request| ask(&commands, request).await;
         let request = BrokerRegistrationRequest::default()
             .with_broker_id(BrokerId(1))
@@ -82,6 +82,6 @@ async fn response_is_sent_after_its_records_are_published() {
         assert!(publisher.image().provenance.last_offset > committed_offset, "NoOp records were written");
         stop.send(()).unwrap();
     };
-    tokio::join!(running, asking);
+    tokio::join!(running, requests);
     assert!(publisher.subscribe().next().await.is_some());
 }

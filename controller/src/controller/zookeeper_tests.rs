@@ -78,7 +78,7 @@ async fn controller_acts_on_znodes_written_by_brokers_and_tools() {
         Settings::new(Sessions::new(ensemble), 9, tokio::sync::watch::channel(-1).1);
     let store = ZooKeeperStore::start(settings, Entropy::from_seed([1; 32]));
     let running = async { run(setup, store).await.unwrap() };
-    let asking = async {
+    let requests = async {
         while ask(&commands, DeleteTopicsRequest::default().into()).await.is_refused {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -98,8 +98,8 @@ async fn controller_acts_on_znodes_written_by_brokers_and_tools() {
         let [partition, unknown] =
             ["t", "x"].map(|topic| TopicPartition { topic: topic.into(), partition: 0 });
         let waiting = ReassignPartitionsZnode(vec![(partition.clone(), vec![2, 4])]);
-        let order = ReassignPartitionsZnode([vec![(unknown, vec![2])], waiting.0.clone()].concat()).encode();
-        tool.create(ReassignPartitionsZnode::PATH, &order, CreateMode::Persistent).await.unwrap();
+        let znode = ReassignPartitionsZnode([vec![(unknown, vec![2])], waiting.0.clone()].concat()).encode();
+        tool.create(ReassignPartitionsZnode::PATH, &znode, CreateMode::Persistent).await.unwrap();
         wait_until(&tool, ReassignPartitionsZnode::PATH, |data| data == Some(&waiting.encode())).await;
         tool.delete(ReassignPartitionsZnode::PATH, None).await.unwrap();
 
@@ -114,8 +114,8 @@ async fn controller_acts_on_znodes_written_by_brokers_and_tools() {
         .await;
         tool.delete(ReassignPartitionsZnode::PATH, None).await.unwrap();
 
-        let order = ReassignPartitionsZnode(vec![(partition, vec![2])]).encode();
-        tool.create(ReassignPartitionsZnode::PATH, &order, CreateMode::Persistent).await.unwrap();
+        let znode = ReassignPartitionsZnode(vec![(partition, vec![2])]).encode();
+        tool.create(ReassignPartitionsZnode::PATH, &znode, CreateMode::Persistent).await.unwrap();
         wait_until(&tool, ReassignPartitionsZnode::PATH, |data| data.is_none()).await;
         wait_until(&tool, &TopicZnode::path("t"), |data| {
             let topic = data.map(|data| TopicZnode::decode(data).unwrap());
@@ -138,5 +138,5 @@ async fn controller_acts_on_znodes_written_by_brokers_and_tools() {
         drop(second);
         stop.send(()).unwrap();
     };
-    tokio::join!(running, asking);
+    tokio::join!(running, requests);
 }

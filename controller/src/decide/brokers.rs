@@ -199,23 +199,23 @@ fn end_point(listener: &protocol::messages::broker_registration_request::Listene
 }
 
 fn check_directories(view: View<'_>, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
-    let refused = |message: String| Err(ApiError::new(ErrorCode::INVALID_REGISTRATION, message));
+    let reject = |message: String| Err(ApiError::new(ErrorCode::INVALID_REGISTRATION, message));
     if request.log_dirs.is_empty() {
-        return refused("No directories specified in request".to_owned());
+        return reject("No directories specified in request".to_owned());
     }
     if request.log_dirs.iter().any(|id| directory::is_reserved(*id)) {
-        return refused("Reserved directory ID in request".to_owned());
+        return reject("Reserved directory ID in request".to_owned());
     }
     let mut seen = BTreeSet::new();
     if !request.log_dirs.iter().all(|id| seen.insert(*id)) {
-        return refused("Duplicate directory ID in request".to_owned());
+        return reject("Duplicate directory ID in request".to_owned());
     }
 
     // A directory id must be unique in the whole cluster.
     for other in view.image.cluster.brokers.values().filter(|other| other.id != request.broker_id.0) {
         if let Some(taken) = other.directories.iter().find(|id| seen.contains(id)) {
             let id = protocol::base64_id(*taken);
-            return refused(format!("Broker {} is already registered with directory {id}", other.id));
+            return reject(format!("Broker {} is already registered with directory {id}", other.id));
         }
     }
     Ok(())

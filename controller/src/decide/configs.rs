@@ -175,11 +175,11 @@ fn replace(view: View<'_>, request: &LegacyResource) -> Result<Vec<Record>, ApiE
     let alterations: Vec<_> = alterations.collect();
     alter::check_form(&alterations).map_err(refused)?;
 
-    let wanted: Vec<(&str, &str)> =
+    let requested: Vec<(&str, &str)> =
         alterations.iter().filter_map(|alteration| Some((alteration.name, alteration.value?))).collect();
     let resource = ConfigResource { kind: request.resource_type, name: request.resource_name.to_string() };
     let current = view.image.configs.of(&resource);
-    let changes = alter::legacy(kind, &current, &wanted);
+    let changes = alter::legacy(kind, &current, &requested);
     check_and_write(view, kind, &resource, &current, changes)
 }
 
@@ -311,12 +311,12 @@ pub(super) fn new_topic_records(
 
 /// The configuration of a new topic for the response to CreateTopics, sorted by key.
 pub(super) fn describe_new_topic(view: View<'_>, topic: &CreatableTopic) -> Vec<CreatableTopicConfigs> {
-    let given = topic
+    let overrides = topic
         .configs
         .iter()
         .filter_map(|config| config.value.as_ref().map(|value| (config.name.as_str(), value.as_str())));
-    let given: BTreeMap<&str, &str> = given.collect();
-    let entries = with_layers(view, |layers| describe::topic(&given, layers, None));
+    let overrides: BTreeMap<&str, &str> = overrides.collect();
+    let entries = with_layers(view, |layers| describe::topic(&overrides, layers, None));
 
     let configs = entries.into_iter().map(|entry| {
         CreatableTopicConfigs::default()

@@ -19,15 +19,15 @@ use super::topic_rules::TopicRules;
 use crate::event::Decision;
 
 pub(super) fn assign(view: View<'_>, request: &AssignReplicasToDirsRequest) -> Decision {
-    let refuse = |code: ErrorCode| {
+    let reject = |code: ErrorCode| {
         Decision::reply(AssignReplicasToDirsResponse::default().with_error_code(code.code()))
     };
     if !view.image.features.metadata_version().is_directory_assignment_supported() {
-        return refuse(ErrorCode::UNSUPPORTED_VERSION);
+        return reject(ErrorCode::UNSUPPORTED_VERSION);
     }
     let registration = match view.broker_with_epoch(request.broker_id.0, request.broker_epoch) {
         Ok(registration) => registration,
-        Err(error) => return refuse(error.code),
+        Err(error) => return reject(error.code),
     };
 
     let mut records = Vec::new();

@@ -55,15 +55,15 @@ pub(super) fn elect_leaders(view: View<'_>, request: &ElectLeadersRequest) -> De
             }
         }
         Some(topics) => {
-            for asked in topics {
-                let known = view.image.topics.by_name(&asked.topic).map(|topic| resolver.rules(topic));
-                let unknown = || unknown(format!("No such topic as {}", asked.topic.as_str()));
-                let results = asked.partitions.iter().map(|partition| {
+            for requested in topics {
+                let known = view.image.topics.by_name(&requested.topic).map(|topic| resolver.rules(topic));
+                let unknown = || unknown(format!("No such topic as {}", requested.topic.as_str()));
+                let results = requested.partitions.iter().map(|partition| {
                     let rules = known.as_ref().ok_or_else(unknown);
                     partition_result(*partition, &rules.and_then(|rules| elect(rules, *partition)))
                 });
                 let results = results.collect();
-                response.replica_election_results.push(topic_result(&asked.topic, results));
+                response.replica_election_results.push(topic_result(&requested.topic, results));
             }
         }
     }

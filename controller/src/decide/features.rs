@@ -95,13 +95,13 @@ fn is_outdated_upgrade(view: View<'_>, version: i16, update: &FeatureUpdateKey) 
 /// The response in ZooKeeper mode, where Apache Kafka 3.9 rejects each feature separately.
 fn without_features(request: &UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     let why = "Could not apply finalized feature update because the provided feature is not supported.";
-    let refused = request.feature_updates.iter().map(|update| {
+    let results = request.feature_updates.iter().map(|update| {
         UpdatableFeatureResult::default()
             .with_feature(update.feature.clone())
             .with_error_code(ErrorCode::INVALID_REQUEST.code())
             .with_error_message(Some(StrBytes::from_static_str(why)))
     });
-    UpdateFeaturesResponse::default().with_results(refused.collect())
+    UpdateFeaturesResponse::default().with_results(results.collect())
 }
 
 fn upgrade_type(version: i16, update: &FeatureUpdateKey) -> Result<UpgradeType, ApiError> {
@@ -178,7 +178,7 @@ fn update_one(
 }
 
 fn check_metadata_version(view: View<'_>, level: i16, kind: UpgradeType) -> Result<(), ApiError> {
-    let refused = |reason: String| {
+    let reject = |reason: String| {
         let message = format!("Invalid metadata.version {level}. {reason}");
         Err(ApiError::new(ErrorCode::INVALID_UPDATE_VERSION, message))
     };
@@ -186,10 +186,10 @@ fn check_metadata_version(view: View<'_>, level: i16, kind: UpgradeType) -> Resu
     let current = view.image.features.metadata_version();
     let new = MetadataVersion(level);
     if new < MetadataVersion::MINIMUM {
-        return refused("Unable to set a metadata.version less than 3.3-IV3".to_owned());
+        return reject("Unable to set a metadata.version less than 3.3-IV3".to_owned());
     }
     if new < current && new.metadata_changes_between(current) {
-        return refused(
+        return reject(
             match kind {
                 UpgradeType::UnsafeDowngrade => "Unsafe metadata downgrade is not supported in this version.",
                 _ => {

@@ -82,13 +82,13 @@ fn grow(
     let topic = view.image.topics.by_name(name).ok_or_else(unknown)?;
 
     let current = topic.partitions.len();
-    let wanted = usize::try_from(request.count).unwrap_or(0);
-    let refused = |message: String| Err(ApiError::new(ErrorCode::INVALID_PARTITIONS, message));
-    if wanted == current {
-        return refused(format!("Topic already has {current} partition(s)."));
+    let requested = usize::try_from(request.count).unwrap_or(0);
+    let reject = |message: String| Err(ApiError::new(ErrorCode::INVALID_PARTITIONS, message));
+    if requested == current {
+        return reject(format!("Topic already has {current} partition(s)."));
     }
-    if wanted < current {
-        return refused(format!(
+    if requested < current {
+        return reject(format!(
             "The topic {name} currently has {current} partition(s); {} would not be an increase.",
             request.count
         ));
@@ -106,7 +106,7 @@ fn grow(
     }
 
     // The new partitions get the replication factor of the first existing one.
-    let additional = wanted - current;
+    let additional = requested - current;
     let factor = topic.partitions.values().next().map_or(0, |partition| partition.replicas.len());
     let placements = match &request.assignments {
         Some(assignments) => {

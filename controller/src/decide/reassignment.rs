@@ -190,7 +190,7 @@ fn cancel(
         return Err(ApiError { code: ErrorCode::NO_REASSIGNMENT_IN_PROGRESS, message: None });
     }
 
-    let refused = |message: String| Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+    let reject = |message: String| Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     let replicas = without(&partition.replicas, &partition.adding_replicas);
     let mut isr = without(&partition.isr, &partition.adding_replicas);
     let rules = TopicRules::of(view, topic);
@@ -198,10 +198,10 @@ fn cancel(
     // If only the added replicas are in sync, going back to the original ones needs an unclean election.
     if isr.is_empty() {
         let Some(first) = replicas.first() else {
-            return refused("Invalid replica assignment: addingReplicas contains all replicas.".to_owned());
+            return reject("Invalid replica assignment: addingReplicas contains all replicas.".to_owned());
         };
         if !rules.values.is_unclean_allowed {
-            return refused(format!(
+            return reject(format!(
                 "Unable to revert partition assignment for {}:{id} because it would require an unclean leader election.",
                 topic.name
             ));
@@ -239,9 +239,9 @@ pub(super) fn list(view: View<'_>, request: &ListPartitionReassignmentsRequest) 
                 .extend(topics.filter_map(|topic| ongoing(topic, topic.partitions.keys().copied())));
         }
         Some(topics) => {
-            let known = topics.iter().filter_map(|asked| {
-                let topic = view.image.topics.by_name(&asked.name)?;
-                ongoing(topic, asked.partition_indexes.iter().copied())
+            let known = topics.iter().filter_map(|requested| {
+                let topic = view.image.topics.by_name(&requested.name)?;
+                ongoing(topic, requested.partition_indexes.iter().copied())
             });
             response.topics.extend(known);
         }

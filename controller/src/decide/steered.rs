@@ -27,7 +27,7 @@ fn change(
     request: &SteerPartitionRequest,
 ) -> Result<(Option<Record>, PartitionRegistration), ApiError> {
     let deleted = || ApiError::new(ErrorCode::UNKNOWN_TOPIC_ID, "the topic has been deleted");
-    let refused = |why| ApiError::new(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, why);
+    let not_eligible = |why| ApiError::new(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, why);
     let topic = view.image.topics.by_id(request.topic_id).ok_or_else(deleted)?;
     let state = topic.partition(request.partition).ok_or_else(deleted)?;
 
@@ -35,7 +35,7 @@ fn change(
     let forced = request.leader.filter(|id| request.is_unclean && state.replicas.contains(id));
     let mut named = request.leader.iter().filter(|_| forced.is_none()).chain(request.isr.iter().flatten());
     if let Some(id) = named.find(|id| !state.isr.contains(id)) {
-        return Err(refused(format!("node {id} has just left the ISR, which is {:?}", state.isr)));
+        return Err(not_eligible(format!("node {id} has just left the ISR, which is {:?}", state.isr)));
     }
 
     let mut change = PartitionChange::new(view, &TopicRules::of(view, topic), request.partition, state);
@@ -49,13 +49,13 @@ fn change(
     let keeps_out = request.isr.as_ref().is_some_and(|isr| isr.len() < state.replicas.len());
     let record = change.build().or_else(|| keeps_out.then(|| bump_partition_epoch(view, request, state)));
     let after = match &record {
-        Some(Record::PartitionChange(change)) => state.merge(change).map_err(|e| refused(e.to_string()))?,
+        Some(Record::PartitionChange(change)) => state.merge(change).map_err(|e| not_eligible(e.to_string()))?,
         _ => state.clone(),
     };
 
     // The election falls back to another replica if the requested one cannot lead. Report that as an error.
     if after.leader == NO_LEADER || request.leader.is_some_and(|leader| leader != after.leader) {
-        return Err(refused(
+        return Err(not_eligible(
             "that replica cannot become leader: its broker is shutting down, or its disk has failed".into(),
         ));
     }

@@ -23,13 +23,13 @@ pub(super) fn create(
     view: View<'_>,
     entropy: &mut Entropy,
     version: i16,
-    asked: &Asked<CreateDelegationTokenRequest>,
+    attributed: &Asked<CreateDelegationTokenRequest>,
 ) -> Decision {
-    let owner = owner(&asked.request, &asked.by);
-    let response = created(version, &owner, &asked.by);
+    let owner = owner(&attributed.request, &attributed.by);
+    let response = created(version, &owner, &attributed.by);
 
     let new =
-        settings(view).and_then(|settings| Ok((settings, new_token(settings, entropy, asked, &owner)?)));
+        settings(view).and_then(|settings| Ok((settings, new_token(settings, entropy, attributed, &owner)?)));
     match new {
         Ok((settings, token)) => {
             let response = response
@@ -54,23 +54,23 @@ fn settings(view: View<'_>) -> Result<&TokenSettings, ErrorCode> {
 fn new_token(
     settings: &TokenSettings,
     entropy: &mut Entropy,
-    asked: &Asked<CreateDelegationTokenRequest>,
+    attributed: &Asked<CreateDelegationTokenRequest>,
     owner: &Principal,
 ) -> Result<DelegationTokenRecord, ErrorCode> {
-    let renewers = asked.request.renewers.iter().map(|renewer| match &*renewer.principal_type {
+    let renewers = attributed.request.renewers.iter().map(|renewer| match &*renewer.principal_type {
         USER => Ok(Principal::user(&*renewer.principal_name).to_string()),
         _ => Err(ErrorCode::INVALID_PRINCIPAL_TYPE),
     });
 
-    let lifetime = capped(settings.max_lifetime_ms, asked.request.max_lifetime_ms);
-    let max_timestamp = asked.at_ms.saturating_add(lifetime);
+    let lifetime = capped(settings.max_lifetime_ms, attributed.request.max_lifetime_ms);
+    let max_timestamp = attributed.at_ms.saturating_add(lifetime);
     Ok(DelegationTokenRecord {
         owner: owner.to_string(),
-        requester: asked.by.to_string(),
+        requester: attributed.by.to_string(),
         renewers: renewers.collect::<Result<_, _>>()?,
-        issue_timestamp: asked.at_ms,
+        issue_timestamp: attributed.at_ms,
         max_timestamp,
-        expiration_timestamp: max_timestamp.min(asked.at_ms.saturating_add(settings.expiry_time_ms)),
+        expiration_timestamp: max_timestamp.min(attributed.at_ms.saturating_add(settings.expiry_time_ms)),
         token_id: base64_id(entropy.id()),
     })
 }
@@ -81,10 +81,10 @@ fn capped(limit: i64, requested: i64) -> i64 {
 }
 
 /// Extends a token's expiry time.
-pub(super) fn renew(view: View<'_>, asked: &Asked<RenewDelegationTokenRequest>) -> Decision {
-    let renewed = find(view, asked, &asked.request.hmac).map(|(settings, token)| {
-        let period = capped(settings.expiry_time_ms, asked.request.renew_period_ms);
-        with_expiry(token, asked.at_ms.saturating_add(period))
+pub(super) fn renew(view: View<'_>, attributed: &Asked<RenewDelegationTokenRequest>) -> Decision {
+    let renewed = find(view, attributed, &attributed.request.hmac).map(|(settings, token)| {
+        let period = capped(settings.expiry_time_ms, attributed.request.renew_period_ms);
+        with_expiry(token, attributed.at_ms.saturating_add(period))
     });
 
     let response = RenewDelegationTokenResponse::default();
@@ -98,15 +98,15 @@ pub(super) fn renew(view: View<'_>, asked: &Asked<RenewDelegationTokenRequest>) 
 }
 
 /// Sets a token's expiry time, or removes the token immediately if the period is negative.
-pub(super) fn expire(view: View<'_>, asked: &Asked<ExpireDelegationTokenRequest>) -> Decision {
-    let period = asked.request.expiry_time_period_ms;
+pub(super) fn expire(view: View<'_>, attributed: &Asked<ExpireDelegationTokenRequest>) -> Decision {
+    let period = attributed.request.expiry_time_period_ms;
     let response = ExpireDelegationTokenResponse::default();
-    match find(view, asked, &asked.request.hmac) {
+    match find(view, attributed, &attributed.request.hmac) {
         Ok((_, token)) if period < 0 => {
             Decision::atomic(vec![removed(token)], response.with_expiry_timestamp_ms(period))
         }
         Ok((_, token)) => {
-            let token = with_expiry(token, asked.at_ms.saturating_add(period));
+            let token = with_expiry(token, attributed.at_ms.saturating_add(period));
             let response = response.with_expiry_timestamp_ms(token.expiration_timestamp);
             Decision::atomic(vec![token.into()], response)
         }
@@ -117,15 +117,15 @@ pub(super) fn expire(view: View<'_>, asked: &Asked<ExpireDelegationTokenRequest>
 /// The token with this HMAC, if it has not expired and the principal may change it.
 fn find<'a, Q>(
     view: View<'a>,
-    asked: &Asked<Q>,
+    attributed: &Asked<Q>,
     hmac: &[u8],
 ) -> Result<(&'a TokenSettings, &'a DelegationTokenRecord), ErrorCode> {
     let settings = settings(view)?;
     let token = settings.find(view.image, hmac).ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)?;
-    if has_expired(token, asked.at_ms) {
+    if has_expired(token, attributed.at_ms) {
         return Err(ErrorCode::DELEGATION_TOKEN_EXPIRED);
     }
-    if may_renew(token, &asked.by) {
+    if may_renew(token, &attributed.by) {
         Ok((settings, token))
     } else {
         Err(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH)
@@ -206,8 +206,8 @@ mod tests {
         where
             Asked<Q>: Into<Request>,
         {
-            let asked = Asked { request, by: Principal::user(by), at_ms };
-            let event = Event::Request { version: 3, request: asked.into() };
+            let attributed = Asked { request, by: Principal::user(by), at_ms };
+            let event = Event::Request { version: 3, request: attributed.into() };
             let reply = self.event(&event, 0).reply.unwrap();
             R::try_from(reply).unwrap_or_else(|_| panic!("another answer"))
         }

@@ -189,7 +189,7 @@ fn placed(
         return Err(ApiError::new(ErrorCode::INVALID_PARTITIONS, message));
     }
 
-    let or_default = |given: i32, default: i32| if given == -1 { default } else { given };
+    let or_default = |requested: i32, default: i32| if requested == -1 { default } else { requested };
     let count = usize::try_from(or_default(topic.num_partitions, view.rules.num_partitions)).unwrap_or(0);
     let factor =
         or_default(topic.replication_factor.into(), view.rules.default_replication_factor.into()) as i16;
@@ -209,15 +209,15 @@ fn placed(
 
 /// Creates the partitions of a topic with a manual assignment.
 fn assigned(view: View<'_>, topic: &CreatableTopic) -> Result<Vec<PartitionRegistration>, ApiError> {
-    let refused = |code, message: String| Err(ApiError::new(code, message));
+    let reject = |code, message: String| Err(ApiError::new(code, message));
     if topic.replication_factor != -1 {
         let message =
             "A manual partition assignment was specified, but replication factor was not set to -1.";
-        return refused(ErrorCode::INVALID_REQUEST, message.to_owned());
+        return reject(ErrorCode::INVALID_REQUEST, message.to_owned());
     }
     if topic.num_partitions != -1 {
         let message = "A manual partition assignment was specified, but numPartitions was not set to -1.";
-        return refused(ErrorCode::INVALID_REQUEST, message.to_owned());
+        return reject(ErrorCode::INVALID_REQUEST, message.to_owned());
     }
 
     let mut partitions = BTreeMap::new();
@@ -226,7 +226,7 @@ fn assigned(view: View<'_>, topic: &CreatableTopic) -> Result<Vec<PartitionRegis
         let index = assignment.partition_index;
         if partitions.contains_key(&index) {
             let message = format!("Found multiple manual partition assignments for partition {index}");
-            return refused(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message);
+            return reject(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message);
         }
 
         let replicas: Vec<i32> = assignment.broker_ids.iter().map(|id| id.0).collect();
@@ -241,7 +241,7 @@ fn assigned(view: View<'_>, topic: &CreatableTopic) -> Result<Vec<PartitionRegis
 
     if !partitions.keys().copied().eq(0..partitions.len() as i32) {
         let message = "partitions should be a consecutive 0-based integer sequence";
-        return refused(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message.to_owned());
+        return reject(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message.to_owned());
     }
     Ok(partitions.into_values().collect())
 }
@@ -280,9 +280,9 @@ pub(super) fn validate_assignment(
     replication_factor: Option<usize>,
     allow_unregistered: bool,
 ) -> Result<(), ApiError> {
-    let refused = |message: String| Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+    let reject = |message: String| Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     if replicas.is_empty() {
-        return refused("The manual partition assignment includes an empty replica list.".to_owned());
+        return reject("The manual partition assignment includes an empty replica list.".to_owned());
     }
 
     // Sorting puts duplicates next to each other.
@@ -291,19 +291,19 @@ pub(super) fn validate_assignment(
     let mut previous = None;
     for id in sorted {
         if view.image.cluster.broker(id).is_none() && !(allow_unregistered && id >= 0) {
-            return refused(format!(
+            return reject(format!(
                 "The manual partition assignment includes broker {id}, but no such broker is registered."
             ));
         }
         if !current.contains(&id)
             && view.image.cluster.broker(id).is_some_and(|broker| !broker.has_uncordoned_directory())
         {
-            return refused(format!(
+            return reject(format!(
                 "The manual partition assignment includes broker {id}, but all its log directories are cordoned."
             ));
         }
         if previous == Some(id) {
-            return refused(format!(
+            return reject(format!(
                 "The manual partition assignment includes the broker {id} more than once."
             ));
         }
@@ -311,7 +311,7 @@ pub(super) fn validate_assignment(
     }
 
     match replication_factor {
-        Some(expected) if expected != replicas.len() => refused(format!(
+        Some(expected) if expected != replicas.len() => reject(format!(
             "The manual partition assignment includes a partition with {} replica(s), but this is not consistent \
              with previous partitions, which have {expected} replica(s).",
             replicas.len()
@@ -345,13 +345,13 @@ pub(super) fn delete(view: View<'_>, version: i16, request: &DeleteTopicsRequest
     let named = request.topic_names.iter().map(|name| (Some(name.as_str()), Uuid::nil()));
     let states =
         request.topics.iter().map(|topic| (topic.name.as_ref().map(|name| name.as_str()), topic.topic_id));
-    let mut asked: BTreeMap<(Option<&str>, Uuid), usize> = BTreeMap::new();
-    named.chain(states).for_each(|key| *asked.entry(key).or_default() += 1);
+    let mut occurrences: BTreeMap<(Option<&str>, Uuid), usize> = BTreeMap::new();
+    named.chain(states).for_each(|key| *occurrences.entry(key).or_default() += 1);
 
     let mut deleted = BTreeSet::new();
     let mut response = DeleteTopicsResponse::default();
     let repeats = view.rules.deletes_repeated_topics;
-    for ((name, id), times) in asked {
+    for ((name, id), times) in occurrences {
         let mut id = id;
         // A topic may be listed more than once. In ZooKeeper mode, the topic is then checked once, and the result is
         // repeated for each entry. In KRaft mode, the topic gets a single error.

@@ -141,7 +141,7 @@ impl Found {
         if let Ok(StoredEnd::Format(magic)) = end
             && !may_be_torn(log.folder(), next_offset)
         {
-            self.note_unknown(log.folder(), format!("the batch format {magic} is not known"));
+            self.record_unknown(log.folder(), format!("the batch format {magic} is not known"));
         }
     }
 
@@ -151,7 +151,7 @@ impl Found {
             match batch {
                 Ok(batch) => self.read_batch(path, &batch),
                 Err(raft::batch::BatchError::Batch(protocol::batch::BatchError::Magic(magic))) => {
-                    return self.note_unknown(path, format!("the batch format {magic} is not known"));
+                    return self.record_unknown(path, format!("the batch format {magic} is not known"));
                 }
                 Err(_) => return,
             }
@@ -161,14 +161,14 @@ impl Found {
     fn read_batch(&mut self, path: &Path, batch: &Batch<'_>) {
         let Ok(records) = batch.records() else {
             let what = format!("the records of the batch at offset {} cannot be read", batch.base_offset());
-            return self.note_unknown(path, what);
+            return self.record_unknown(path, what);
         };
 
         for (offset, (key, value)) in (batch.base_offset()..).zip(records) {
             let read =
                 if batch.is_control() { self.read_control(key, value) } else { self.read_record(value) };
             if let Err(what) = read {
-                self.note_unknown(path, format!("offset {offset}: {what}"));
+                self.record_unknown(path, format!("offset {offset}: {what}"));
             }
         }
     }
@@ -191,7 +191,7 @@ impl Found {
         Ok(())
     }
 
-    fn note_unknown(&mut self, path: &Path, what: String) {
+    fn record_unknown(&mut self, path: &Path, what: String) {
         self.unknown.get_or_insert_with(|| Unreadable::Content { path: path.to_owned(), what });
     }
 
@@ -230,7 +230,7 @@ mod tests {
     }
 
     /// The error message for a directory with these files; empty if it is readable.
-    fn refusal(is_controller: bool, files: &[(&str, &[u8])]) -> String {
+    fn error_message(is_controller: bool, files: &[(&str, &[u8])]) -> String {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join(CLUSTER_METADATA_DIR)).unwrap();
         files.iter().for_each(|(name, bytes)| fs::write(dir.path().join(name), bytes).unwrap());
@@ -261,11 +261,11 @@ mod tests {
         ] {
             let bytes = [level(0, "metadata.version", 27), batch].concat();
             for file in [LOG, SNAPSHOT] {
-                let refusal = refusal(false, &[(file, &bytes)]);
-                assert!(refusal.contains(named) && refusal.contains(UNKNOWN_REMEDY), "{named}: {refusal}");
+                let error_message = error_message(false, &[(file, &bytes)]);
+                assert!(error_message.contains(named) && error_message.contains(UNKNOWN_REMEDY), "{named}: {error_message}");
             }
         }
-        let state = refusal(false, &[("__cluster_metadata-0/quorum-state", br#"{"data_version":2}"#)]);
+        let state = error_message(false, &[("__cluster_metadata-0/quorum-state", br#"{"data_version":2}"#)]);
         assert!(state.contains("quorum-state: data_version 2"), "{state}");
     }
 
@@ -277,10 +277,10 @@ mod tests {
         second[16] = 3;
         let log = (LOG, &[level(0, "metadata.version", 27), second].concat()[..]);
         let [unsynced, synced] = [1, 2].map(|end| format!("0\n1\n__cluster_metadata 0 {end}\n").into_bytes());
-        assert_eq!(refusal(true, &[log, (END, &unsynced)]), "");
-        assert!(refusal(true, &[log, (END, &synced)]).contains("batch format 3"));
+        assert_eq!(error_message(true, &[log, (END, &unsynced)]), "");
+        assert!(error_message(true, &[log, (END, &synced)]).contains("batch format 3"));
         assert!(
-            refusal(true, &[log, (END, &unsynced), (CleanShutdown::FILE_NAME, b"")])
+            error_message(true, &[log, (END, &unsynced), (CleanShutdown::FILE_NAME, b"")])
                 .contains("batch format 3")
         );
     }
@@ -289,11 +289,11 @@ mod tests {
     fn unsupported_feature_level_is_accepted_if_a_later_record_downgrades_it() {
         let raised = [level(0, "metadata.version", 34), level(1, "streams.version", 2)].concat();
         let lowered = [level(9, "metadata.version", 27), level(10, "streams.version", 0)].concat();
-        assert_eq!(refusal(true, &[(LOG, &[&raised[..], &lowered].concat()), (BOOTSTRAP_FILE, &raised)]), "");
-        assert_eq!(refusal(true, &[(SNAPSHOT, &raised), (LOG, &lowered)]), "");
-        assert!(refusal(true, &[(BOOTSTRAP_FILE, &raised)]).contains("formatted for metadata.version 34"));
+        assert_eq!(error_message(true, &[(LOG, &[&raised[..], &lowered].concat()), (BOOTSTRAP_FILE, &raised)]), "");
+        assert_eq!(error_message(true, &[(SNAPSHOT, &raised), (LOG, &lowered)]), "");
+        assert!(error_message(true, &[(BOOTSTRAP_FILE, &raised)]).contains("formatted for metadata.version 34"));
         assert_eq!(
-            refusal(false, &[(BOOTSTRAP_FILE, &raised)]),
+            error_message(false, &[(BOOTSTRAP_FILE, &raised)]),
             "",
             "a broker gets its levels from the cluster"
         );
@@ -304,7 +304,7 @@ mod tests {
         let mut flipped = value(0, &[1, 99, 0]);
         flipped[30] ^= 1;
         for bytes in [&flipped[..], &flipped[..40], &[0; 100], &[0x55; 100]] {
-            assert_eq!(refusal(true, &[(LOG, bytes), ("__cluster_metadata-0/quorum-state", b"{")]), "");
+            assert_eq!(error_message(true, &[(LOG, bytes), ("__cluster_metadata-0/quorum-state", b"{")]), "");
         }
     }
 }

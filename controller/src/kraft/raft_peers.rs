@@ -139,7 +139,7 @@ struct Link {
     backoff: Backoff,
     not_before: Option<Instant>,
     /// The top-level error code in the peer's last Vote or Fetch response.
-    refusal: ErrorCode,
+    last_error: ErrorCode,
     other_quorum: OtherQuorumWarning,
 }
 
@@ -162,7 +162,7 @@ struct OtherQuorumWarning {
 impl OtherQuorumWarning {
     /// Records whether the peer's latest response suggests that the peer belongs to a different quorum. Returns true if
     /// a warning should be logged now.
-    fn note(&mut self, is_other_quorum: bool, now: Instant) -> bool {
+    fn record(&mut self, is_other_quorum: bool, now: Instant) -> bool {
         if !is_other_quorum {
             self.due = None;
             return false;
@@ -199,7 +199,7 @@ impl Link {
             has_connected: false,
             backoff: Backoff::new(RECONNECT_MIN, RECONNECT_MAX),
             not_before: None,
-            refusal: ErrorCode::NONE,
+            last_error: ErrorCode::NONE,
             other_quorum: OtherQuorumWarning::default(),
         }
     }
@@ -222,7 +222,7 @@ impl Link {
         let result = self.send(&outgoing, inputs).await;
         self.unanswered = None;
         if let Ok(response) = &result {
-            self.log_refusal(&outgoing.address, response);
+            self.log_rejection(&outgoing.address, response);
             self.log_other_quorum(&outgoing, response);
         }
 
@@ -283,13 +283,13 @@ impl Link {
 
     /// Logs an error if the peer rejects this node's cluster id or principal, but only when the peer's error changes.
     /// Without this, the Raft node would retry forever without saying why.
-    fn log_refusal(&mut self, Address { host, port }: &Address, response: &Response) {
+    fn log_rejection(&mut self, Address { host, port }: &Address, response: &Response) {
         let error = match response {
             Response::Vote(vote) => vote.top_level_error,
             Response::Fetch(fetch) => fetch.top_level_error,
             _ => return,
         };
-        if std::mem::replace(&mut self.refusal, error) == error {
+        if std::mem::replace(&mut self.last_error, error) == error {
             return;
         }
 
@@ -323,7 +323,7 @@ impl Link {
         };
         let leader = leader.and_then(|leader| Some((leader.id?, leader.epoch)));
 
-        if self.other_quorum.note(leader.is_some(), Instant::now())
+        if self.other_quorum.record(leader.is_some(), Instant::now())
             && let Some((id, epoch)) = leader
         {
             let Address { host, port } = &outgoing.address;
@@ -453,7 +453,7 @@ mod tests {
         let (mut other_quorum, start) = (OtherQuorumWarning::default(), Instant::now());
         (0..150)
             .filter(|second| {
-                other_quorum.note(Some(*second) != fitting, start + Duration::from_secs(*second))
+                other_quorum.record(Some(*second) != fitting, start + Duration::from_secs(*second))
             })
             .collect()
     }

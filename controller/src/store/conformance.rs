@@ -15,14 +15,14 @@ pub(crate) fn topics(ids: std::ops::Range<u128>) -> Vec<Record> {
     ids.map(|id| Record::Topic(topic(id))).collect()
 }
 
-/// Waits for the first event for which `wanted` returns a value.
+/// Waits for the first event for which `select` returns a value.
 pub(crate) async fn wait_for<S: MetadataStore, T>(
     store: &mut S,
-    mut wanted: impl FnMut(StoreEvent) -> Option<T>,
+    mut select: impl FnMut(StoreEvent) -> Option<T>,
 ) -> T {
     let found = async {
         loop {
-            if let Some(found) = wanted(store.next().await) {
+            if let Some(found) = select(store.next().await) {
                 return found;
             }
         }

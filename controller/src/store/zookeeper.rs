@@ -334,7 +334,7 @@ impl ZooKeeperStore {
         self.events.push_back(loaded);
         self.events.push_back(StoreEvent::Leading { epoch });
         self.events.extend(restarted.into_iter().map(StoreEvent::Asked));
-        admin_znodes::initial_reads().into_iter().for_each(|place| self.read(vec![place]));
+        admin_znodes::initial_reads().into_iter().for_each(|target| self.read(vec![target]));
     }
 
     /// Chooses a topic id for a topic whose znode has none. This runs while the metadata is loaded, after this node was

@@ -293,14 +293,14 @@ impl ZkBroker {
     /// Passes all current configurations, quotas, credentials and ACLs to `observe`, and returns. A background task
     /// then passes on every change until [`ZkBroker::close`].
     ///
-    /// `turn` is a lock that keeps updates in order, so that an older version of a znode never overwrites a newer one.
+    /// `update_lock` is a lock that keeps updates in order, so that an older version of a znode never overwrites a newer one.
     /// It is held from the start of each read until `observe` has applied the result. Any other code that reads znodes
     /// for the broker must hold this lock too.
     ///
     /// # Errors
     /// An ACL hides one of the znodes. Starting without it could let a client in, or lock one out.
-    pub async fn follow(&self, observe: Observer, turn: Arc<tokio::sync::Mutex<()>>) -> Result<(), Unusable> {
-        let settings = self.shared.settings.get_or_init(|| Settings::new(observe, turn)).clone();
+    pub async fn follow(&self, observe: Observer, update_lock: Arc<tokio::sync::Mutex<()>>) -> Result<(), Unusable> {
+        let settings = self.shared.settings.get_or_init(|| Settings::new(observe, update_lock)).clone();
         let mut following = self.retry_unless_rejected(|client| settings.begin(client, true)).await?;
 
         let member = self.clone();
@@ -344,7 +344,7 @@ impl ZkBroker {
                 health.has_expired();
             }
             client = next;
-            self.shared.client.send_modify(|kept| kept.iter_mut().for_each(|kept| *kept = client.clone()));
+            self.shared.client.send_modify(|current| current.iter_mut().for_each(|current| *current = client.clone()));
         }
     }
 

@@ -306,12 +306,12 @@ impl ZkChannel {
     {
         let Write { access, header, body, timeout } = write;
         let version = header.api_version;
-        let asked = match api::asked::<Q>(&access, version, decode(header, body.clone())?) {
-            Ok(asked) => asked,
+        let attributed = match api::asked::<Q>(&access, version, decode(header, body.clone())?) {
+            Ok(attributed) => attributed,
             Err(response) => return encode(header, &response),
         };
 
-        let (response, committed_offset) = match self.decide_and_write(version, asked.into(), timeout).await?
+        let (response, committed_offset) = match self.decide_and_write(version, attributed.into(), timeout).await?
         {
             Ok(written) => written,
             Err(error) => return rejected(header, body, error),

@@ -332,24 +332,24 @@ mod tests {
     #[tokio::test]
     async fn failed_migration_leaves_zookeeper_unchanged() {
         let (server, ensemble, tool) = cluster().await;
-        let refused = async || begin(&ensemble, 1).await.unwrap_err();
+        let begin_error = async || begin(&ensemble, 1).await.unwrap_err();
         let ephemeral = CreateMode::Ephemeral;
         tool.create("/brokers/ids/7", b"", ephemeral).await.unwrap();
-        assert!(matches!(refused().await, MigrationError::Running(brokers) if brokers == "7"));
+        assert!(matches!(begin_error().await, MigrationError::Running(brokers) if brokers == "7"));
         assert_eq!(tool.exists(ControllerZnode::PATH).await.unwrap(), None);
         tool.delete("/brokers/ids/7", None).await.unwrap();
 
         let controller = ControllerZnode { broker_id: 8, timestamp_ms: 1, kraft_epoch: -1 };
         tool.create(ControllerZnode::PATH, &controller.encode(), ephemeral).await.unwrap();
-        assert!(matches!(refused().await, MigrationError::Running(brokers) if brokers == "8"));
+        assert!(matches!(begin_error().await, MigrationError::Running(brokers) if brokers == "8"));
         undo(&ensemble, 1).await.unwrap();
         tool.delete(ControllerZnode::PATH, None).await.unwrap();
 
         tool.create("/brokers/topics/bad", b"{", CreateMode::Persistent).await.unwrap();
-        assert!(matches!(refused().await, MigrationError::Unreadable(znodes) if znodes.len() == 1));
+        assert!(matches!(begin_error().await, MigrationError::Unreadable(znodes) if znodes.len() == 1));
         assert_eq!(tool.exists(ControllerZnode::PATH).await.unwrap(), None, "it was taken back");
         tool.create(KAFKAS_MIGRATION, b"{}", CreateMode::Persistent).await.unwrap();
-        assert!(matches!(refused().await, MigrationError::Elsewhere));
+        assert!(matches!(begin_error().await, MigrationError::Elsewhere));
 
         let elsewhere = Ensemble { connect: format!("{}/other", server.address()), ..ensemble.clone() };
         assert!(matches!(begin(&elsewhere, 1).await, Err(MigrationError::NoCluster(_))));

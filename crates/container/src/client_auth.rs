@@ -12,12 +12,12 @@ use super::variables::{Meaning, Pairs, Rank, meaning};
 
 pub(super) const KEY: &str = "ssl.client.auth";
 
-/// Resolves invalid and conflicting values in `given`, the properties from the variables. Returns a warning for each.
-pub(super) fn resolve(variables: &Pairs, given: &mut Pairs) -> Vec<String> {
+/// Resolves invalid and conflicting values in `properties`, the properties from the variables. Returns a warning for each.
+pub(super) fn resolve(variables: &Pairs, properties: &mut Pairs) -> Vec<String> {
     let mut warnings = Vec::new();
     for (name, value) in variables {
         let Some(Meaning::Key(key, rank)) = meaning(name, value) else { continue };
-        let Some(effective) = given.get_mut(&key).filter(|_| key.ends_with(KEY)) else { continue };
+        let Some(effective) = properties.get_mut(&key).filter(|_| key.ends_with(KEY)) else { continue };
         let value = value.trim();
         let meant = match value.to_lowercase().as_str() {
             "none" | "false" | "no" | "off" | "0" => "none",

@@ -110,16 +110,16 @@ pub struct Settings {
 struct Variables(BTreeMap<String, (String, String)>);
 
 impl Variables {
-    fn new(mut given: Vec<(String, String)>) -> Self {
-        let lines = COMMAND_LINES.iter().filter_map(|line| given.iter().find(|(name, _)| name == line));
+    fn new(mut variables: Vec<(String, String)>) -> Self {
+        let lines = COMMAND_LINES.iter().filter_map(|line| variables.iter().find(|(name, _)| name == line));
         let words =
             lines.flat_map(|(_, line)| line.split_whitespace()).map(|word| word.trim_matches(['"', '\'']));
         let options =
             words.filter_map(|word| word.strip_prefix("--").or(word.strip_prefix("-D"))?.split_once('='));
-        given.extend(Vec::from_iter(options.map(|(name, value)| (name.to_owned(), value.to_owned()))));
+        variables.extend(Vec::from_iter(options.map(|(name, value)| (name.to_owned(), value.to_owned()))));
 
         let plain = |name: &str| name.to_uppercase().replace(|sign: char| !sign.is_ascii_alphanumeric(), "");
-        Self(given.into_iter().map(|(name, value)| (plain(&name), (name, value))).collect())
+        Self(variables.into_iter().map(|(name, value)| (plain(&name), (name, value))).collect())
     }
 
     fn take(&mut self, name: &str) -> Option<String> {
@@ -181,55 +181,55 @@ impl Settings {
         Self::translate(Variables::new(settings::properties::process_environment().collect()))
     }
 
-    fn translate(mut given: Variables) -> Result<Self, String> {
-        let is_kafdrop = given.0.contains_key("KAFKABROKERCONNECT");
+    fn translate(mut variables: Variables) -> Result<Self, String> {
+        let is_kafdrop = variables.0.contains_key("KAFKABROKERCONNECT");
         let mut warnings = Vec::new();
-        let mut is_read_only = given.flag("KAFKACLUSTERS0READONLY")? == Some(true);
+        let mut is_read_only = variables.flag("KAFKACLUSTERS0READONLY")? == Some(true);
         for (name, written, default) in CHANGE_SWITCHES {
-            if !given.flag(name)?.unwrap_or(default || !is_kafdrop) {
+            if !variables.flag(name)?.unwrap_or(default || !is_kafdrop) {
                 is_read_only = true;
                 warnings.push(format!("The dashboard is read-only without {written}=true, because it cannot forbid only some kinds of changes"));
             }
         }
 
-        let port = given
+        let port = variables
             .take("SERVERPORT")
             .map(|port| port.trim().parse())
             .transpose()
             .map_err(|_| "SERVER_PORT is not a port")?;
-        let base_path = given.take("SERVERSERVLETCONTEXTPATH").unwrap_or_default();
+        let base_path = variables.take("SERVERSERVLETCONTEXTPATH").unwrap_or_default();
         let mut settings = Self {
             port: port.or(is_kafdrop.then_some(KAFDROP_PORT)),
-            host: given.take("SERVERADDRESS"),
+            host: variables.take("SERVERADDRESS"),
             base_path: base_path
                 .split(['/', '"'])
                 .filter(|step| !step.is_empty())
                 .flat_map(|step| ["/", step])
                 .collect(),
-            name: given.take("KAFKACLUSTERS0NAME"),
-            client: client(&mut given)?,
-            login: login(&mut given)?,
-            https: https(&mut given)?,
+            name: variables.take("KAFKACLUSTERS0NAME"),
+            client: client(&mut variables)?,
+            login: login(&mut variables)?,
+            https: https(&mut variables)?,
             is_read_only,
             warnings: Vec::new(),
         };
         if is_kafdrop {
-            settings.client.extend(kafdrop_client(&mut given)?);
+            settings.client.extend(kafdrop_client(&mut variables)?);
         }
         if !settings.client.contains_key("bootstrap.servers")
-            && !given.left(&["DYNAMICCONFIGENABLED"]).is_empty()
+            && !variables.left(&["DYNAMICCONFIGENABLED"]).is_empty()
         {
             warnings.push(
                 "A cluster cannot be added in the page. Set KAFKA_CLUSTERS_0_BOOTSTRAPSERVERS".to_owned(),
             );
         }
 
-        if let Some(name) = given.left(&RESTRICTIONS).first() {
+        if let Some(name) = variables.left(&RESTRICTIONS).first() {
             return Err(format!(
                 "{name} is not supported, and may restrict access. Remove it to run the dashboard without that"
             ));
         }
-        let ignored = given.left(&OWN);
+        let ignored = variables.left(&OWN);
         warnings.extend(
             (!ignored.is_empty())
                 .then(|| format!("Variables that have no effect here: {}", ignored.join(", "))),
@@ -251,18 +251,18 @@ fn configuration_file(root: &Path) -> Option<PathBuf> {
     files.find(|path| path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0))
 }
 
-fn client(given: &mut Variables) -> Result<Pairs, String> {
+fn client(variables: &mut Variables) -> Result<Pairs, String> {
     let mut pairs = Pairs::new();
     for (name, keys) in CLIENT {
-        let value = given.take(name);
+        let value = variables.take(name);
         pairs.extend(keys.iter().filter_map(|key| Some(((*key).to_owned(), value.clone()?))));
     }
     if let [Some(user), Some(password)] =
-        ["USERNAME", "PASSWORD"].map(|end| given.take(&format!("{CLUSTER}SCHEMAREGISTRYAUTH{end}")))
+        ["USERNAME", "PASSWORD"].map(|end| variables.take(&format!("{CLUSTER}SCHEMAREGISTRYAUTH{end}")))
     {
         pairs.insert("basic.auth.user.info".to_owned(), format!("{user}:{password}"));
     }
-    if given.flag("KAFKACLUSTERS0SSLVERIFYSSL")?.or(given.flag("KAFKACLUSTERS0SSLVERIFY")?) == Some(false) {
+    if variables.flag("KAFKACLUSTERS0SSLVERIFYSSL")?.or(variables.flag("KAFKACLUSTERS0SSLVERIFY")?) == Some(false) {
         pairs.insert("ssl.endpoint.identification.algorithm".to_owned(), String::new());
     }
     if let Some(url) = pairs.get_mut("schema.registry.url").filter(|url| !url.contains("://")) {
@@ -270,7 +270,7 @@ fn client(given: &mut Variables) -> Result<Pairs, String> {
     }
 
     for (_, (written, value)) in
-        given.0.extract_if(.., |name, _| name.starts_with("KAFKACLUSTERS0PROPERTIES"))
+        variables.0.extract_if(.., |name, _| name.starts_with("KAFKACLUSTERS0PROPERTIES"))
     {
         pairs.extend(
             written
@@ -283,31 +283,31 @@ fn client(given: &mut Variables) -> Result<Pairs, String> {
     Ok(pairs)
 }
 
-fn kafdrop_client(given: &mut Variables) -> Result<Pairs, String> {
+fn kafdrop_client(variables: &mut Variables) -> Result<Pairs, String> {
     // Kafdrop ignores the other protocols in this variable.
-    let protocol = given.take("KAFKASECURITYPROTOCOL").filter(|name| name == "SSL");
+    let protocol = variables.take("KAFKASECURITYPROTOCOL").filter(|name| name == "SSL");
     let mut pairs = Pairs::from_iter(protocol.map(|name| ("security.protocol".to_owned(), name)));
 
     for kind in ["truststore", "keystore"] {
-        if let Some(bytes) = given.file(&kind.to_uppercase(), &format!("/kafka.{kind}.jks"))? {
+        if let Some(bytes) = variables.file(&kind.to_uppercase(), &format!("/kafka.{kind}.jks"))? {
             let path = format!("/tmp/minikafka.{kind}");
             let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&path);
             file.and_then(|mut file| file.write_all(&bytes)).map_err(|error| format!("{path}: {error}"))?;
             pairs.insert(format!("ssl.{kind}.location"), path);
         }
     }
-    let file = given.file("PROPERTIES", "/kafka.properties")?.unwrap_or_default();
+    let file = variables.file("PROPERTIES", "/kafka.properties")?.unwrap_or_default();
     pairs.extend(text::properties::read(&file).map_err(|error| format!("KAFKA_PROPERTIES: {error}"))?);
     Ok(pairs)
 }
 
-fn login(given: &mut Variables) -> Result<Option<(String, String)>, String> {
+fn login(variables: &mut Variables) -> Result<Option<(String, String)>, String> {
     // kafka-ui had a switch before it had several types.
-    let default = if given.flag("AUTHENABLED")? == Some(true) { "LOGIN_FORM" } else { "DISABLED" };
-    match given.take("AUTHTYPE").map(|kind| kind.trim().to_uppercase()).as_deref().unwrap_or(default) {
+    let default = if variables.flag("AUTHENABLED")? == Some(true) { "LOGIN_FORM" } else { "DISABLED" };
+    match variables.take("AUTHTYPE").map(|kind| kind.trim().to_uppercase()).as_deref().unwrap_or(default) {
         "DISABLED" => Ok(None),
         "LOGIN_FORM" => {
-            let password = given
+            let password = variables
                 .take("SPRINGSECURITYUSERPASSWORD")
                 .ok_or("AUTH_TYPE=LOGIN_FORM needs SPRING_SECURITY_USER_PASSWORD")?;
             let password = password.strip_prefix("{noop}").unwrap_or(&password);
@@ -320,7 +320,7 @@ fn login(given: &mut Variables) -> Result<Option<(String, String)>, String> {
                 );
             }
             Ok(Some((
-                given.take("SPRINGSECURITYUSERNAME").unwrap_or_else(|| "user".to_owned()),
+                variables.take("SPRINGSECURITYUSERNAME").unwrap_or_else(|| "user".to_owned()),
                 password.to_owned(),
             )))
         }
@@ -328,12 +328,12 @@ fn login(given: &mut Variables) -> Result<Option<(String, String)>, String> {
     }
 }
 
-fn https(given: &mut Variables) -> Result<Option<Pairs>, String> {
-    let has_store = !given.left(&["SERVERSSLKEYSTORE"]).is_empty();
-    let is_enabled = given.flag("SERVERSSLENABLED")?.or(given.flag("SSLENABLED")?).unwrap_or(has_store);
+fn https(variables: &mut Variables) -> Result<Option<Pairs>, String> {
+    let has_store = !variables.left(&["SERVERSSLKEYSTORE"]).is_empty();
+    let is_enabled = variables.flag("SERVERSSLENABLED")?.or(variables.flag("SSLENABLED")?).unwrap_or(has_store);
 
     // Kafdrop also has these names without their first word.
-    let mut take = |name: &str| given.take(name).or(given.take(name.trim_start_matches("SERVER")));
+    let mut take = |name: &str| variables.take(name).or(variables.take(name.trim_start_matches("SERVER")));
     let mut pairs =
         Pairs::from_iter(HTTPS.iter().filter_map(|(name, key)| Some(((*key).to_owned(), take(name)?))));
     if let Some(path) = pairs.get_mut("ssl.keystore.location") {
@@ -341,8 +341,8 @@ fn https(given: &mut Variables) -> Result<Option<Pairs>, String> {
     }
 
     // The choice of a key restricts no access, so it is only reported as having no effect.
-    let alias = given.0.remove("SERVERSSLKEYALIAS");
-    given.0.extend(alias.map(|alias| ("SSLKEYALIAS".to_owned(), alias)));
+    let alias = variables.0.remove("SERVERSSLKEYALIAS");
+    variables.0.extend(alias.map(|alias| ("SSLKEYALIAS".to_owned(), alias)));
     Ok(is_enabled.then_some(pairs))
 }
 

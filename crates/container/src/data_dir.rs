@@ -37,23 +37,23 @@ pub(super) fn choose(mounts: &str, variables: &Pairs, has_data: impl Fn(&str) ->
     let mount_points: Vec<&str> = mounts.lines().filter_map(mounted_by_user).collect();
     let of_tag = Family::of_tag(variables).map(|family| family.data_dir(variables));
     let mounted = FOLDERS.iter().filter(|(mount, _)| mount_points.contains(mount)).map(|(_, folder)| *folder);
-    let wanted = of_tag.as_deref().into_iter().chain(mounted);
+    let preferred = of_tag.as_deref().into_iter().chain(mounted);
     let others = [Family::Wurstmeister, Family::Debezium].map(|family| family.data_dir(variables));
-    let used = wanted
+    let used = preferred
         .clone()
         .chain(others.iter().map(String::as_str))
         .chain([DEFAULT])
         .find(|folder| has_data(folder));
-    used.or(wanted.clone().next()).unwrap_or(DEFAULT).to_owned()
+    used.or(preferred.clone().next()).unwrap_or(DEFAULT).to_owned()
 }
 
 /// The place of a volume that the user has mounted for data, if none of these directories is in any of the user's volumes.
 pub(super) fn unused_volume<'a>(mounts: &'a str, folders: &[PathBuf]) -> Option<&'a str> {
     let mount_points =
         || mounts.lines().filter_map(mounted_by_user).filter(|mount_point| *mount_point != "/");
-    let is_kept =
+    let is_on_volume =
         mount_points().any(|mount_point| folders.iter().any(|folder| folder.starts_with(mount_point)));
-    mount_points().find(|mount_point| !is_kept && *mount_point == DEFAULT)
+    mount_points().find(|mount_point| !is_on_volume && *mount_point == DEFAULT)
 }
 
 /// The mounted files that configure log4j.

@@ -42,8 +42,8 @@ pub fn prepare(
         tracing::warn!(target: "minikafka", "The data is not in your volume: the image's anonymous volume at {} hides it. Mount your volume \
              at that path", data_dir::DEFAULT);
     }
-    if let Some(place) = data_dir::unused_volume(&mounts, directories) {
-        tracing::warn!(target: "minikafka", "The data is not in your volume. Set KAFKA_LOG_DIRS={place} to keep it there");
+    if let Some(volume) = data_dir::unused_volume(&mounts, directories) {
+        tracing::warn!(target: "minikafka", "The data is not in your volume. Set KAFKA_LOG_DIRS={volume} to keep it there");
     }
     Ok(users)
 }
@@ -70,14 +70,14 @@ pub fn arguments(
 ) -> Vec<String> {
     let id = cluster_id(variables, id_on_disk);
     let options: Vec<String> = users.iter().map(ScramUser::option).collect();
-    let mut words = vec!["--ignore-formatted", "--cluster-id", &id];
+    let mut args = vec!["--ignore-formatted", "--cluster-id", &id];
     if config.is_controller && config.voters.is_empty() {
         let peers = config.properties.original("controller.quorum.bootstrap.servers").unwrap_or_default();
-        words.extend(quorum_options(variables, peers, |host| UdpSocket::bind((host, 0)).is_ok()));
+        args.extend(quorum_options(variables, peers, |host| UdpSocket::bind((host, 0)).is_ok()));
     }
-    words.extend(options.iter().flat_map(|user| ["--add-scram", user]));
-    words.extend(variables.get("STORAGE_FORMAT_ARGS").into_iter().flat_map(|words| words.split_whitespace()));
-    words.into_iter().map(str::to_owned).collect()
+    args.extend(options.iter().flat_map(|user| ["--add-scram", user]));
+    args.extend(variables.get("STORAGE_FORMAT_ARGS").into_iter().flat_map(|extra| extra.split_whitespace()));
+    args.into_iter().map(str::to_owned).collect()
 }
 
 /// The options of `storage format` for a controller without fixed voters. Bitnami's image begins a quorum by itself. Here only a

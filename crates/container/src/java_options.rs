@@ -17,7 +17,7 @@ const OPTIONS: [&str; 7] = [
 ];
 
 /// Bitnami's places for the file. They win over every option.
-const PLACES: [&str; 3] = [
+const BITNAMI_PATHS: [&str; 3] = [
     "/bitnami/kafka/config/kafka_jaas.conf",
     "/opt/bitnami/kafka/config/kafka_jaas.conf",
     "/opt/bitnami/kafka/conf/kafka_jaas.conf",
@@ -26,12 +26,12 @@ const PLACES: [&str; 3] = [
 /// Makes `KAFKA_OPTS` name the JAAS file, if there is one. Returns a file that is named and does not exist. That alone is no
 /// error: Java opens the file only for a listener that has no other logins, and such a listener fails at startup here too.
 pub(super) fn settle(variables: &mut Pairs, exists: impl Fn(&str) -> bool) -> Option<String> {
-    let given = |name: &str| split(variables.get(name).map_or("", String::as_str)).into_iter();
-    let named = OPTIONS.into_iter().flat_map(given).filter_map(jaas_paths).next_back();
+    let options_in = |name: &str| split(variables.get(name).map_or("", String::as_str)).into_iter();
+    let named = OPTIONS.into_iter().flat_map(options_in).filter_map(jaas_paths).next_back();
     let named = named.map(|paths| paths.into_iter().find(|path| exists(path)).unwrap_or(paths[0]));
-    let file = PLACES.into_iter().find(|place| exists(place)).or(named)?.to_owned();
+    let file = BITNAMI_PATHS.into_iter().find(|candidate| exists(candidate)).or(named)?.to_owned();
     let mut options: Vec<String> =
-        given("KAFKA_OPTS").filter(|option| jaas_paths(option).is_none()).map(str::to_owned).collect();
+        options_in("KAFKA_OPTS").filter(|option| jaas_paths(option).is_none()).map(str::to_owned).collect();
     let is_there = exists(&file);
     options.extend(is_there.then(|| format!("{JAAS_OPTION}{file}")));
     variables.insert("KAFKA_OPTS".to_owned(), options.join(" "));
@@ -44,15 +44,15 @@ mod tests {
 
     #[test]
     fn kafka_opts_names_the_jaas_file_only_if_it_exists() {
-        let settled = |name: &str, existing: &str| {
+        let resolved = |name: &str, existing: &str| {
             let mut variables = Pairs::from([(name.to_owned(), format!("-Da=b {JAAS_OPTION}/own"))]);
             let missing = settle(&mut variables, |path| path == existing);
             (variables["KAFKA_OPTS"].replace(JAAS_OPTION, "file "), missing)
         };
-        assert_eq!(settled("KAFKA_OPTS", "/own"), ("-Da=b file /own".to_owned(), None));
-        assert_eq!(settled("EXTRA_ARGS", "/own"), ("file /own".to_owned(), None));
-        assert_eq!(settled("KAFKA_OPTS", PLACES[2]), (format!("-Da=b file {}", PLACES[2]), None));
-        assert_eq!(settled("KAFKA_OPTS", ""), ("-Da=b".to_owned(), Some("/own".to_owned())));
+        assert_eq!(resolved("KAFKA_OPTS", "/own"), ("-Da=b file /own".to_owned(), None));
+        assert_eq!(resolved("EXTRA_ARGS", "/own"), ("file /own".to_owned(), None));
+        assert_eq!(resolved("KAFKA_OPTS", BITNAMI_PATHS[2]), (format!("-Da=b file {}", BITNAMI_PATHS[2]), None));
+        assert_eq!(resolved("KAFKA_OPTS", ""), ("-Da=b".to_owned(), Some("/own".to_owned())));
     }
 
     #[test]

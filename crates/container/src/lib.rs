@@ -219,9 +219,9 @@ pub fn translated(
     let only_names_jaas_file = |value: &str| {
         security::java_options::split(value).iter().all(|option| option.contains(java_options::JAAS_OPTION))
     };
-    let named = |wanted: Meaning| {
+    let named = |expected: Meaning| {
         let has_it = |(name, value): &(&String, &String)| {
-            variables::meaning(name, value).as_ref() == Some(&wanted) && !only_names_jaas_file(value)
+            variables::meaning(name, value).as_ref() == Some(&expected) && !only_names_jaas_file(value)
         };
         evaluated.iter().filter(has_it).map(|(name, _)| name.clone()).collect::<Vec<_>>()
     };

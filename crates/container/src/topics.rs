@@ -43,7 +43,7 @@ pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerErr
     let end = Instant::now() + Duration::from_secs(timeout);
     let created = net::tasks::block_on(async {
         loop {
-            match ask(host, listener.port, &mut topics).await {
+            match send_request(host, listener.port, &mut topics).await {
                 Err(e) if Instant::now() < end => {
                     tracing::debug!(target: "minikafka::commands::container::topics", "cannot create the topics yet: {e}")
                 }
@@ -99,7 +99,7 @@ fn topic(entry: &str) -> Option<CreatableTopic> {
 }
 
 /// Sends the request. Topics that have to wait for more brokers stay in the list.
-async fn ask(host: &str, port: u16, topics: &mut Vec<CreatableTopic>) -> Result<(), Box<dyn Error>> {
+async fn send_request(host: &str, port: u16, topics: &mut Vec<CreatableTopic>) -> Result<(), Box<dyn Error>> {
     let connection = Connection::open(host, port, Arc::new(ClientLimits::default())).await?;
     let request = |_| CreateTopicsRequest::default().with_topics(topics.to_vec()).with_timeout_ms(30_000);
     let (_, response) = connection.request(2..=6, request).await?;
@@ -114,7 +114,7 @@ async fn ask(host: &str, port: u16, topics: &mut Vec<CreatableTopic>) -> Result<
                 tracing::warn!(target: "minikafka", "KAFKA_CREATE_TOPICS: {name}: {reason}");
             }
         }
-        topics.retain(|wanted| wanted.name != topic.name);
+        topics.retain(|pending| pending.name != topic.name);
     }
     topics.first().map_or(Ok(()), |topic| Err(format!("{} needs more brokers", topic.name.as_str()).into()))
 }

@@ -89,11 +89,11 @@ const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTE
 pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<Translation, ConfigError> {
     let family = Family::of(variables);
     let tag = Family::of_tag(variables);
-    let (mut given, mut sources) = given(variables);
+    let (mut from_variables, mut sources) = given(variables);
     let mut properties = container_files.file.as_ref().unwrap_or(&container_files.edits).clone();
-    let mut warnings = client_auth::resolve(variables, &mut given);
+    let mut warnings = client_auth::resolve(variables, &mut from_variables);
     warnings.extend(bitnami::warnings(variables));
-    properties.extend(given);
+    properties.extend(from_variables);
     let mut ignored = ignored(variables, family);
     ignored.extend(add_overrides(variables, &mut properties, &mut sources));
     // Compose files have variables such as `KAFKA_ADVERTISED_LISTENERS: ${LISTENERS:-}`. An address without text is none.
@@ -144,7 +144,7 @@ pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<
     let useless = without_effect(&properties)?;
     ignored.extend(useless.iter().filter_map(|key| sources.remove(key)));
     let is_zookeeper_mode = !is_set(&properties, "process.roles");
-    if variables.get("KAFKA_ENABLE_KRAFT").is_some_and(|wanted| bitnami::is_yes(wanted) == is_zookeeper_mode)
+    if variables.get("KAFKA_ENABLE_KRAFT").is_some_and(|enabled| bitnami::is_yes(enabled) == is_zookeeper_mode)
     {
         ignored.push("KAFKA_ENABLE_KRAFT".to_owned());
     }

@@ -245,11 +245,11 @@ pub(crate) fn evaluate(
                 evaluated.insert(target.to_owned(), output);
             }
         } else {
-            let place = format!("_{{{name}}}");
-            if name == "HOSTNAME_COMMAND" && !variables.values().any(|value| value.contains(&place)) {
+            let placeholder = format!("_{{{name}}}");
+            if name == "HOSTNAME_COMMAND" && !variables.values().any(|value| value.contains(&placeholder)) {
                 evaluated.entry("KAFKA_ADVERTISED_HOST_NAME".to_owned()).or_insert_with(|| output.clone());
             }
-            evaluated.values_mut().for_each(|value| *value = value.replace(&place, &output));
+            evaluated.values_mut().for_each(|value| *value = value.replace(&placeholder, &output));
         }
     }
     evaluated

@@ -19,12 +19,12 @@ pub use self::curl::run as curl;
 pub use self::nc::run as nc;
 
 /// `getent hosts NAME`, with which scripts wait for a name. The exit code is 2 if it does not resolve.
-pub fn getent(words: Vec<OsString>) -> ExitCode {
-    let words: Vec<_> = words.iter().skip(1).map(|word| word.to_string_lossy()).collect();
-    let (database, name) = match &words[..] {
+pub fn getent(args: Vec<OsString>) -> ExitCode {
+    let args: Vec<_> = args.iter().skip(1).map(|word| word.to_string_lossy()).collect();
+    let (database, name) = match &args[..] {
         [database, name] if ["hosts", "ahosts", "ahostsv4"].contains(&&**database) => (database, name),
         _ => {
-            eprintln!("getent {}: this image supports only `getent hosts NAME`", words.join(" "));
+            eprintln!("getent {}: this image supports only `getent hosts NAME`", args.join(" "));
             return ExitCode::FAILURE;
         }
     };

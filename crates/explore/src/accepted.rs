@@ -39,11 +39,11 @@ pub(crate) struct Accepted {
 impl Entry {
     pub(crate) fn new(test: &str, fault: &Fault, verdict: Verdict, evidence: &Evidence) -> Self {
         let When { api, topic, group, transactional_id, .. } = &fault.rule.when;
-        let words = [api, topic, group, transactional_id].into_iter().flatten().map(String::as_str);
+        let parts = [api, topic, group, transactional_id].into_iter().flatten().map(String::as_str);
         Self {
             test: test.to_owned(),
             fault: fault.kind,
-            request: Vec::from_iter(words).join(" "),
+            request: Vec::from_iter(parts).join(" "),
             verdict,
             effects: evidence.harms.iter().map(Harm::to_string).collect(),
             reason: String::new(),

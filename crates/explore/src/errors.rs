@@ -142,7 +142,7 @@ fn severity(line: &str) -> Option<Severity> {
     let names_exception =
         ["Exception", "Error"].iter().any(|end| line.ends_with(end) || line.contains(&format!("{end}: ")));
     let is_word =
-        |wanted: &str| line.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == wanted);
+        |expected: &str| line.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == expected);
     if names_exception || line.contains("panic: ") || line.contains("panicked at") {
         Some(Severity::Exception)
     } else {

@@ -77,8 +77,8 @@ impl Options {
     }
 
     pub(crate) fn wants(&self, test: &str, fault: &Fault) -> bool {
-        if let Some(wanted) = &self.replay {
-            return *wanted == fault.id || fault.former_id.as_ref() == Some(wanted);
+        if let Some(replay_id) = &self.replay {
+            return *replay_id == fault.id || fault.former_id.as_ref() == Some(replay_id);
         }
 
         // In a whole suite, the commit and the record that follows it may belong to different tests.
@@ -125,19 +125,19 @@ impl Options {
 
     /// The shell command that tries one fault again. A warning needs `is_strict` to change the exit code.
     pub(crate) fn replay_command(&self, id: &str, is_strict: bool) -> String {
-        let mut words = vec![format!("minikafka explore --replay {id}")];
-        words.extend((self.strict || is_strict).then(|| "--strict".to_owned()));
-        words.extend(self.at_least_once.then(|| "--at-least-once".to_owned()));
-        words.extend(self.whole_command.then(|| "--whole-command".to_owned()));
-        words.extend(
+        let mut args = vec![format!("minikafka explore --replay {id}")];
+        args.extend((self.strict || is_strict).then(|| "--strict".to_owned()));
+        args.extend(self.at_least_once.then(|| "--at-least-once".to_owned()));
+        args.extend(self.whole_command.then(|| "--whole-command".to_owned()));
+        args.extend(
             self.timeout
                 .map(|time| format!("--timeout {}", quoted(&humantime::format_duration(time).to_string()))),
         );
-        words.extend(self.exclusions());
-        words.extend(self.cluster.iter().map(|options| format!("--cluster {}", quoted(options))));
-        words.push("--".to_owned());
-        words.extend(self.command.iter().map(|word| quoted(&word.to_string_lossy())));
-        words.join(" ")
+        args.extend(self.exclusions());
+        args.extend(self.cluster.iter().map(|options| format!("--cluster {}", quoted(options))));
+        args.push("--".to_owned());
+        args.extend(self.command.iter().map(|word| quoted(&word.to_string_lossy())));
+        args.join(" ")
     }
 }
 

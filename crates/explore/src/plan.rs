@@ -67,14 +67,14 @@ pub(crate) fn faults(test: &str, baseline: Baseline<'_>, options: &Options) -> V
 
 /// The kinds take turns, so that a short budget covers each of them even if the test uses many topics.
 fn most_revealing_first(faults: Vec<Fault>) -> Vec<Fault> {
-    let mut turns = BTreeMap::new();
+    let mut rounds = BTreeMap::new();
     let mut ranked = BTreeMap::new();
     for fault in faults {
         let has_earlier_request = fault.kind != Kind::RejectedAfterCommit;
         let occurrence = if has_earlier_request { fault.occurrence } else { Occurrence::First };
         let stage = (occurrence, !fault.is_promising);
-        let turn = *turns.entry((stage, fault.kind)).and_modify(|turn| *turn += 1).or_insert(0);
-        ranked.insert((stage, turn, fault.kind), fault);
+        let round = *rounds.entry((stage, fault.kind)).and_modify(|round| *round += 1).or_insert(0);
+        ranked.insert((stage, round, fault.kind), fault);
     }
 
     let mut kinds = BTreeSet::new();
@@ -195,10 +195,10 @@ impl<'a> Point<'a> {
 
     /// A pattern for the application's clients, if ignored ones make the same requests.
     fn client(&self) -> Option<String> {
-        let (ignored, wanted): (Vec<_>, Vec<_>) =
+        let (ignored, relevant): (Vec<_>, Vec<_>) =
             self.requests().partition(|request| self.is_ignored(request));
-        let first = wanted.first().filter(|_| !ignored.is_empty())?;
-        wanted.iter().map(|request| shared_prefix(&first.client, &request.client)).min_by_key(String::len)
+        let first = relevant.first().filter(|_| !ignored.is_empty())?;
+        relevant.iter().map(|request| shared_prefix(&first.client, &request.client)).min_by_key(String::len)
     }
 
     /// The test and the application often share a default client id, so this names the client only if it must.
@@ -231,16 +231,16 @@ impl<'a> Point<'a> {
 
     /// How many requests the rule must let through.
     fn position(&self, seen: &Observation, rule: &Rule, kind: Kind, occurrence: Occurrence) -> Option<u64> {
-        let mut wanted = (0..).zip(self.selected(seen, rule)).filter(|(_, request)| {
+        let mut candidates = (0..).zip(self.selected(seen, rule)).filter(|(_, request)| {
             (kind.can_hit(request) || self.is_replay() && kind == Kind::RecordRejected)
                 && !self.ends_seeding(seen, request)
                 && !self.is_ignored(request)
         });
         let (position, _) = match occurrence {
-            Occurrence::First => wanted.next(),
-            Occurrence::Second if self.is_replay() => wanted.take(2).last(),
-            Occurrence::Second => wanted.nth(1),
-            Occurrence::Last => wanted.last(),
+            Occurrence::First => candidates.next(),
+            Occurrence::Second if self.is_replay() => candidates.take(2).last(),
+            Occurrence::Second => candidates.nth(1),
+            Occurrence::Last => candidates.last(),
         }?;
         Some(position)
     }

@@ -241,9 +241,9 @@ impl Test<'_> {
         let Some(attempt) = self.pending.pop_front() else { return };
         let goes_first =
             |other: &&Attempt| attempt.is_new_kind && (other.is_new_kind || other.step != Step::Try);
-        let place = self.pending.iter().take_while(goes_first).count();
-        self.pending.insert(place, attempt);
-        self.pending[place].is_new_kind = false;
+        let index = self.pending.iter().take_while(goes_first).count();
+        self.pending.insert(index, attempt);
+        self.pending[index].is_new_kind = false;
     }
 
     fn give_up(&mut self, why: &str) {

@@ -133,10 +133,10 @@ pub fn describe(image: &MetadataImage, request: &DescribeAclsRequest) -> Describ
 
 /// Builds the DescribeAcls error response for a client that lacks the Describe permission on the cluster.
 pub fn may_not_describe() -> DescribeAclsResponse {
-    let refused = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    let denied = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
     DescribeAclsResponse::default()
-        .with_error_code(refused.code())
-        .with_error_message(Some(StrBytes::from_static_str(refused.message())))
+        .with_error_code(denied.code())
+        .with_error_message(Some(StrBytes::from_static_str(denied.message())))
 }
 
 /// Builds the DescribeAcls error response for a node that has no authorizer.
@@ -146,16 +146,16 @@ pub fn cannot_describe() -> DescribeAclsResponse {
 
 /// Builds the CreateAcls response for a node that has no authorizer. Every ACL gets an error.
 pub fn cannot_create(request: &CreateAclsRequest) -> CreateAclsResponse {
-    let refused =
+    let failure =
         AclCreationResult::default().with_error_code(DISABLED).with_error_message(Some(CANNOT_CHANGE));
-    CreateAclsResponse::default().with_results(vec![refused; request.creations.len()])
+    CreateAclsResponse::default().with_results(vec![failure; request.creations.len()])
 }
 
 /// Builds the DeleteAcls response for a node that has no authorizer. Every filter gets an error.
 pub fn cannot_delete(request: &DeleteAclsRequest) -> DeleteAclsResponse {
-    let refused =
+    let failure =
         DeleteAclsFilterResult::default().with_error_code(DISABLED).with_error_message(Some(CANNOT_CHANGE));
-    DeleteAclsResponse::default().with_filter_results(vec![refused; request.filters.len()])
+    DeleteAclsResponse::default().with_filter_results(vec![failure; request.filters.len()])
 }
 
 #[cfg(test)]

@@ -196,14 +196,14 @@ impl PartitionRegistration {
 
 /// Returns one directory for each replica. If none is given, or all are `MIGRATING`, each replica gets
 /// `MIGRATING`.
-fn directories_for(given: &[Uuid], replicas: usize) -> Result<Vec<Uuid>, PartitionError> {
-    if given.iter().all(|id| *id == directory::MIGRATING) {
+fn directories_for(directories: &[Uuid], replicas: usize) -> Result<Vec<Uuid>, PartitionError> {
+    if directories.iter().all(|id| *id == directory::MIGRATING) {
         return Ok(vec![directory::MIGRATING; replicas]);
     }
-    if given.len() != replicas {
-        return Err(PartitionError::DirectoriesMismatch { directories: given.len(), replicas });
+    if directories.len() != replicas {
+        return Err(PartitionError::DirectoriesMismatch { directories: directories.len(), replicas });
     }
-    Ok(given.to_vec())
+    Ok(directories.to_vec())
 }
 
 fn recovery_state(code: i8) -> Result<LeaderRecoveryState, PartitionError> {

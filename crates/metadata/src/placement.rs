@@ -73,7 +73,7 @@ fn ring(brokers: &[BrokerRack]) -> Vec<Candidate> {
         ring.extend(
             ids.into_iter()
                 .enumerate()
-                .map(|(turn, id)| ((turn, rack), Candidate { id, rack, ..Candidate::default() })),
+                .map(|(round, id)| ((round, rack), Candidate { id, rack, ..Candidate::default() })),
         );
     }
     ring.into_values().collect()

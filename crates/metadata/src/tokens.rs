@@ -230,18 +230,18 @@ pub fn describe(
     version: i16,
     request: &DescribeDelegationTokenRequest,
 ) -> DescribeDelegationTokenResponse {
-    let refuse = |code: ErrorCode| DescribeDelegationTokenResponse::default().with_error_code(code.code());
+    let reject = |code: ErrorCode| DescribeDelegationTokenResponse::default().with_error_code(code.code());
     let Some(client) = access.requester().map(|requester| &*requester.principal).filter(|p| may_ask(p))
     else {
-        return refuse(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
+        return reject(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
     };
-    let Some(settings) = settings else { return refuse(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED) };
+    let Some(settings) = settings else { return reject(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED) };
 
     let owners = request.owners.as_ref().map(|owners| {
         let principal = |kind: &str, name: &str| Principal { kind: kind.to_owned(), ..Principal::user(name) };
         owners.iter().map(|one| principal(&one.principal_type, &one.principal_name)).collect::<Vec<_>>()
     });
-    let is_wanted = |token: &DelegationTokenRecord| {
+    let is_requested = |token: &DelegationTokenRecord| {
         owners.as_ref().is_none_or(|owners| owners.iter().any(|owner| involves(token, owner)))
     };
     let may_see = |token: &DelegationTokenRecord| {
@@ -252,7 +252,7 @@ pub fn describe(
                 .is_some_and(|owner| may(access, Operation::DescribeTokens, &owner))
     };
 
-    let tokens = image.tokens.values().filter(|token| is_wanted(token) && may_see(token));
+    let tokens = image.tokens.values().filter(|token| is_requested(token) && may_see(token));
     let tokens = tokens.map(|token| described(settings, version, token));
     DescribeDelegationTokenResponse::default().with_tokens(tokens.collect())
 }

@@ -43,7 +43,7 @@ use crate::service::ConnectionInfo;
 #[derive(Debug)]
 pub struct MemoryBudget {
     frames: Arc<Half>,
-    kept: Arc<Half>,
+    retained: Arc<Half>,
     limit: usize,
     connections: AtomicU64,
     clients: RandomState,
@@ -76,8 +76,8 @@ impl Half {
 impl MemoryBudget {
     /// Creates a budget of `limit` bytes.
     pub fn new(limit: usize) -> Arc<Self> {
-        let (frames, kept) = (Half::new(limit / 2), Half::new(limit / 2));
-        Arc::new(Self { frames, kept, limit, connections: AtomicU64::new(0), clients: RandomState::new() })
+        let (frames, retained) = (Half::new(limit / 2), Half::new(limit / 2));
+        Arc::new(Self { frames, retained, limit, connections: AtomicU64::new(0), clients: RandomState::new() })
     }
 
     /// Returns the limit in bytes.
@@ -88,25 +88,25 @@ impl MemoryBudget {
     /// Returns the bytes in use. The result can be above the limit, because one connection in each half is
     /// allowed to exceed it.
     pub fn used(&self) -> usize {
-        self.frames.ledger.lock().total() + self.kept.ledger.lock().total()
+        self.frames.ledger.lock().total() + self.retained.ledger.lock().total()
     }
 
     /// Returns whether parked requests and unread responses use more than a fifth of their half of the
     /// budget.
     pub fn is_much_kept(&self) -> bool {
-        self.kept.fast_path_bytes.load(Ordering::Relaxed) == 0
+        self.retained.fast_path_bytes.load(Ordering::Relaxed) == 0
     }
 
     /// Opens the two accounts of a new connection: one for frames, and one for parked requests and unread
     /// responses.
     pub(crate) fn open(&self, info: &ConnectionInfo) -> (Account, Account) {
         let account = |half| self.account(half, &info.listener, info.peer.ip(), &info.principal);
-        (account(&self.frames), account(&self.kept))
+        (account(&self.frames), account(&self.retained))
     }
 
     /// Creates an empty reservation for a response to this client.
     pub fn reservation(&self, listener: &str, address: IpAddr, principal: &Principal) -> Reservation {
-        Reservation(self.account(&self.kept, listener, address, principal))
+        Reservation(self.account(&self.retained, listener, address, principal))
     }
 
     /// Opens an account. Connections with the same listener, address and principal are one client.

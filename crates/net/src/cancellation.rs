@@ -14,24 +14,24 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 /// A future that ends when a token is cancelled.
 pub(crate) struct Cancellation {
     cancelled: Pin<Box<WaitForCancellationFutureOwned>>,
-    alarm: Option<Arc<Alarm>>,
+    signal: Option<Arc<WakeSignal>>,
 }
 
-struct Alarm {
-    has_rung: AtomicBool,
+struct WakeSignal {
+    has_fired: AtomicBool,
     task: Waker,
 }
 
-impl Wake for Alarm {
+impl Wake for WakeSignal {
     fn wake(self: Arc<Self>) {
-        self.has_rung.store(true, Ordering::Release);
+        self.has_fired.store(true, Ordering::Release);
         self.task.wake_by_ref();
     }
 }
 
 impl Cancellation {
     pub(crate) fn of(token: CancellationToken) -> Self {
-        Self { cancelled: Box::pin(token.cancelled_owned()), alarm: None }
+        Self { cancelled: Box::pin(token.cancelled_owned()), signal: None }
     }
 }
 
@@ -39,16 +39,16 @@ impl Future for Cancellation {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        if let Some(alarm) = &self.alarm
-            && !alarm.has_rung.load(Ordering::Acquire)
-            && alarm.task.will_wake(cx.waker())
+        if let Some(signal) = &self.signal
+            && !signal.has_fired.load(Ordering::Acquire)
+            && signal.task.will_wake(cx.waker())
         {
             return Poll::Pending;
         }
 
-        let alarm = Arc::new(Alarm { has_rung: AtomicBool::new(false), task: cx.waker().clone() });
-        let polled = self.cancelled.as_mut().poll(&mut Context::from_waker(&Waker::from(alarm.clone())));
-        self.alarm = polled.is_pending().then_some(alarm);
+        let signal = Arc::new(WakeSignal { has_fired: AtomicBool::new(false), task: cx.waker().clone() });
+        let polled = self.cancelled.as_mut().poll(&mut Context::from_waker(&Waker::from(signal.clone())));
+        self.signal = polled.is_pending().then_some(signal);
         polled
     }
 }

@@ -225,7 +225,7 @@ struct Closed {
     is_closed: CancellationToken,
     /// The TLS error, if the peer rejected this client after the handshake, or expected TLS and got
     /// plaintext.
-    refusal: Arc<OnceLock<String>>,
+    tls_error: Arc<OnceLock<String>>,
     /// See [`Connection::oversized_response`].
     oversized: Arc<OnceLock<Bytes>>,
 }
@@ -233,7 +233,7 @@ struct Closed {
 impl Closed {
     /// Returns the error for a caller that gets no response.
     fn error(&self) -> ClientError {
-        self.refusal.get().map_or(ClientError::Disconnected, |reason| ClientError::Tls(reason.clone()))
+        self.tls_error.get().map_or(ClientError::Disconnected, |reason| ClientError::Tls(reason.clone()))
     }
 }
 
@@ -387,7 +387,7 @@ impl Connection {
         }
 
         // The timeout includes the wait for room in the send queue.
-        let answered = async {
+        let round_trip = async {
             let answer = self.ask(request).await?;
             let response = answer.await.unwrap_or_else(|_| Err(self.closed.error()))?;
             if let Some(traffic) = &self.traffic {
@@ -395,7 +395,7 @@ impl Connection {
             }
             Ok(response)
         };
-        self.progress.within(self.limits.request_timeout, answered).await.unwrap_or_else(|| {
+        self.progress.within(self.limits.request_timeout, round_trip).await.unwrap_or_else(|| {
             self.close();
             Err(ClientError::TimedOut)
         })
@@ -482,14 +482,14 @@ impl Connection {
 
             // A peer that does not know the requested version answers in version 0.
             let error = answer.first_chunk::<2>().map_or(0, |code| i16::from_be_bytes(*code));
-            let refused = error == ErrorCode::UNSUPPORTED_VERSION.code() && version > 0;
-            let read_as = if refused { 0 } else { version };
+            let is_unsupported = error == ErrorCode::UNSUPPORTED_VERSION.code() && version > 0;
+            let read_as = if is_unsupported { 0 } else { version };
             let answer = guard::decode_response::<ApiVersionsRequest>(read_as, answer)
                 .map_err(|e| self.malformed(key, &e))?;
             let apis: BTreeMap<i16, (i16, i16)> =
                 answer.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
 
-            if refused {
+            if is_unsupported {
                 let known = apis.get(&key).map_or(0, |(_, max)| *max);
                 version = known.clamp(0, version - 1);
                 continue;
@@ -548,15 +548,15 @@ async fn drive(mut stream: Transport, link: Option<Link>, mut work: Work, closed
     if let Err(error) = &ended {
         tracing::debug!("outgoing connection ended: {error}");
         if let ClientError::Tls(reason) = login::lost(error) {
-            // This cannot fail, because only this task sets `refusal`.
-            let _ = closed.refusal.set(reason);
+            // This cannot fail, because only this task sets `tls_error`.
+            let _ = closed.tls_error.set(reason);
         }
         if let Some(Oversized(beginning)) = error.get_ref().and_then(|cause| cause.downcast_ref()) {
             closed.oversized.get_or_init(|| beginning.clone());
         }
     }
 
-    // This wakes the callers whose requests are still queued, so `refusal` must be set first.
+    // This wakes the callers whose requests are still queued, so `tls_error` must be set first.
     drop(work);
 
     let is_given_up =
@@ -709,8 +709,8 @@ async fn read_responses(
             let oldest = in_flight.lock().as_mut().and_then(VecDeque::pop_front);
             let (id, waiting) = oldest.ok_or_else(|| invalid("a response without a request"))?;
             let header = parse_response_header(waiting.key, waiting.version, &frame);
-            let (answered, start) = header.map_err(|_| invalid("an unreadable response header"))?;
-            if answered != id {
+            let (correlation_id, start) = header.map_err(|_| invalid("an unreadable response header"))?;
+            if correlation_id != id {
                 return Err(invalid("a response out of order"));
             }
             if honors_throttle

@@ -164,10 +164,10 @@ async fn serve_protected<S: Reception>(
     admission: Admission,
     context: &ListenerContext<S>,
 ) -> Result<(), End> {
-    let failed = |refused, info: &ConnectionInfo| match refused {
+    let failed = |rejection, info: &ConnectionInfo| match rejection {
         Refused::Lost(error) => Err(End::Io(error)),
-        refused => {
-            refused.log(info);
+        rejection => {
+            rejection.log(info);
             Ok(())
         }
     };
@@ -180,7 +180,7 @@ async fn serve_protected<S: Reception>(
     };
     let mut transport = match secured {
         Ok(transport) => transport,
-        Err(refused) => return failed(refused, &info),
+        Err(rejection) => return failed(rejection, &info),
     };
 
     let mut state = service.open(&info);
@@ -190,7 +190,7 @@ async fn serve_protected<S: Reception>(
     };
     let session = match session {
         Ok(session) => session,
-        Err(refused) => return failed(refused, &info),
+        Err(rejection) => return failed(rejection, &info),
     };
     if let Some(session) = &session {
         service.logged_in(&mut state, &session.principal);
@@ -393,7 +393,7 @@ impl<S: Service> Connection<S> {
                 Wake::Ready | Wake::Memory => {}
                 Wake::EndOfStream => {
                     self.is_half_closed = true;
-                    self.tell_peer_left();
+                    self.notify_peer_left();
                     idle.as_mut().reset(Instant::now() + HALF_CLOSED_TIMEOUT);
                 }
                 Wake::Timer if self.is_half_closed => return Ok(()),
@@ -423,7 +423,7 @@ impl<S: Service> Connection<S> {
             return Err(End::Refused("the peer disconnected while its requests were pending".to_owned()));
         }
 
-        self.period = self.wanted_period();
+        self.period = self.check_period();
         let next = self.period.map_or(deadline.max(now + Duration::from_secs(1)), |period| now + period);
         Ok((now < deadline || !self.parked.is_empty()).then_some(next))
     }
@@ -490,7 +490,7 @@ impl<S: Service> Connection<S> {
     }
 
     /// Returns how often the timeouts must be checked in the current state.
-    fn wanted_period(&self) -> Option<Duration> {
+    fn check_period(&self) -> Option<Duration> {
         match self.missing() {
             _ if self.frames.is_counted() || self.kept.is_counted() => Some(self.timeouts.short_period()),
             Missing::Memory | Missing::Bytes => Some(self.timeouts.long_period()),
@@ -500,14 +500,14 @@ impl<S: Service> Connection<S> {
 
     fn pending(&self) -> impl Iterator<Item = &Kept> {
         self.parked.iter().filter_map(|parked| match parked {
-            Parked::Pending(_, kept) => Some(kept),
+            Parked::Pending(_, resources) => Some(resources),
             Parked::Answered(_) | Parked::End(_) => None,
         })
     }
 
     /// Returns the memory of the parked requests, and of the responses behind them.
     fn parked_memory(&self) -> usize {
-        self.parked_bytes + self.pending().map(|kept| kept.bytes).sum::<usize>()
+        self.parked_bytes + self.pending().map(|resources| resources.bytes).sum::<usize>()
     }
 
     /// Reports the connection's memory usage to the budget. Called before the task waits or yields.
@@ -520,14 +520,14 @@ impl<S: Service> Connection<S> {
     /// Completes parked fetches early if other connections need their memory.
     fn answer_early_if_pressed(&mut self) {
         if self.pending().any(Kept::can_be_answered_early) && self.kept.pressure() != Pressure::None {
-            self.pending().filter_map(|kept| kept.wait.as_ref()).for_each(|wait| wait.answer_now());
+            self.pending().filter_map(|resources| resources.wait.as_ref()).for_each(|wait| wait.answer_now());
             // Without a pause the client would send the same request again and again, as fast as it can.
             self.hold(tokio::time::sleep(self.timeouts.short_period()));
         }
     }
 
-    fn tell_peer_left(&self) {
-        self.pending().filter_map(|kept| kept.wait.as_ref()).for_each(|wait| wait.peer_left());
+    fn notify_peer_left(&self) {
+        self.pending().filter_map(|resources| resources.wait.as_ref()).for_each(|wait| wait.peer_left());
     }
 
     /// Frees the spare memory of the read buffer and the transport, and the outbox's buffer if it is empty
@@ -557,7 +557,7 @@ impl<S: Service> Connection<S> {
                 Front::BadSize(size) => {
                     let most = self.bounds.limits.request_bytes;
                     return self
-                        .refuse(format!("invalid receive size {size} (socket.request.max.bytes is {most})"));
+                        .reject(format!("invalid receive size {size} (socket.request.max.bytes is {most})"));
                 }
             };
 
@@ -592,9 +592,9 @@ impl<S: Service> Connection<S> {
                 RequestOutcome::Early(wait) => {
                     self.read.put_back(size);
                     self.hold(wait);
-                    if let Some(Parked::Pending(_, kept)) = self.parked.back_mut() {
+                    if let Some(Parked::Pending(_, resources)) = self.parked.back_mut() {
                         // Keep the service's wait handle, so that a disconnect can be reported through it.
-                        kept.wait = self.service.kept(&mut self.session).wait;
+                        resources.wait = self.service.kept(&mut self.session).wait;
                     }
                     return Ok(false);
                 }
@@ -605,9 +605,9 @@ impl<S: Service> Connection<S> {
                 }
                 RequestOutcome::Last(answer) => {
                     self.park(answer);
-                    return self.refuse(UNANSWERED.to_owned());
+                    return self.reject(UNANSWERED.to_owned());
                 }
-                RequestOutcome::Close(reason) => return self.refuse(reason),
+                RequestOutcome::Close(reason) => return self.reject(reason),
             }
 
             self.kept.set(self.parked_memory());
@@ -628,7 +628,7 @@ impl<S: Service> Connection<S> {
     /// Closes the connection by returning an error. If requests are parked, it defers the close and returns
     /// `Ok(false)` to end the turn, because those requests have already taken effect and their responses must
     /// be sent first.
-    fn refuse(&mut self, reason: String) -> Result<bool, End> {
+    fn reject(&mut self, reason: String) -> Result<bool, End> {
         if self.service.closes_with_reset(&self.session) {
             socket2::SockRef::from(self.stream.socket()).set_linger(Some(Duration::ZERO))?;
         }
@@ -737,7 +737,7 @@ impl<S: Service> Connection<S> {
                 self.frames.stop_waiting();
             }
             if has_left {
-                self.tell_peer_left();
+                self.notify_peer_left();
             }
 
             if let Poll::Ready(wake) = self.poll_parked(cx) {
@@ -747,7 +747,7 @@ impl<S: Service> Connection<S> {
             // If the peer has disconnected and no bytes or records are pending, read on to reach the end of
             // the stream.
             let looks_for_end =
-                has_left && self.read.is_empty() && !self.pending().any(|kept| kept.has_records);
+                has_left && self.read.is_empty() && !self.pending().any(|resources| resources.has_records);
             if self.kept.is_waiting() {
                 self.account();
                 self.is_admitted = self.kept.ask(self.read.first_frame_bytes().saturating_sub(4), cx.waker());
@@ -765,7 +765,7 @@ impl<S: Service> Connection<S> {
             self.account();
             self.busy_since = None;
             self.admission.touch(self.last_active, self.parked.is_empty() && self.read.is_empty());
-            if let Some(period) = self.wanted_period().filter(|_| !self.is_half_closed)
+            if let Some(period) = self.check_period().filter(|_| !self.is_half_closed)
                 && self.period.is_none_or(|running| period < running)
             {
                 self.period = Some(period);

@@ -98,7 +98,7 @@ impl Endpoint {
     ///
     /// The request fails or times out, or the response has an error status.
     pub async fn get(&self) -> Result<Bytes, HttpError> {
-        self.ask(RequestOptions::default()).await
+        self.send_with_timeout(RequestOptions::default()).await
     }
 
     /// Posts a URL-encoded form, and returns the response body.
@@ -107,7 +107,7 @@ impl Endpoint {
     ///
     /// The request fails or times out, or the response has an error status.
     pub async fn post(&self, authorization: Option<&str>, form: &str) -> Result<Bytes, HttpError> {
-        self.ask(RequestOptions { authorization, form: Some(form) }).await
+        self.send_with_timeout(RequestOptions { authorization, form: Some(form) }).await
     }
 
     /// Sends a request whose path is relative to this endpoint's URL. Returns the response whatever its
@@ -134,14 +134,14 @@ impl Endpoint {
         }
     }
 
-    async fn ask(&self, options: RequestOptions<'_>) -> Result<Bytes, HttpError> {
+    async fn send_with_timeout(&self, options: RequestOptions<'_>) -> Result<Bytes, HttpError> {
         let answer = tokio::time::timeout(self.timeout, self.follow(options)).await;
         answer.map_err(|_| HttpError::retriable(format!("the request to {self:?} timed out")))?
     }
 
     /// Sends the request, following redirects.
     async fn follow(&self, mut options: RequestOptions<'_>) -> Result<Bytes, HttpError> {
-        let (mut at, mut tls, mut note) = (self.location.clone(), self.tls.clone(), "");
+        let (mut at, mut tls, mut redirect_hint) = (self.location.clone(), self.tls.clone(), "");
         for _ in 0..=MAX_REDIRECTS {
             let answer = exchange(&at, tls.as_ref(), options).await;
             let answer = answer.map_err(|error| HttpError::retriable(format!("{at:?}: {error}")))?;
@@ -154,7 +154,7 @@ impl Endpoint {
             let Some(target) = target.filter(|_| matches!(status.as_u16(), 301..=303 | 307 | 308)) else {
                 let text: String =
                     String::from_utf8_lossy(answer.body()).chars().take(MAX_LOGGED_CHARACTERS).collect();
-                let reason = format!("{at:?}{note} answers {status}: {text}");
+                let reason = format!("{at:?}{redirect_hint} answers {status}: {text}");
                 return Err(HttpError { reason, is_retriable: is_retriable(status) });
             };
 
@@ -167,7 +167,7 @@ impl Endpoint {
             if !next.has_origin_of(&at) {
                 // With the JWT bearer grant, the credential is in the form.
                 (options.authorization, options.form) = (None, None);
-                note = " (after a redirect, so without credentials)";
+                redirect_hint = " (after a redirect, so without credentials)";
                 tls = if next.has_tls { Some(self.tls_elsewhere().await?) } else { None };
             }
             at = next;

@@ -185,10 +185,10 @@ impl Listener {
                 Ok(admission) => admission,
                 Err(Rejection::TooFast(pause)) => {
                     // Delay the close, or the client would reconnect immediately.
-                    if let Ok(place) = delayed.clone().try_acquire_owned() {
+                    if let Ok(permit) = delayed.clone().try_acquire_owned() {
                         tasks.spawn(async move {
                             tokio::time::sleep(pause).await;
-                            drop((stream, place));
+                            drop((stream, permit));
                         });
                     }
                     continue;

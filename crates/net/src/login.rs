@@ -178,9 +178,9 @@ impl<'a> PendingLogin<'a> {
         let exchange =
             timeout_at(self.deadline, exchange(transport, (sasl, &mut login), service, state)).await;
 
-        let (answer, refused) = match (exchange, login.refusal()) {
+        let (answer, rejection) = match (exchange, login.refusal()) {
             (Ok(Ok(Exchanged::LoggedIn(session))), _) => return Ok(Some(session)),
-            (Ok(Ok(Exchanged::Refused(answer, refused))), _) => (answer, refused),
+            (Ok(Ok(Exchanged::Refused(answer, rejection))), _) => (answer, rejection),
             (Ok(Ok(Exchanged::Closed(reason))), _) => return Err(Refused::OtherProtocol(reason)),
             // Some clients disconnect as soon as they learn that their token is invalid.
             (_, Some(reason)) => return Err(Refused::Unproven(reason)),
@@ -197,7 +197,7 @@ impl<'a> PendingLogin<'a> {
             let _ = tokio::time::timeout(LOGIN_TIMEOUT, send(transport, &answer)).await;
             wait_for_close(transport.socket()).await;
         }
-        Err(refused)
+        Err(rejection)
     }
 }
 
@@ -217,18 +217,18 @@ async fn exchange<S: Reception>(
     loop {
         let Some(mut frame) = receive(transport, sasl.frame_limit()).await? else {
             let reason = "invalid receive size before authentication";
-            let refused = match login.has_mechanism() {
+            let rejection = match login.has_mechanism() {
                 true => Refused::Unproven(reason.to_owned()),
                 false => Refused::OtherProtocol(format!(
                     "{reason}: the client did not start a SASL handshake. Check its security.protocol"
                 )),
             };
-            return Ok(Exchanged::Refused(None, refused));
+            return Ok(Exchanged::Refused(None, rejection));
         };
 
         match step(login, service, &frame)? {
             Step::AskVersions => {
-                let Some(answer) = ask(service, state, &mut frame).await else {
+                let Some(answer) = call_service(service, state, &mut frame).await else {
                     return Err(io::Error::other("cannot respond to the ApiVersions request"));
                 };
                 // The error code follows the size and the correlation id.
@@ -256,7 +256,7 @@ fn step<S: Reception>(login: &mut Login, service: &S, frame: &[u8]) -> io::Resul
 }
 
 /// Passes a request to the service, and returns the response, including its size field.
-async fn ask<S: Service>(service: &S, state: &mut S::ConnectionState, frame: &mut [u8]) -> Option<Vec<u8>> {
+async fn call_service<S: Service>(service: &S, state: &mut S::ConnectionState, frame: &mut [u8]) -> Option<Vec<u8>> {
     loop {
         let mut out = Outbox::new();
         match service.call(state, frame, &mut out) {

@@ -369,9 +369,9 @@ fn try_send_file(socket: &TcpStream, range: &mut FileRange) -> io::Result<usize>
 /// Reads the next bytes of a file range and encrypts them. Returns 0 if the TLS buffer is full.
 fn encrypt_file(stream: &mut TlsStream, range: &mut FileRange) -> io::Result<usize> {
     let mut bytes = [0; RECORD_BYTES];
-    let wanted = range.len.min(RECORD_BYTES);
+    let read_len = range.len.min(RECORD_BYTES);
     let read = range.file.with_file(&mut |file| {
-        platform::read_at(file, &mut bytes[..wanted], range.position)
+        platform::read_at(file, &mut bytes[..read_len], range.position)
             .inspect_err(|error| range.file.failed(error))
     })?;
     if read == 0 {

@@ -234,9 +234,9 @@ mod tests {
 
     #[test]
     fn in_process_node_with_a_busy_task_can_be_frozen_thawed_and_killed() {
-        let (process, turns) =
+        let (process, iterations) =
             (Process::new(Node { id: 1, ..Node::default() }), Arc::new(AtomicUsize::new(0)));
-        let (counted, (begun, has_begun)) = (turns.clone(), mpsc::channel());
+        let (counted, (begun, has_begun)) = (iterations.clone(), mpsc::channel());
         let node = process.spawn("node", move || {
             let runtime = runtime(Builder::new_multi_thread().worker_threads(3)).unwrap();
             runtime.spawn(async move {
@@ -251,15 +251,15 @@ mod tests {
         assert_eq!(has_begun.recv(), Ok(1));
         process.freeze();
         assert_eq!(process.state.lock().still, 3);
-        let frozen = turns.load(Ordering::Relaxed);
+        let frozen = iterations.load(Ordering::Relaxed);
         process.thaw();
-        while turns.load(Ordering::Relaxed) == frozen {
+        while iterations.load(Ordering::Relaxed) == frozen {
             std::thread::yield_now();
         }
         process.freeze();
         process.kill();
         assert_eq!(node.unwrap().join().unwrap(), None);
         assert!(process.wait_for_end(Duration::from_secs(30)));
-        assert_eq!(Arc::strong_count(&turns), 1, "the task is dropped");
+        assert_eq!(Arc::strong_count(&iterations), 1, "the task is dropped");
     }
 }

@@ -55,14 +55,14 @@ pub async fn look_at(host: &str, port: u16, timeout: Duration) -> Reach {
     let mut frame = BytesMut::new();
     frame.put_u32(question.len() as u32);
     frame.unsplit(question);
-    ask(host, port, &frame, timeout).await
+    probe(host, port, &frame, timeout).await
 }
 
 /// Like [`look_at`], for a TLS listener. The handshake is not completed, so this needs no keystore or
 /// truststore.
 pub async fn look_at_tls(host: &str, port: u16, timeout: Duration) -> Reach {
     match client_hello(host) {
-        Some(hello) => ask(host, port, &hello, timeout).await,
+        Some(hello) => probe(host, port, &hello, timeout).await,
         None => look_at(host, port, timeout).await,
     }
 }
@@ -78,7 +78,7 @@ fn client_hello(host: &str) -> Option<Vec<u8>> {
     Some(hello)
 }
 
-async fn ask(host: &str, port: u16, question: &[u8], timeout: Duration) -> Reach {
+async fn probe(host: &str, port: u16, question: &[u8], timeout: Duration) -> Reach {
     let looked = async {
         let Ok(Ok(addresses)) = tokio::time::timeout(timeout / 2, dns::resolve(host, port)).await else {
             return Reach::Unknown;
@@ -92,7 +92,7 @@ async fn ask(host: &str, port: u16, question: &[u8], timeout: Duration) -> Reach
             match connect(&addresses).await {
                 Ok(mut stream) => {
                     let _link = Link::of(&stream);
-                    if is_answered(&mut stream, question).await {
+                    if gets_response(&mut stream, question).await {
                         return Reach::Answering;
                     }
                 }
@@ -124,7 +124,7 @@ async fn connect(addresses: &[SocketAddr]) -> Result<TcpStream, Reach> {
 }
 
 /// Sends a request, and returns whether any byte comes back before the connection is closed. Has no timeout.
-async fn is_answered(stream: &mut TcpStream, question: &[u8]) -> bool {
+async fn gets_response(stream: &mut TcpStream, question: &[u8]) -> bool {
     stream.write_all(question).await.is_ok() && stream.read(&mut [0; 4]).await.is_ok_and(|read| read > 0)
 }
 

@@ -104,11 +104,11 @@ impl ReadBuffer {
         self.data[..self.end].copy_from_slice(&small[..self.end]);
     }
 
-    /// Grows a full buffer to `wanted` bytes. If that would be much more than doubling, the buffer is only
+    /// Grows a full buffer to `new_size` bytes. If that would be much more than doubling, the buffer is only
     /// doubled, counting its current size as at least [`BUFFER_BYTES`].
-    pub(crate) fn grow(&mut self, wanted: usize) -> io::Result<()> {
+    pub(crate) fn grow(&mut self, new_size: usize) -> io::Result<()> {
         let (len, step) = (self.data.len(), self.data.len().max(BUFFER_BYTES));
-        let grown = if wanted <= 2 * step + step / 4 { wanted.max(len + 1) } else { 2 * step };
+        let grown = if new_size <= 2 * step + step / 4 { new_size.max(len + 1) } else { 2 * step };
         self.data.try_reserve_exact(grown - len)?;
         self.data.resize(grown, 0);
         Ok(())
@@ -123,9 +123,9 @@ impl ReadBuffer {
         }
     }
 
-    /// Discards the batches of the first frame beyond `kept_bytes`, now and as they arrive. Returns false unless it is a Produce request.
-    pub(crate) fn discard_records(&mut self, kept_bytes: usize) -> bool {
-        let Some(cutter) = RecordCutter::of(&self.data[self.start..self.end], kept_bytes) else {
+    /// Discards the batches of the first frame beyond `max_record_bytes`, now and as they arrive. Returns false unless it is a Produce request.
+    pub(crate) fn discard_records(&mut self, max_record_bytes: usize) -> bool {
+        let Some(cutter) = RecordCutter::of(&self.data[self.start..self.end], max_record_bytes) else {
             return false;
         };
 
@@ -160,12 +160,12 @@ impl ReadBuffer {
             return;
         }
 
-        let mut kept = self.data[self.start..self.end].to_vec();
+        let mut retained = self.data[self.start..self.end].to_vec();
         if !small {
-            kept.resize(unread.max(BUFFER_BYTES), 0);
+            retained.resize(unread.max(BUFFER_BYTES), 0);
         }
         (self.start, self.end) = (0, unread);
-        pool::put(std::mem::replace(&mut self.data, kept));
+        pool::put(std::mem::replace(&mut self.data, retained));
     }
 }
 

@@ -224,13 +224,13 @@ mod tests {
     #[test]
     fn tasks_keep_running_when_spare_workers_are_parked() {
         let (data, control) = (runtime(2 * processors()), runtime(1));
-        let turns: Arc<Vec<AtomicUsize>> =
+        let iterations: Arc<Vec<AtomicUsize>> =
             Arc::new((0..8 * processors()).map(|_| AtomicUsize::new(0)).collect());
-        for task in 0..turns.len() {
-            let turns = turns.clone();
+        for task in 0..iterations.len() {
+            let iterations = iterations.clone();
             data.spawn(async move {
                 loop {
-                    turns[task].fetch_add(1, Ordering::Relaxed);
+                    iterations[task].fetch_add(1, Ordering::Relaxed);
                     tokio::task::yield_now().await;
                 }
             });
@@ -240,12 +240,12 @@ mod tests {
             for _ in 0..100 {
                 spares.rest();
                 sleep(Duration::from_millis(1)).await;
-                let before: Vec<usize> = turns.iter().map(|turns| turns.load(Ordering::Relaxed)).collect();
+                let before: Vec<usize> = iterations.iter().map(|count| count.load(Ordering::Relaxed)).collect();
                 let began = Instant::now();
-                while turns
+                while iterations
                     .iter()
                     .zip(&before)
-                    .any(|(turns, before)| turns.load(Ordering::Relaxed) == *before)
+                    .any(|(count, before)| count.load(Ordering::Relaxed) == *before)
                 {
                     assert!(began.elapsed() < LIMIT, "a task does not go on");
                     sleep(Duration::from_millis(1)).await;

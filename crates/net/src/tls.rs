@@ -138,10 +138,10 @@ impl TlsListener {
         let name = match subject {
             None => None,
             Some(subject) => {
-                let refused = || {
+                let no_rule_applies = || {
                     io::Error::other(format!("no rule of ssl.principal.mapping.rules applies to {subject}"))
                 };
-                Some(self.rules.name(&subject).ok_or_else(refused)?)
+                Some(self.rules.name(&subject).ok_or_else(no_rule_applies)?)
             }
         };
         Ok((stream, name))
@@ -197,9 +197,9 @@ impl TlsClient {
 
     /// Runs the TLS handshake with the server at `host`.
     pub(crate) async fn handshake(&self, host: &str, socket: TcpStream) -> io::Result<TlsStream> {
-        let refused =
+        let invalid_name =
             |error: InvalidDnsNameError| io::Error::other(rustls::Error::General(error.to_string()));
-        let name = ServerName::try_from(host.to_owned()).map_err(refused)?;
+        let name = ServerName::try_from(host.to_owned()).map_err(invalid_name)?;
         let config = self.config.read().clone();
         let tls = ClientConnection::new(config, name).map_err(io::Error::other)?;
         let mut stream = TlsStream::new(socket, tls.into());

@@ -219,15 +219,15 @@ async fn check_health(admin: &Admin, without: &BTreeSet<i32>, wait: Duration, is
         output.findings(&findings, without);
     }
 
-    let verdict = health::verdict(&findings);
+    let is_healthy = health::verdict(&findings);
     let snapshot = snapshot.unwrap_or_default();
     let disks = space::disks(&snapshot.brokers, false);
     let brokers = snapshot.brokers.iter().map(|(id, broker)| {
         let room = space::of_broker(&disks, *id).map(|space| space.room);
         json!({"id": id, "rack": broker.rack, "running": snapshot.is_running(*id), "roomBytes": room})
     });
-    let result = json!({"ok": verdict, "findings": findings, "brokers": Value::from_iter(brokers), "quorum": snapshot.quorum});
-    (verdict.map_or(UNKNOWN, |is_ok| if is_ok { YES } else { NO }), result)
+    let result = json!({"ok": is_healthy, "findings": findings, "brokers": Value::from_iter(brokers), "quorum": snapshot.quorum});
+    (is_healthy.map_or(UNKNOWN, |is_ok| if is_ok { YES } else { NO }), result)
 }
 
 #[cfg(test)]

@@ -98,7 +98,7 @@ impl Failure {
     /// Whether it can end by itself, for example when a node has restarted.
     fn is_temporary(&self) -> bool {
         match self {
-            Self::Refused(refusal) => matches!(refusal, Refusal::BrokerDown(_) | Refusal::Offline(_)),
+            Self::Refused(reason) => matches!(reason, Refusal::BrokerDown(_) | Refusal::Offline(_)),
             // A broker that the plan relies on has just stopped.
             Self::Request(error) if error.code() == Some(ErrorCode::INVALID_REPLICA_ASSIGNMENT) => true,
             Self::Request(error) => error.is_retriable(),

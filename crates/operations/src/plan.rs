@@ -256,7 +256,7 @@ fn usable_racks(
     let mut racks: BTreeMap<Option<&String>, Vec<i32>> = BTreeMap::new();
     for (&id, broker) in snapshot.brokers.iter().filter(|(id, _)| !goal.drained.contains(id)) {
         let is_uncordoned = goal.uncordons && broker.overrides.contains(CORDONED_DIRS);
-        let (refusal, reason) = if !snapshot.is_live(id) {
+        let (rejection, reason) = if !snapshot.is_live(id) {
             (Refusal::BrokerDown(id), "it is down")
         } else if broker.is_cordoned && !is_uncordoned {
             (Refusal::Cordoned(id), "it is cordoned. `cluster balance --uncordon` puts it back into use")
@@ -266,7 +266,7 @@ fn usable_racks(
         };
 
         if holders.contains(&id) {
-            return Err(refusal);
+            return Err(rejection);
         }
         notes.push(format!("Broker {id} gets no replicas, because {reason}."));
     }

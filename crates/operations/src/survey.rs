@@ -71,7 +71,7 @@ async fn read_all(admin: &Admin, is_thorough: bool) -> Result<Snapshot> {
 
     if snapshot.controller_error.is_none() {
         let result = read_reassignments(&reference, &mut snapshot, moving_before).await;
-        note_controller_failure(&mut snapshot, result);
+        record_controller_failure(&mut snapshot, result);
     }
 
     // Without ZooKeeper, a broker may not respond to these requests, and the verdict is unknown in any case.
@@ -82,12 +82,12 @@ async fn read_all(admin: &Admin, is_thorough: bool) -> Result<Snapshot> {
     if reference.is_kraft && snapshot.controller_error.is_none() {
         let result =
             read_quorum(&reference.admin, is_thorough).await.map(|quorum| snapshot.quorum = Some(quorum));
-        note_controller_failure(&mut snapshot, result);
+        record_controller_failure(&mut snapshot, result);
     }
     Ok(snapshot)
 }
 
-fn note_controller_failure(snapshot: &mut Snapshot, result: Result<()>) {
+fn record_controller_failure(snapshot: &mut Snapshot, result: Result<()>) {
     match result {
         Ok(()) => {}
         Err(error) if is_denied(&error) => snapshot.gaps.extend([lacks("DESCRIBE", "the cluster")]),
@@ -129,11 +129,11 @@ async fn compare(contacts: &mut contact::Contacts, is_thorough: bool) -> Result<
         }
 
         (comparisons_left, is_first) = (comparisons_left - 1, false);
-        let is_settled = contacts
+        let is_stable = contacts
             .responding
             .values()
             .all(|contact| contact.broker.mismatches.is_empty() || contact.is_cut_off());
-        if is_settled || comparisons_left == 0 {
+        if is_stable || comparisons_left == 0 {
             return Ok((id, views.remove(&id).unwrap_or_default()));
         }
         tokio::time::sleep(COMPARISON_INTERVAL).await;

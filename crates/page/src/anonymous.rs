@@ -30,14 +30,14 @@ pub async fn answer(request: &Parts, page: &Page, reached: SocketAddr, with_even
         return response(StatusCode::FORBIDDEN, TEXT, reason);
     }
     if request.method != Method::GET && request.method != Method::HEAD {
-        let mut refusal = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n");
-        refusal.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
-        return refusal;
+        let mut rejection = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n");
+        rejection.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
+        return rejection;
     }
     let query = request.uri.query().unwrap_or_default();
     match request.uri.path() {
         CLUSTER => {
-            let _turn = page.turns.acquire().await;
+            let _permit = page.permits.acquire().await;
             let events = if with_events { page.timeline.lock().events() } else { Vec::new() };
             match page.remote(reached) {
                 Ok(remote) => json(cluster::look(&remote, events).await),
@@ -51,7 +51,7 @@ pub async fn answer(request: &Parts, page: &Page, reached: SocketAddr, with_even
                 "use /records.json?topic=NAME&from=PARTITION:OFFSET,...\n",
             ),
             Some(RecordsQuery { topic, from }) => match page.remote(reached) {
-                Ok(remote) => json(records::look(remote.admin.client(), &page.turns, &topic, from).await),
+                Ok(remote) => json(records::look(remote.admin.client(), &page.permits, &topic, from).await),
                 Err(error) => failed(&error),
             },
         },
@@ -82,8 +82,8 @@ impl RecordsQuery {
                 // The names of topics have no characters that are encoded.
                 "topic" if topic.is_none() => topic = Some(value.to_owned()),
                 "from" if from.is_none() => {
-                    let offset = |place: &str| {
-                        let (partition, offset) = place.split_once(':')?;
+                    let offset = |text: &str| {
+                        let (partition, offset) = text.split_once(':')?;
                         Some((partition.parse().ok()?, offset.parse().ok()?))
                     };
                     from = Some(value.split(',').map(offset).collect::<Option<_>>()?);

@@ -30,7 +30,7 @@ pub const PATH: &str = "/page/api/";
 pub const BODY_BYTES: usize = 2 * 1024 * 1024;
 
 /// Bounds the memory, however many pages are open.
-static TURNS: Semaphore = Semaphore::const_new(8);
+static PERMITS: Semaphore = Semaphore::const_new(8);
 
 /// What the dashboard shows, and what a visitor may do.
 #[derive(Clone, Default, Serialize)]
@@ -66,7 +66,7 @@ pub async fn respond(
         return to_json(about);
     }
 
-    let _turn = TURNS.acquire().await;
+    let _permit = PERMITS.acquire().await;
     match (&head.method, route, &about.read_only) {
         (&Method::GET, ..) => {
             let query = form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes())
@@ -77,7 +77,7 @@ pub async fn respond(
         (.., Some(why)) => Err(Problem::new(403, why)),
         // A form on another site cannot send this type.
         (&Method::POST, "changes", None)
-            if head.headers.get(CONTENT_TYPE).is_some_and(|given| given == JSON) =>
+            if head.headers.get(CONTENT_TYPE).is_some_and(|content_type| content_type == JSON) =>
         {
             let request = serde_json::from_slice(body).map_err(invalid)?;
             to_json(Box::pin(changes::run(source, request)).await?)

@@ -43,7 +43,7 @@ const MAX_READERS: usize = 2;
 pub struct Page {
     /// Made for the first visitor.
     remote: OnceLock<Arc<Remote>>,
-    turns: Semaphore,
+    permits: Semaphore,
     timeline: Mutex<Timeline>,
     /// The host at which the user has made the cluster listen.
     host: String,
@@ -54,7 +54,7 @@ impl Page {
     pub fn new(host: &str) -> Arc<Self> {
         Arc::new(Self {
             remote: OnceLock::new(),
-            turns: Semaphore::new(MAX_READERS),
+            permits: Semaphore::new(MAX_READERS),
             timeline: Mutex::default(),
             host: host.to_owned(),
         })

@@ -45,11 +45,11 @@ impl Site for Standalone {
         Box::pin(async {
             let (head, body) = request.into_parts();
             self.handle(&head, body).await.unwrap_or_else(|Problem { status, detail, .. }| {
-                let mut refusal =
+                let mut rejection =
                     response(StatusCode::from_u16(status).unwrap_or_default(), TEXT, detail + "\n");
                 let challenge = HeaderValue::from_static("Basic realm=\"minikafka\", charset=\"UTF-8\"");
-                refusal.headers_mut().extend((status == 401).then_some((WWW_AUTHENTICATE, challenge)));
-                refusal
+                rejection.headers_mut().extend((status == 401).then_some((WWW_AUTHENTICATE, challenge)));
+                rejection
             })
         })
     }

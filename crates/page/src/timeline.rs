@@ -52,29 +52,29 @@ impl Timeline {
 /// The kind and the text of each event in one change.
 pub fn told(delta: &MetadataDelta) -> Vec<(&'static str, String)> {
     let (before, after) = (delta.before(), delta.after());
-    let mut told = Vec::new();
+    let mut events = Vec::new();
     // The first change has everything that was there before the process.
     if before.cluster.brokers.is_empty() && before.topics.iter().next().is_none() {
-        return told;
+        return events;
     }
     for id in &delta.changes.brokers {
         let news = broker_news(before.cluster.broker(*id), after.cluster.broker(*id));
-        told.extend(news.map(|news| ("broker", format!("Broker {id} {news}"))));
+        events.extend(news.map(|news| ("broker", format!("Broker {id} {news}"))));
     }
     for topic in delta.changes.topics_deleted.values() {
-        told.push(("topic", format!("Topic {} was deleted", topic.0.name)));
+        events.push(("topic", format!("Topic {} was deleted", topic.0.name)));
     }
     for topic in delta.changes.topics_created.iter().filter_map(|id| after.topics.by_id(*id)) {
-        told.push(("topic", format!("Topic {} was created", topic.name)));
+        events.push(("topic", format!("Topic {} was created", topic.name)));
     }
     for (kind, what, news) in [("leader", "leaders", leader_news as Describe), ("isr", "ISRs", isr_news)] {
         let news = partition_news(delta, news);
         match news.len() {
-            0..=FEW_PARTITIONS => told.extend(news.into_iter().map(|news| (kind, news))),
-            many => told.push((kind, format!("{many} partitions changed their {what}"))),
+            0..=FEW_PARTITIONS => events.extend(news.into_iter().map(|news| (kind, news))),
+            many => events.push((kind, format!("{many} partitions changed their {what}"))),
         }
     }
-    told
+    events
 }
 
 fn broker_news(was: Option<&BrokerRegistration>, is: Option<&BrokerRegistration>) -> Option<&'static str> {

@@ -117,7 +117,7 @@ fn set_name<'a>(scope: &mut Scope<'a>, field: u32, resource_type: i8, name: &'a 
         COORDINATOR_KEY => (scope.group, scope.transaction) = (Some(name), Some(name)),
         RESOURCE_NAME => {
             // The empty name keeps a resource from overlapping with those of another type.
-            let name_if = |wanted| Some(if resource_type == wanted { name } else { "" });
+            let name_if = |expected| Some(if resource_type == expected { name } else { "" });
             (scope.topic, scope.group) = (name_if(TOPIC_CONFIG), name_if(GROUP_CONFIG));
         }
         _ if TOPIC.contains(&field) => scope.topic = Some(name),

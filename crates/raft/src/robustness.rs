@@ -248,7 +248,7 @@ fn second_leader_for_the_same_epoch_is_ignored() {
     node.step(Input::Request { id: 1, listener: "CONTROLLER".into(), request }, 0);
     assert_eq!((node.epoch(), node.leader_id()), (5, Some(87)), "known, though nobody says where it is");
     let effects = node.step(Input::Tick, 10_000);
-    let asked = effects.iter().find_map(|effect| match effect {
+    let sent = effects.iter().find_map(|effect| match effect {
         Effect::Send { id, request: Request::Vote(_), .. } => Some(*id),
         _ => None,
     });
@@ -259,7 +259,7 @@ fn second_leader_for_the_same_epoch_is_ignored() {
         leader: CurrentLeader { id: Some(2), epoch: 5, endpoint: Some(endpoint) },
         vote_granted: false,
     };
-    node.step(Input::Response { id: asked.unwrap(), result: Ok(Response::Vote(answer)) }, 10_001);
+    node.step(Input::Response { id: sent.unwrap(), result: Ok(Response::Vote(answer)) }, 10_001);
     assert_eq!((node.epoch(), node.leader_id()), (5, Some(87)));
 }
 

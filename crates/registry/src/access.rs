@@ -91,7 +91,7 @@ impl Access {
             return Some(Response::error(401, "Unauthorized"));
         };
         let is_held =
-            |wanted: &String| wanted == "**" || roles.iter().any(|role| role == wanted || wanted == "*");
+            |required: &String| required == "**" || roles.iter().any(|role| role == required || required == "*");
         (!self.roles.iter().any(is_held))
             .then(|| Response::error(403, &format!("The user has none of the roles in {ROLES}")))
     }

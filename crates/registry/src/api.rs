@@ -214,9 +214,9 @@ fn check_body(request: &Request) -> Result<()> {
         return Err(Code::BodyTooLarge.because(format!("The body has more than {BODY_VALUES} JSON values")));
     }
 
-    let given = request.content_type.split(';').next().unwrap_or_default().trim();
+    let media_type = request.content_type.split(';').next().unwrap_or_default().trim();
     let has_body = matches!(&*request.method, "POST" | "PUT");
-    if has_body && !ACCEPTED_TYPES.iter().any(|accepted| accepted.eq_ignore_ascii_case(given)) {
+    if has_body && !ACCEPTED_TYPES.iter().any(|accepted| accepted.eq_ignore_ascii_case(media_type)) {
         return Err(Code::UnsupportedMediaType.because(format!("Send the header Content-Type: {MEDIA_TYPE}")));
     }
     Ok(())

@@ -110,12 +110,12 @@ mod tests {
 
     #[test]
     fn broker_address_and_first_user_become_the_kafka_login() {
-        let given = [
+        let supplied = [
             ("kafka.brokers", "SASL_SSL://kafka:9093"),
             ("kafka.sasl.users", "ann,bob"),
             ("kafka.sasl.password", "a,\"b"),
         ];
-        let mut properties = given.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let mut properties = supplied.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         translate(&mut properties).unwrap();
 
         let login =

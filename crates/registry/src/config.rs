@@ -116,19 +116,19 @@ impl Config {
     ///
     /// A property is missing or invalid, asks for something that is not supported, or names a file that cannot be used.
     pub fn new(
-        given: &BTreeMap<String, String>,
+        supplied: &BTreeMap<String, String>,
         java_options: &str,
         memory: ProcessMemory,
     ) -> Result<Self, String> {
         let mut properties: BTreeMap<_, _> =
             KEYS.iter().map(|(key, default, _)| (key.to_string(), default.to_string())).collect();
         // Kubernetes sets this one to `tcp://ADDRESS` if there is a Service with the registry's name.
-        let port = given.get("port").filter(|port| port.parse::<u16>().is_ok());
+        let port = supplied.get("port").filter(|port| port.parse::<u16>().is_ok());
         properties.extend(port.map(|port| (LISTENERS.to_owned(), format!("http://0.0.0.0:{port}"))));
         properties.extend(
-            ALIASES.iter().filter_map(|(alias, key)| Some((key.to_string(), given.get(*alias)?.clone()))),
+            ALIASES.iter().filter_map(|(alias, key)| Some((key.to_string(), supplied.get(*alias)?.clone()))),
         );
-        properties.extend(given.iter().map(|(key, value)| (key.clone(), value.trim().to_owned())));
+        properties.extend(supplied.iter().map(|(key, value)| (key.clone(), value.trim().to_owned())));
 
         properties.entry(LISTENERS.to_owned()).and_modify(|list| {
             *list =
@@ -179,7 +179,7 @@ impl Config {
                 || has_tls
                     && (key.starts_with("ssl.") || key.starts_with("listener.name.") && key.contains(".ssl."))
         };
-        let unused: Vec<&str> = given.keys().map(String::as_str).filter(|key| !is_used(key)).collect();
+        let unused: Vec<&str> = supplied.keys().map(String::as_str).filter(|key| !is_used(key)).collect();
         warnings.extend(
             (!unused.is_empty())
                 .then(|| format!("Properties that have no effect here: {}", unused.join(", "))),
@@ -303,10 +303,10 @@ fn client_config(properties: &BTreeMap<String, String>) -> Result<(client::Confi
         ("request.timeout.ms", API_TIMEOUT_MS),
         ("default.api.timeout.ms", API_TIMEOUT_MS),
     ];
-    let given = properties.iter().filter_map(|(key, value)| Some((client_key(key)?, value.as_str())));
+    let supplied = properties.iter().filter_map(|(key, value)| Some((client_key(key)?, value.as_str())));
 
     let mut config = client::Config::default();
-    let warnings = config.set_all(own.into_iter().chain(given));
+    let warnings = config.set_all(own.into_iter().chain(supplied));
     Ok((config, warnings.iter().map(|warning| format!("kafkastore: {warning}")).collect()))
 }
 

@@ -131,29 +131,29 @@ impl From<&str> for Json {
 }
 
 /// Whether `text` is JSON with this value at a path such as `customer.id`. In an array, any item may have it.
-pub fn has_field(text: &str, path: &str, wanted: &str) -> bool {
-    fn has(json: &Json, path: Option<&str>, wanted: &str) -> bool {
+pub fn has_field(text: &str, path: &str, expected: &str) -> bool {
+    fn has(json: &Json, path: Option<&str>, expected: &str) -> bool {
         match (json, path) {
-            (Json::Array(items), _) => items.iter().any(|item| has(item, path, wanted)),
+            (Json::Array(items), _) => items.iter().any(|item| has(item, path, expected)),
             // A key may have dots itself.
             (Json::Object(entries), Some(path)) => {
                 entries.iter().any(|(key, inner)| match path.strip_prefix(key) {
-                    Some("") => has(inner, None, wanted),
+                    Some("") => has(inner, None, expected),
                     rest => rest
                         .and_then(|rest| rest.strip_prefix('.'))
-                        .is_some_and(|rest| has(inner, Some(rest), wanted)),
+                        .is_some_and(|rest| has(inner, Some(rest), expected)),
                 })
             }
             (_, Some(_)) => false,
-            (Json::String(text), None) => text == wanted,
-            (other, None) => other.compact(str::to_owned) == wanted,
+            (Json::String(text), None) => text == expected,
+            (other, None) => other.compact(str::to_owned) == expected,
         }
     }
 
     // Most records are ruled out without parsing them.
-    (text.contains(wanted) || text.contains('\\'))
+    (text.contains(expected) || text.contains('\\'))
         && count_values(text.as_bytes()) <= JSON_VALUES
-        && Json::parse(text, Dialect::WithTrailingText).is_ok_and(|json| has(&json, Some(path), wanted))
+        && Json::parse(text, Dialect::WithTrailingText).is_ok_and(|json| has(&json, Some(path), expected))
 }
 
 /// Appends a string literal, with the escapes that Confluent's server chooses.
@@ -380,8 +380,8 @@ mod tests {
 
     #[test]
     fn field_matches_as_a_whole_and_with_all_its_digits() {
-        let has = |(path, wanted)| {
-            has_field(r#"{"a": [{"id": 12345678901234567891}], "b.c": "t\u0065a"}"#, path, wanted)
+        let has = |(path, expected)| {
+            has_field(r#"{"a": [{"id": 12345678901234567891}], "b.c": "t\u0065a"}"#, path, expected)
         };
         assert_eq!([("a.id", "12345678901234567891"), ("b.c", "tea")].map(has), [true; 2]);
         assert_eq!([("a.id", "12345678901234567890"), ("b.c", "te"), ("b", "tea")].map(has), [false; 3]);

@@ -34,7 +34,7 @@ pub(crate) struct KafkaTopic {
     replicas: i16,
     /// Each kind of warning is logged once, because requests repeat the check.
     unchecked_warning: Once,
-    refusal_warning: Once,
+    rejection_warning: Once,
 }
 
 impl From<client::Error> for TopicError {
@@ -62,7 +62,7 @@ impl KafkaTopic {
             name: name.to_owned(),
             replicas,
             unchecked_warning: Once::new(),
-            refusal_warning: Once::new(),
+            rejection_warning: Once::new(),
         }
     }
 
@@ -108,7 +108,7 @@ impl KafkaTopic {
         let config =
             |key: &str| result.configs.iter().find(|entry| *entry.name == *key)?.value.as_ref()?.parse().ok();
         fencing::check(broker, config).map_err(|why| {
-            self.refusal_warning.call_once(|| tracing::warn!("Refusing changes, because {why}"));
+            self.rejection_warning.call_once(|| tracing::warn!("Refusing changes, because {why}"));
             TopicError::permanent(why)
         })
     }

@@ -42,7 +42,7 @@ impl Remote {
         instances.collect::<Result<_, _>>().map(Self)
     }
 
-    async fn ask(&self, Request { method, path, query, body, .. }: Request) -> Result<Response, String> {
+    async fn send_to_any(&self, Request { method, path, query, body, .. }: Request) -> Result<Response, String> {
         let target = if query.is_empty() { path } else { format!("{path}?{query}") };
         let mut failure = String::new();
         for (endpoint, authorization) in &self.0 {
@@ -71,7 +71,7 @@ impl Remote {
 
 impl Transport for Remote {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Response, String>> {
-        self.ask(request).boxed()
+        self.send_to_any(request).boxed()
     }
 }
 

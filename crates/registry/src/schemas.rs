@@ -140,7 +140,7 @@ impl Schemas {
             if may_register { "/versions" } else { "" }
         );
         let body = serde_json::to_vec(text).map_err(|error| error.to_string())?;
-        Ok(self.ask::<WithId>("POST", &target, body.into()).await?.id)
+        Ok(self.request_json::<WithId>("POST", &target, body.into()).await?.id)
     }
 
     /// Fetches the references of a schema, and parses it.
@@ -187,10 +187,10 @@ impl Schemas {
     }
 
     async fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T, String> {
-        self.ask("GET", target, Bytes::new()).await
+        self.request_json("GET", target, Bytes::new()).await
     }
 
-    async fn ask<T: DeserializeOwned>(&self, method: &str, target: &str, body: Bytes) -> Result<T, String> {
+    async fn request_json<T: DeserializeOwned>(&self, method: &str, target: &str, body: Bytes) -> Result<T, String> {
         let Response { status, body } =
             self.transport.send(Request::new(method, target, MEDIA_TYPE, body)).await?;
         if status == 200 {

@@ -130,7 +130,7 @@ impl Version {
     }
 }
 
-fn places_of(subject: &str) -> RangeInclusive<Place> {
+fn version_keys_of(subject: &str) -> RangeInclusive<Place> {
     let subject: Arc<str> = subject.into();
     (subject.clone(), i32::MIN)..=(subject, i32::MAX)
 }
@@ -176,29 +176,29 @@ impl State {
     }
 
     pub(crate) fn versions(&self, subject: &str) -> impl DoubleEndedIterator<Item = &Version> + use<'_> {
-        self.versions.range(places_of(subject)).map(|(_, version)| version)
+        self.versions.range(version_keys_of(subject)).map(|(_, version)| version)
     }
 
     /// The versions of all subjects with a prefix, in order.
     pub(crate) fn with_prefix(&self, prefix: &str) -> impl Iterator<Item = &Version> {
-        let from = self.versions.range(places_of(prefix).start().clone()..).map(|(_, version)| version);
+        let from = self.versions.range(version_keys_of(prefix).start().clone()..).map(|(_, version)| version);
         from.take_while(move |version| version.subject.starts_with(prefix))
     }
 
     pub(crate) fn uses(&self, id: i32) -> impl Iterator<Item = &Version> {
-        let from = self.uses.range((id, places_of("").start().clone())..);
-        from.take_while(move |(used, _)| *used == id).filter_map(|(_, place)| self.versions.get(place))
+        let from = self.uses.range((id, version_keys_of("").start().clone())..);
+        from.take_while(move |(used, _)| *used == id).filter_map(|(_, version_key)| self.versions.get(version_key))
     }
 
     pub(crate) fn uses_in(&self, id: i32, subject: &str) -> impl Iterator<Item = &Version> + use<'_> {
-        let (first, last) = places_of(subject).into_inner();
-        self.uses.range((id, first)..=(id, last)).filter_map(|(_, place)| self.versions.get(place))
+        let (first, last) = version_keys_of(subject).into_inner();
+        self.uses.range((id, first)..=(id, last)).filter_map(|(_, version_key)| self.versions.get(version_key))
     }
 
     pub(crate) fn referrers(&self, version: &Version) -> impl Iterator<Item = &Version> + use<'_> {
-        let place = version.place();
-        let from = self.referrers.range((place.clone(), places_of("").start().clone())..);
-        from.take_while(move |(target, _)| *target == place).filter_map(|(_, place)| self.versions.get(place))
+        let version_key = version.place();
+        let from = self.referrers.range((version_key.clone(), version_keys_of("").start().clone())..);
+        from.take_while(move |(target, _)| *target == version_key).filter_map(|(_, version_key)| self.versions.get(version_key))
     }
 
     /// A setting of the subject, or else the global one.
@@ -326,7 +326,7 @@ impl State {
 
         let applied = match serde_json::from_value::<Key>(json) {
             Ok(key) => {
-                self.note_spelling(&key, key_bytes, value.is_some());
+                self.record_spelling(&key, key_bytes, value.is_some());
                 self.overwritten.remove(&key);
                 self.change(key, value, timestamp)
             }
@@ -339,7 +339,7 @@ impl State {
         true
     }
 
-    fn note_spelling(&mut self, key: &Key, bytes: &[u8], has_value: bool) {
+    fn record_spelling(&mut self, key: &Key, bytes: &[u8], has_value: bool) {
         if has_value && key.encode() != bytes {
             self.spellings.entry(key.clone()).or_default().insert(bytes.to_vec());
         } else if !has_value && let Some(spellings) = self.spellings.get_mut(key) {
@@ -383,7 +383,7 @@ impl State {
                 let cleared = all.filter(|one| {
                     one.is_deleted && subject.as_ref().is_none_or(|name| **name == *one.subject)
                 });
-                Vec::from_iter(cleared.map(Version::place)).iter().for_each(|place| self.remove(place));
+                Vec::from_iter(cleared.map(Version::place)).iter().for_each(|version_key| self.remove(version_key));
             }
             (Key::DeleteSubject { .. } | Key::ClearSubject { .. }, None) | (Key::Noop {}, _) => {}
         }
@@ -410,23 +410,23 @@ impl State {
         let version =
             Version { subject: subject.into(), number, schema, timestamp, is_deleted: value.deleted };
 
-        let place = version.place();
-        self.remove(&place);
+        let version_key = version.place();
+        self.remove(&version_key);
         self.ids.by_guid.insert((version.schema.guid, value.id));
         self.ids.schemas.insert(value.id, version.schema.clone());
-        self.uses.insert((value.id, place.clone()));
-        self.referrers.extend(version.targets().map(|target| (target, place.clone())));
-        self.versions.insert(place, version);
+        self.uses.insert((value.id, version_key.clone()));
+        self.referrers.extend(version.targets().map(|target| (target, version_key.clone())));
+        self.versions.insert(version_key, version);
         Ok(())
     }
 
-    fn remove(&mut self, place: &Place) {
-        let Some(version) = self.versions.remove(place) else { return };
+    fn remove(&mut self, version_key: &Place) {
+        let Some(version) = self.versions.remove(version_key) else { return };
         let Schema { id, guid, .. } = *version.schema;
 
-        self.uses.remove(&(id, place.clone()));
+        self.uses.remove(&(id, version_key.clone()));
         for target in version.targets() {
-            self.referrers.remove(&(target, place.clone()));
+            self.referrers.remove(&(target, version_key.clone()));
         }
         if self.uses(id).next().is_none() {
             self.ids.schemas.remove(&id);

@@ -51,13 +51,13 @@ impl Workers {
 
 /// Returns `None` after a panic in a parser, which must fail only its own request.
 async fn run(
-    turns: &Arc<Semaphore>,
+    permits: &Arc<Semaphore>,
     state: State,
     request: Arc<Request>,
     budget: Budget,
 ) -> Option<(Decision, Budget)> {
     // The thread holds the permit, because it goes on after its request has timed out.
-    let permit = turns.clone().acquire_owned().await.ok()?;
+    let permit = permits.clone().acquire_owned().await.ok()?;
     let work = move || {
         let _permit = permit;
         net::tasks::contained(async { (decide(&state, &request, &budget), budget) }).now_or_never()

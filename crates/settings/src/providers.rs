@@ -45,9 +45,9 @@ impl Provider {
         }
     }
 
-    /// `place` is what follows the name of the provider. No error shows a value.
-    fn get(self, place: &str) -> Result<String, String> {
-        let (path, key) = place.split_once(':').unwrap_or(("", place));
+    /// `reference` is what follows the name of the provider. No error shows a value.
+    fn get(self, reference: &str) -> Result<String, String> {
+        let (path, key) = reference.split_once(':').unwrap_or(("", reference));
         match self {
             Self::File => read_file(Path::new(path))
                 .map_err(|e| e.to_string())?
@@ -106,10 +106,10 @@ fn resolved(mut rest: &str, providers: &BTreeMap<&str, Option<Provider>>) -> Res
     while let Some((before, after)) = rest.split_once("${") {
         value += before;
         let placeholder = after.split_once('}').and_then(|(inside, behind)| {
-            let (name, place) = inside.split_once(':')?;
-            Some((name, place, *providers.get(name)?, behind))
+            let (name, reference) = inside.split_once(':')?;
+            Some((name, reference, *providers.get(name)?, behind))
         });
-        let Some((name, place, provider, behind)) = placeholder else {
+        let Some((name, reference, provider, behind)) = placeholder else {
             value += "${";
             rest = after;
             continue;
@@ -121,7 +121,7 @@ fn resolved(mut rest: &str, providers: &BTreeMap<&str, Option<Provider>>) -> Res
             )
         })?;
         value +=
-            &provider.get(place).map_err(|why| format!("${{{name}:{place}}} cannot be resolved: {why}"))?;
+            &provider.get(reference).map_err(|why| format!("${{{name}:{reference}}} cannot be resolved: {why}"))?;
         rest = behind;
     }
     Ok(value + rest)

@@ -62,11 +62,11 @@ impl ColdPart {
                 let mut at = bytes.start;
                 while at < bytes.end {
                     begin();
-                    let wanted = (CHUNK_BYTES as u64).min(bytes.end - at) as usize;
+                    let read_len = (CHUNK_BYTES as u64).min(bytes.end - at) as usize;
 
                     // An ordinary read costs several times as much, but needs no further file descriptor.
-                    let loaded = file.with_file(|file| platform::load(file.as_fd(), at, wanted));
-                    match loaded.or_else(|_| file.read_at(&mut vec![0; wanted], at)) {
+                    let loaded = file.with_file(|file| platform::load(file.as_fd(), at, read_len));
+                    match loaded.or_else(|_| file.read_at(&mut vec![0; read_len], at)) {
                         Ok(n) if n > 0 => at += n as u64,
                         _ => return,
                     }
@@ -111,10 +111,10 @@ mod tests {
     }
 
     /// Asking starts a read-ahead, which sometimes finishes before the kernel replies. So this tries a few times.
-    fn after_eviction(file: &File, ask: impl Fn() -> Option<ColdPart>) -> Option<ColdPart> {
+    fn after_eviction(file: &File, find_cold_part: impl Fn() -> Option<ColdPart>) -> Option<ColdPart> {
         (0..20).find_map(|_| {
             platform::evict(file.as_fd(), 0, SIZE).unwrap();
-            ask()
+            find_cold_part()
         })
     }
 
@@ -132,12 +132,12 @@ mod tests {
         let records = || ColdPart::of_records(&segment, 0..SIZE);
         let indexes = || ColdPart::of_indexes(vec![path.clone(), temp.path().join("missing")]);
 
-        for ask in [&records as &dyn Fn() -> Option<ColdPart>, &indexes] {
-            let cold = after_eviction(&file, ask);
+        for find_cold_part in [&records as &dyn Fn() -> Option<ColdPart>, &indexes] {
+            let cold = after_eviction(&file, find_cold_part);
             assert_eq!(cold.is_some(), can_be_cold);
 
             cold.iter().for_each(ColdPart::load);
-            assert!(ask().is_none());
+            assert!(find_cold_part().is_none());
         }
     }
 }

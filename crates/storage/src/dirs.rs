@@ -220,8 +220,8 @@ impl LogDir {
     /// There, the path for `partition` may lead to the directory of another topic whose name differs only in letter
     /// case. If so, returns the name of that other directory.
     pub fn namesake(&self, partition: &TopicPartition) -> Result<Option<String>, StorageError> {
-        let wanted = partition.to_string();
-        if !self.path.join(&wanted).exists() {
+        let dir_name = partition.to_string();
+        if !self.path.join(&dir_name).exists() {
             return Ok(None);
         }
 
@@ -230,8 +230,8 @@ impl LogDir {
         let entries = entries.map_err(StorageError::of("list", &self.path))?;
         let folders = entries.iter().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
         let names = folders.filter_map(|entry| entry.file_name().into_string().ok());
-        let mut alike: Vec<_> = names.filter(|name| name.eq_ignore_ascii_case(&wanted)).collect();
-        Ok(if alike.contains(&wanted) { None } else { alike.pop() })
+        let mut alike: Vec<_> = names.filter(|name| name.eq_ignore_ascii_case(&dir_name)).collect();
+        Ok(if alike.contains(&dir_name) { None } else { alike.pop() })
     }
 
     /// Renames a replica's directory to `<topic>-<partition>.<id>-<mark>`, and returns the new path. `id` must be

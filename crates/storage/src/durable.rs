@@ -144,11 +144,11 @@ mod tests {
 
     #[test]
     fn syncs_are_skipped_only_inside_a_throw_away_directory() {
-        let kept =
+        let persistence =
             || ["/gone/a", "/gone/a/1/x.log", "/gone/ab", "/gone"].map(|path| is_kept(Path::new(path)));
         let root = ThrowAway::at(Path::new("/gone/a"));
-        assert_eq!(kept(), [false, false, true, true]);
+        assert_eq!(persistence(), [false, false, true, true]);
         drop(root);
-        assert_eq!(kept(), [true; 4]);
+        assert_eq!(persistence(), [true; 4]);
     }
 }

@@ -37,7 +37,7 @@ pub use self::append::ProducerUpdate;
 pub use self::snapshot::SnapshotError;
 
 /// How many of the producers that look expired survive the replay of a log.
-const EXPIRED_KEPT_IN_REPLAY: usize = 1_000;
+const MAX_EXPIRED_IN_REPLAY: usize = 1_000;
 
 /// How many of a producer's last batches are retained to detect duplicates. An idempotent producer may have at most
 /// this many batches in flight.
@@ -433,7 +433,7 @@ impl ProducerStates {
     /// producer id, so they change no producer's state.
     pub fn replay(&mut self, batch: &RawBatch<'_>, now_ms: i64) -> Result<Option<AbortedTxn>, ProducerError> {
         let header = batch.header()?;
-        if self.entries.len() >= self.replay_limit.max(2 * EXPIRED_KEPT_IN_REPLAY) {
+        if self.entries.len() >= self.replay_limit.max(2 * MAX_EXPIRED_IN_REPLAY) {
             self.forget_oldest_expired(now_ms);
         }
 
@@ -455,7 +455,7 @@ impl ProducerStates {
         let expired = self.entries.iter().filter(|(_, entry)| self.has_expired(entry, now_ms));
         let mut expired: Vec<_> = expired.map(|(id, entry)| (last_offset(entry), *id)).collect();
         expired.sort_unstable();
-        expired.iter().rev().skip(EXPIRED_KEPT_IN_REPLAY).for_each(|(_, id)| self.forget(*id));
+        expired.iter().rev().skip(MAX_EXPIRED_IN_REPLAY).for_each(|(_, id)| self.forget(*id));
 
         self.replay_limit = 2 * self.entries.len();
     }

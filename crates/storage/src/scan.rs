@@ -219,15 +219,15 @@ impl<'a> BatchScan<'a> {
             Depth::Header if self.last_size > HEADER_CHUNK => len,
             Depth::Header => HEADER_CHUNK,
         };
-        let wanted = (chunk.max(len) as u64).min(self.end - self.position) as usize;
-        if self.buffer.len() < wanted {
-            self.buffer.resize(wanted, 0);
-        } else if self.buffer.len() > OVERSIZED_BYTES.max(2 * wanted) {
-            self.buffer = vec![0; wanted];
+        let read_len = (chunk.max(len) as u64).min(self.end - self.position) as usize;
+        if self.buffer.len() < read_len {
+            self.buffer.resize(read_len, 0);
+        } else if self.buffer.len() > OVERSIZED_BYTES.max(2 * read_len) {
+            self.buffer = vec![0; read_len];
         }
 
         self.buffer_at = self.position;
-        self.filled = self.file.read_at(&mut self.buffer[..wanted], self.position)?;
+        self.filled = self.file.read_at(&mut self.buffer[..read_len], self.position)?;
         Ok(self.filled >= len)
     }
 }

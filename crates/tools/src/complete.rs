@@ -76,10 +76,10 @@ fn values(option: &Opt, before: &[String]) -> Vec<Candidate> {
         Values::Choices(all) | Values::Suggestions(all) => {
             all.iter().map(|value| (*value).to_owned()).collect()
         }
-        Values::Topics => ask(before, async |client| {
+        Values::Topics => query_cluster(before, async |client| {
             Ok(client.admin().list_topics().await?.into_iter().map(|topic| topic.name).collect())
         }),
-        Values::Groups => ask(before, async |client| {
+        Values::Groups => query_cluster(before, async |client| {
             Ok(client.admin().list_groups().await?.into_iter().map(|group| group.id).collect())
         }),
         Values::Unknown => Vec::new(),
@@ -88,12 +88,12 @@ fn values(option: &Opt, before: &[String]) -> Vec<Candidate> {
 }
 
 /// Asks the cluster that the command line names. Returns no names if it does not respond in time.
-fn ask(before: &[String], question: impl AsyncFnOnce(Client) -> Thrown<Vec<String>>) -> Vec<String> {
+fn query_cluster(before: &[String], question: impl AsyncFnOnce(Client) -> Thrown<Vec<String>>) -> Vec<String> {
     let after = |option: &str| {
         let at = before.iter().position(|word| word.strip_prefix("--") == Some(option))?;
         before.get(at + 1)
     };
-    let asked = async {
+    let query = async {
         let file = ["command-config", "consumer.config", "producer.config"].into_iter().find_map(after);
         let mut properties = connect::properties(file.map(String::as_str))?;
         let server = after(Opt::BOOTSTRAP_SERVER.name).map_or(LOCAL_BROKER, String::as_str);
@@ -102,15 +102,15 @@ fn ask(before: &[String], question: impl AsyncFnOnce(Client) -> Thrown<Vec<Strin
         question(connect::connect_telling(&properties, |_| {})?).await
     };
     let names =
-        net::tasks::block_on(async { tokio::time::timeout(COMPLETION_TIMEOUT, asked).await.ok()?.ok() });
+        net::tasks::block_on(async { tokio::time::timeout(COMPLETION_TIMEOUT, query).await.ok()?.ok() });
     names.ok().flatten().unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
     fn words(line: &str) -> Vec<String> {
-        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        crate::complete(&words).into_iter().map(|candidate| candidate.word).collect()
+        let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        crate::complete(&args).into_iter().map(|candidate| candidate.word).collect()
     }
 
     #[test]

@@ -81,7 +81,7 @@ pub(crate) fn to_registry(properties: &Properties) -> Thrown<registry::Schemas> 
 }
 
 /// Like [`connect`], with a function that is told what is left out.
-pub(crate) fn connect_telling(properties: &Properties, tell: fn(&ConfigError)) -> Thrown<Client> {
+pub(crate) fn connect_telling(properties: &Properties, on_ignored: fn(&ConfigError)) -> Thrown<Client> {
     let client_id = "adminclient-1".to_owned();
     let mut config = Config { client_id, ..Config::default() };
     // Java's default. The properties may change it.
@@ -100,7 +100,7 @@ pub(crate) fn connect_telling(properties: &Properties, tell: fn(&ConfigError)) -
         properties.insert(LOGIN.to_owned(), login);
     }
     for left_out in config.set_all(properties.iter().map(|(key, value)| (key.as_str(), value.as_str()))) {
-        tell(&warnings::without_secrets(left_out, &properties));
+        on_ignored(&warnings::without_secrets(left_out, &properties));
     }
     retries::watch();
     Ok(Client::new(config)?)
@@ -199,8 +199,8 @@ mod tests {
 
     #[tokio::test]
     async fn timeout_option_of_group_tools_sets_the_api_timeout() {
-        let words = ["--bootstrap-server", "a:1", "--timeout", "2000"].map(str::to_owned);
-        let options = Options::read(crate::group_admin::consumer_groups::USAGE, &words);
+        let args = ["--bootstrap-server", "a:1", "--timeout", "2000"].map(str::to_owned);
+        let options = Options::read(crate::group_admin::consumer_groups::USAGE, &args);
         assert_eq!(
             to_groups(&options.unwrap()).unwrap().client().config().default_api_timeout,
             Duration::from_secs(2)

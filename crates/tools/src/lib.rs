@@ -127,9 +127,9 @@ tools! {
 
 /// Finds the words that can stand at the end of a command line. It begins with the name of the tool, and its last word is
 /// not complete. Nothing fits where the name of a file is expected.
-pub fn complete(words: &[String]) -> Vec<Candidate> {
-    let syntax = words.first().and_then(|name| syntax(name));
-    syntax.map_or_else(Vec::new, |syntax| complete::complete(syntax, &words[1..]))
+pub fn complete(args: &[String]) -> Vec<Candidate> {
+    let syntax = args.first().and_then(|name| syntax(name));
+    syntax.map_or_else(Vec::new, |syntax| complete::complete(syntax, &args[1..]))
 }
 
 /// Whether a tool has this name.

@@ -102,8 +102,8 @@ mod tests {
     #[test]
     fn tool_class_is_found_under_its_old_and_new_package() {
         let found = |line: &str| {
-            let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            command(&words).map(|(name, rest)| format!("{name} {}", rest.join(" ")))
+            let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            command(&args).map(|(name, rest)| format!("{name} {}", rest.join(" ")))
         };
         assert_eq!(found("kafka.tools.GetOffsetShell --time -1").unwrap(), "kafka-get-offsets --time -1");
         assert_eq!(

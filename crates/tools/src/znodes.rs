@@ -265,8 +265,8 @@ impl Znodes {
 
     async fn addresses(&self, protocol: SecurityProtocol) -> Thrown<String> {
         let listeners = self.brokers().await?.into_values().flat_map(|broker| broker.listeners);
-        let wanted = listeners.filter(|listener| listener.security_protocol == protocol.code());
-        let addresses = wanted.map(|listener| match listener.host.contains(':') {
+        let matching = listeners.filter(|listener| listener.security_protocol == protocol.code());
+        let addresses = matching.map(|listener| match listener.host.contains(':') {
             true => format!("[{}]:{}", listener.host, listener.port),
             false => format!("{}:{}", listener.host, listener.port),
         });

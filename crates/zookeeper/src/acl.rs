@@ -149,13 +149,13 @@ pub(crate) fn digest(credentials: &[u8]) -> Id {
     Id::new("digest", format!("{}:{hash}", String::from_utf8_lossy(user)))
 }
 
-/// Whether one of the client's identities has at least one of the `wanted` permissions.
-pub(crate) fn is_allowed(acl: &[Acl], wanted: i32, client: &[Id]) -> bool {
+/// Whether one of the client's identities has at least one of the `required` permissions.
+pub(crate) fn is_allowed(acl: &[Acl], required: i32, client: &[Id]) -> bool {
     let is_for = |entry: &Acl| {
         entry.id.scheme == "world" || client.iter().any(|own| own.scheme == "super" || entry.id.allows(own))
     };
     let is_super = client.iter().any(|own| own.scheme == "super");
-    is_super || acl.iter().any(|entry| entry.permissions & wanted != 0 && is_for(entry))
+    is_super || acl.iter().any(|entry| entry.permissions & required != 0 && is_for(entry))
 }
 
 /// Checks the ACL of a request. The result is the ACL that the node gets: an entry of the scheme `auth` becomes one

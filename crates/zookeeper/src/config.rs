@@ -73,7 +73,7 @@ pub struct Config {
     pub unused: Vec<String>,
 }
 
-fn refuse<T>(key: &str, value: &str, reason: &str) -> Result<T, ConfigError> {
+fn reject<T>(key: &str, value: &str, reason: &str) -> Result<T, ConfigError> {
     Err(ConfigError { key: key.to_owned(), value: value.to_owned(), reason: reason.to_owned() })
 }
 
@@ -112,7 +112,7 @@ impl Config {
     pub fn new(properties: BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let mut keys = Keys(properties);
         server_line(&mut keys)?;
-        refuse_authentication(&mut keys)?;
+        reject_authentication(&mut keys)?;
         let tick_time: u16 = keys.number("tickTime")?;
         let tick_time = i32::from(tick_time);
         let host = keys.text("clientPortAddress");
@@ -163,20 +163,20 @@ fn server_line(keys: &mut Keys) -> Result<(), ConfigError> {
     let servers: Vec<String> = keys.0.keys().filter(|key| key.starts_with("server.")).cloned().collect();
     if let [_, second, ..] = servers.as_slice() {
         let why = "only standalone mode is supported. For an ensemble, use Apache ZooKeeper";
-        return refuse(second, &keys.text(second), why);
+        return reject(second, &keys.text(second), why);
     }
     let Some(server) = servers.first() else { return Ok(()) };
     let line = keys.text(server);
     let Some((_, for_clients)) = line.split_once(';') else { return Ok(()) };
     let (address, port) = for_clients.trim().rsplit_once(':').unwrap_or(("", for_clients.trim()));
     if port.parse::<u16>().is_err() {
-        return refuse(server, &line, "expected the client port, or address:port, after the semicolon");
+        return reject(server, &line, "expected the client port, or address:port, after the semicolon");
     }
     let address = address.trim_start_matches('[').trim_end_matches(']');
     for (key, value) in [("clientPort", port), ("clientPortAddress", address)] {
-        let given = keys.0.get(key).map(|given| given.trim()).filter(|given| !given.is_empty());
-        if given.is_some_and(|given| !value.is_empty() && given != value) {
-            return refuse(server, &line, &format!("it conflicts with {key}. Remove one of them"));
+        let existing = keys.0.get(key).map(|existing| existing.trim()).filter(|existing| !existing.is_empty());
+        if existing.is_some_and(|existing| !value.is_empty() && existing != value) {
+            return reject(server, &line, &format!("it conflicts with {key}. Remove one of them"));
         }
         if !value.is_empty() {
             keys.0.insert(key.to_owned(), value.to_owned());
@@ -186,7 +186,7 @@ fn server_line(keys: &mut Keys) -> Result<(), ConfigError> {
 }
 
 /// Refuses a file that protects the data in a way that this server cannot.
-fn refuse_authentication(keys: &mut Keys) -> Result<(), ConfigError> {
+fn reject_authentication(keys: &mut Keys) -> Result<(), ConfigError> {
     let protects = |key: &str| {
         AUTHENTICATION.iter().any(|name| key == *name || (name.ends_with('.') && key.starts_with(name)))
     };
@@ -196,13 +196,13 @@ fn refuse_authentication(keys: &mut Keys) -> Result<(), ConfigError> {
         if !["", "false", "no"].contains(&value.to_lowercase().as_str()) {
             let why = "this server cannot require authentication. Remove the property to allow unauthenticated \
                  clients, or use Apache ZooKeeper";
-            return refuse(&key, &value, why);
+            return reject(&key, &value, why);
         }
     }
     if keys.0.contains_key("secureClientPort") && !keys.0.contains_key("clientPort") {
         let why = "this server does not support TLS. Set clientPort if clients may connect without it, or use \
              Apache ZooKeeper";
-        return refuse("secureClientPort", &keys.text("secureClientPort"), why);
+        return reject("secureClientPort", &keys.text("secureClientPort"), why);
     }
     Ok(())
 }
@@ -228,9 +228,9 @@ fn session_timeout(keys: &mut Keys, key: &str, default: i32) -> Result<i32, Conf
 }
 
 /// The words of the list, or `None` if the list has a star, which allows all words.
-fn allowed_commands(words: &str) -> Option<BTreeSet<String>> {
-    let words: BTreeSet<String> = words.split(',').map(|word| word.trim().to_owned()).collect();
-    (!words.contains("*")).then_some(words)
+fn allowed_commands(commands: &str) -> Option<BTreeSet<String>> {
+    let commands: BTreeSet<String> = commands.split(',').map(|word| word.trim().to_owned()).collect();
+    (!commands.contains("*")).then_some(commands)
 }
 
 fn describe(port: u16, tick_time: i32, data: Option<&DataSettings>, settings: &Settings) -> String {
@@ -303,8 +303,8 @@ mod tests {
             ("enforce.auth.enabled", "true"),
             ("secureClientPort", "2281"),
         ] {
-            let refused = config(&[(key, value)]).unwrap_err();
-            assert!(refused.contains(&format!("{value:?} for {key}: this server")), "{refused}");
+            let error = config(&[(key, value)]).unwrap_err();
+            assert!(error.contains(&format!("{value:?} for {key}: this server")), "{error}");
         }
         assert_eq!(config(&[("sessionRequireClientSASLAuth", "false")]).unwrap().unused, [""; 0]);
         let both = config(&[("secureClientPort", "1"), ("clientPort", "2")]).unwrap();

@@ -222,7 +222,7 @@ fn read(settings: &DataSettings) -> Result<(Database, usize), DataError> {
     let last = logs.pop();
     let mut replayed = 0;
     for (_, path) in logs.iter().skip(needed) {
-        replayed += replay(path, &mut database, OnTornEnd::Refuse)?;
+        replayed += replay(path, &mut database, OnTornEnd::Fail)?;
     }
     if let Some((_, path)) = last {
         replayed += replay(&path, &mut database, OnTornEnd::Cut)?;
@@ -241,7 +241,7 @@ enum OnTornEnd {
     /// The newest log: cut it off.
     Cut,
     /// An older log: it was whole when the next one began, so it is damaged.
-    Refuse,
+    Fail,
 }
 
 /// Applies the transactions of a log file that the database does not have yet. Returns their number.
@@ -249,7 +249,7 @@ fn replay(path: &Path, database: &mut Database, on_torn_end: OnTornEnd) -> Resul
     let file = read_from_disk(path)?.into();
     let found = log_file::decode(&file)
         .map_err(|e| DataError::new(path, format!("it contains an unsupported transaction: {e}")))?;
-    if found.is_torn && on_torn_end == OnTornEnd::Refuse {
+    if found.is_torn && on_torn_end == OnTornEnd::Fail {
         return Err(DataError::new(
             path,
             format!("the log is damaged at byte {}. Restore this file", found.end),

@@ -30,13 +30,13 @@ pub(crate) struct Caller<'a> {
 }
 
 impl Caller<'_> {
-    /// Refuses the caller unless the ACL gives it one of the `wanted` permissions.
+    /// Refuses the caller unless the ACL gives it one of the `required` permissions.
     ///
     /// # Errors
     ///
     /// [`Code::NoAuth`].
-    pub(crate) fn check(&self, acl: &[Acl], wanted: i32) -> Result<(), Code> {
-        let is_allowed = self.rules.skip_acl || acl::is_allowed(acl, wanted, self.ids);
+    pub(crate) fn check(&self, acl: &[Acl], required: i32) -> Result<(), Code> {
+        let is_allowed = self.rules.skip_acl || acl::is_allowed(acl, required, self.ids);
         if is_allowed { Ok(()) } else { Err(Code::NoAuth) }
     }
 }

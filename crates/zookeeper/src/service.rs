@@ -100,8 +100,8 @@ impl Service {
         let acceptor = Acceptor { address, max_frame, last_id, inbox, tasks: tasks.clone() };
         let core =
             Core { server, data, clock, queues: HashMap::new(), port: acceptor.open(listener), acceptor };
-        let (control, orders) = mpsc::channel(1);
-        let server = tasks.spawn(core.run(messages, orders, tasks.cancelled()));
+        let (control, commands) = mpsc::channel(1);
+        let server = tasks.spawn(core.run(messages, commands, tasks.cancelled()));
         Ok(Self { address, tasks, control: Control(control), server })
     }
 
@@ -199,7 +199,7 @@ impl Core {
     async fn run(
         mut self,
         mut messages: mpsc::Receiver<Message>,
-        mut orders: mpsc::Receiver<(ControlCommand, Done)>,
+        mut commands: mpsc::Receiver<(ControlCommand, Done)>,
         cancelled: CancellationToken,
     ) -> Result<(), DataError> {
         let mut batch = Vec::new();
@@ -209,7 +209,7 @@ impl Core {
             tokio::select! {
                 biased;
                 () = cancelled.cancelled() => return Ok(()),
-                Some((order, done)) = orders.recv() => obeyed = Some((done, self.obey(order, &mut out).await)),
+                Some((command, done)) = commands.recv() => obeyed = Some((done, self.obey(command, &mut out).await)),
                 // What a client has sent in time counts before its session can expire.
                 _ = messages.recv_many(&mut batch, REQUEST_QUEUE_SIZE) => {}
                 () = sleep_until(next_tick.into()), if self.is_up() => {}

@@ -96,15 +96,15 @@ impl Watches {
             EventKind::ChildrenChanged => children,
         };
         let mut heard = BTreeSet::new();
-        let mut ask = |path: &str, wanted: Kinds| {
+        let mut watch = |path: &str, triggered: Kinds| {
             let watchers = self.paths.get(path).into_iter().flatten();
             heard.extend(
-                watchers.filter(|(_, kinds)| **kinds & wanted != 0).map(|(connection, _)| *connection),
+                watchers.filter(|(_, kinds)| **kinds & triggered != 0).map(|(connection, _)| *connection),
             );
         };
-        ask(&event.path, once | WatchKind::Persistent as Kinds);
+        watch(&event.path, once | WatchKind::Persistent as Kinds);
         if self.recursive > 0 && event.kind != EventKind::ChildrenChanged {
-            path::upwards(&event.path).for_each(|path| ask(path, WatchKind::Recursive as Kinds));
+            path::upwards(&event.path).for_each(|path| watch(path, WatchKind::Recursive as Kinds));
         }
         for connection in &heard {
             self.take(*connection, &event.path, once);

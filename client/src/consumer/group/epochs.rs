@@ -139,8 +139,8 @@ impl Task {
         }
 
         let message = body.error_message.map(|message| message.to_string());
-        let refused = refused(&node, code, message);
-        self.membership.refused(code).or_else(|_| self.failed(refused))
+        let error = refused(&node, code, message);
+        self.membership.refused(code).or_else(|_| self.failed(error))
     }
 
     fn request(&self, beat: &HeartbeatFields, version: i16) -> ConsumerGroupHeartbeatRequest {

@@ -185,10 +185,10 @@ impl State {
                 GroupEvent::Release(mut partitions, release) => {
                     // If the subscription has ended, `assign` has already released the partitions.
                     partitions.retain(|partition| is_subscribed && self.positions.is_assigned(partition));
-                    let kept: Vec<_> =
+                    let remaining: Vec<_> =
                         self.assignment().filter(|p| !partitions.contains(p)).cloned().collect();
                     self.release(partitions, release, true);
-                    self.set_assignment(kept);
+                    self.set_assignment(remaining);
                 }
             }
         }

@@ -96,12 +96,12 @@ impl State {
         self.positions.failed(asked, now, pause);
     }
 
-    /// Applies the result of a Fetch request. `parts` has an entry for each of `wanted`, which is `None` if an
+    /// Applies the result of a Fetch request. `parts` has an entry for each of `targets`, which is `None` if an
     /// incremental response has omitted the partition.
     pub(in crate::consumer) fn fetched(
         &mut self,
         node: &Arc<Node>,
-        wanted: Vec<Wanted>,
+        targets: Vec<Wanted>,
         parts: Result<&mut [Option<PartitionData>]>,
         now: Instant,
     ) {
@@ -111,23 +111,23 @@ impl State {
         let parts = match parts {
             Ok(parts) => parts,
             Err(error) => {
-                for Wanted { asked, .. } in wanted {
+                for Wanted { asked, .. } in targets {
                     self.invalidate_topic(&asked.partition);
                     self.failed(&asked, error.clone(), now);
                 }
                 return;
             }
         };
-        for (wanted, part) in wanted.into_iter().zip(parts) {
+        for (target, part) in targets.into_iter().zip(parts) {
             match part.take() {
-                Some(part) => self.fetched_part(node, wanted, part, now),
-                None => drop(self.positions.fetched(&wanted.asked, None)),
+                Some(part) => self.fetched_part(node, target, part, now),
+                None => drop(self.positions.fetched(&target.asked, None)),
             }
         }
     }
 
-    fn fetched_part(&mut self, node: &Arc<Node>, wanted: Wanted, part: PartitionData, now: Instant) {
-        let asked = &wanted.asked;
+    fn fetched_part(&mut self, node: &Arc<Node>, target: Wanted, part: PartitionData, now: Instant) {
+        let asked = &target.asked;
         let Node { id, .. } = **node;
         match ErrorCode(part.error_code) {
             ErrorCode::NONE if part.preferred_read_replica.0 >= 0 && part.preferred_read_replica.0 != id => {
@@ -135,7 +135,7 @@ impl State {
                 self.positions.prefer(asked, part.preferred_read_replica.0, until);
             }
             ErrorCode::NONE if part.diverging_epoch.end_offset >= 0 => {
-                self.diverged(&wanted, part.diverging_epoch.end_offset, part.diverging_epoch.epoch, now);
+                self.diverged(&target, part.diverging_epoch.end_offset, part.diverging_epoch.epoch, now);
             }
             ErrorCode::NONE => {
                 let records = part.records.unwrap_or_default();
@@ -145,7 +145,7 @@ impl State {
                 }
                 // A broker never truncates the first batch, so an incomplete one means corruption.
                 if batch_size(&records).is_ok_and(|size| size.is_none_or(|size| size > records.len())) {
-                    return self.corrupt(node, &wanted, now);
+                    return self.corrupt(node, &target, now);
                 }
 
                 let aborted = part.aborted_transactions.unwrap_or_default();
@@ -156,22 +156,22 @@ impl State {
                 let chunk = Chunk::new(
                     asked.partition.clone(),
                     topic,
-                    wanted.offset,
+                    target.offset,
                     records,
                     aborted.collect(),
                     reading,
                 );
                 if self.positions.fetched(asked, Some((chunk.end(), size))) {
-                    self.buffer.push(Buffered::new(wanted.asked, chunk), &self.positions);
+                    self.buffer.push(Buffered::new(target.asked, chunk), &self.positions);
                     self.effects.push(Effect::Wake);
                 }
             }
             // A follower may be lagging, so ask the leader before resetting the offset.
             ErrorCode::OFFSET_OUT_OF_RANGE if self.positions.return_to_leader(asked) => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
-                self.reset(asked, &format!("offset {} is out of range", wanted.offset), now);
+                self.reset(asked, &format!("offset {} is out of range", target.offset), now);
             }
-            ErrorCode::CORRUPT_MESSAGE => self.corrupt(node, &wanted, now),
+            ErrorCode::CORRUPT_MESSAGE => self.corrupt(node, &target, now),
             code => {
                 if is_elsewhere(code)
                     || matches!(code, ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::INCONSISTENT_TOPIC_ID)
@@ -189,8 +189,8 @@ impl State {
 
     /// Handles a corrupt batch. The error is reported only after the application has read the earlier
     /// records.
-    fn corrupt(&mut self, node: &Arc<Node>, wanted: &Wanted, now: Instant) {
-        let asked = &wanted.asked;
+    fn corrupt(&mut self, node: &Arc<Node>, target: &Wanted, now: Instant) {
+        let asked = &target.asked;
         // The leader's copy may be intact.
         if self.positions.return_to_leader(asked) {
             return;
@@ -198,7 +198,7 @@ impl State {
 
         let mut pause = self.client.config().retry_backoff;
         if self.positions.is_reached(asked) {
-            let (partition, offset) = (&asked.partition, wanted.offset);
+            let (partition, offset) = (&asked.partition, target.offset);
             let message = Some(format!("the log of {partition} is corrupt at offset {offset}"));
             let code = ErrorCode::CORRUPT_MESSAGE;
             self.report(Some(asked), Error::Refused { api: "Fetch", node: node.clone(), code, message });
@@ -209,16 +209,16 @@ impl State {
 
     /// Handles log divergence: from `offset` on, the broker's log differs from the records already fetched,
     /// for example after an unclean leader election.
-    fn diverged(&mut self, wanted: &Wanted, offset: i64, epoch: i32, now: Instant) {
-        let asked = &wanted.asked;
+    fn diverged(&mut self, target: &Wanted, offset: i64, epoch: i32, now: Instant) {
+        let asked = &target.asked;
         // A follower may be lagging, so ask the leader before truncating.
         if self.positions.return_to_leader(asked) {
             return;
         }
 
-        let why = format!("the log was truncated at offset {offset}, before offset {}", wanted.offset);
+        let why = format!("the log was truncated at offset {offset}, before offset {}", target.offset);
         // Without a leader election, the log can diverge only if the topic was recreated.
-        let had_election = wanted.leader_epoch > wanted.last_epoch;
+        let had_election = target.leader_epoch > target.last_epoch;
         if !had_election || self.client.config().auto_offset_reset == OffsetReset::None {
             return self.reset(asked, &why, now);
         }

@@ -43,12 +43,12 @@ fn reading() -> State {
         Instant::now(),
     );
     state.positions.seek(&name(), Ok(0));
-    let Some(Effect::Fetch(node, wanted)) = effects(&mut state).pop() else { panic!("no fetch") };
+    let Some(Effect::Fetch(node, targets)) = effects(&mut state).pop() else { panic!("no fetch") };
 
     let mut batch = BatchBuilder::new(0);
     (0..3).for_each(|_| _ = batch.push_pair(0, None, Some(b"value")));
     let part = PartitionData::default().with_records(Some(Bytes::from(batch.build().to_vec())));
-    state.fetched(&node, wanted, Ok(&mut [Some(part)]), Instant::now());
+    state.fetched(&node, targets, Ok(&mut [Some(part)]), Instant::now());
     assert_eq!(receive(&mut state), Some(0));
     effects(&mut state);
     state

@@ -47,8 +47,8 @@ impl Turns {
     }
 
     /// Withdraws a record. Returns false if it has been appended already.
-    pub(in crate::producer) fn leave(&mut self, topic: &str, turn: u64) -> bool {
-        let was_waiting = self.queues.get_mut(topic).is_some_and(|queue| queue.remove(&turn).is_some());
+    pub(in crate::producer) fn leave(&mut self, topic: &str, ticket: u64) -> bool {
+        let was_waiting = self.queues.get_mut(topic).is_some_and(|queue| queue.remove(&ticket).is_some());
         self.remove_if_empty(topic);
         was_waiting
     }
@@ -61,15 +61,15 @@ impl Turns {
         mut append: impl FnMut(&Addressed<'_>) -> Option<Delivery>,
     ) {
         let Some(queue) = self.queues.get_mut(topic) else { return };
-        let turns: Vec<u64> = queue.range(..=last).map(|(turn, _)| *turn).collect();
+        let tickets: Vec<u64> = queue.range(..=last).map(|(ticket, _)| *ticket).collect();
 
-        for turn in turns {
-            let Waiting { partition, timestamp, key, value, headers, .. } = &queue[&turn];
+        for ticket in tickets {
+            let Waiting { partition, timestamp, key, value, headers, .. } = &queue[&ticket];
             let headers: Vec<_> = headers.iter().map(|(name, value)| (&**name, value.as_deref())).collect();
             let data = RecordData { key: key.as_deref(), value: value.as_deref(), headers: &headers };
             if let Some(delivery) =
                 append(&Addressed { topic, partition: *partition, timestamp: *timestamp, data })
-                && let Some(waiting) = queue.remove(&turn)
+                && let Some(waiting) = queue.remove(&ticket)
             {
                 let _ = waiting.appended.send(delivery);
             }

@@ -211,8 +211,8 @@ impl KraftLog {
     }
 
     fn drop_snapshots_before(&mut self, id: OffsetAndEpoch) -> io::Result<()> {
-        let (old, kept) = self.snapshots.iter().copied().partition(|known| known.id < id);
-        self.snapshots = kept;
+        let (old, retained) = self.snapshots.iter().copied().partition(|known| known.id < id);
+        self.snapshots = retained;
         let old: Vec<SnapshotInfo> = old;
         old.iter().try_for_each(|known| fs::remove_file(self.dir.join(file_name(known.id))))
     }

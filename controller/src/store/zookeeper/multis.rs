@@ -51,7 +51,7 @@ impl MultiBuilder {
                 return Err(AppendError::TooLarge);
             }
 
-            new.iter().flatten().for_each(|op| self.note_write(op));
+            new.iter().flatten().for_each(|op| self.record_write(op));
             multis.extend(new);
         }
         Ok(multis)
@@ -77,7 +77,7 @@ impl MultiBuilder {
         }
     }
 
-    fn note_write(&mut self, op: &Op) {
+    fn record_write(&mut self, op: &Op) {
         let version = match op {
             Op::Create { .. } => Some(0),
             Op::Set { version, .. } => version.map(|version| version + 1),

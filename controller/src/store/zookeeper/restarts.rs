@@ -36,9 +36,9 @@ pub(super) fn unnoticed(image: &MetadataImage, tree: &Tree) -> Vec<Event> {
             // keep one restarted member, so that the partition can have a leader.
             let has_intact_member = older.iter().any(|member| image.cluster.broker(*member).is_some());
             let preferred = newer.iter().find(|member| **member == partition.leader).or(newer.first());
-            let kept = if has_intact_member { None } else { preferred };
+            let survivor = if has_intact_member { None } else { preferred };
             for member in &newer {
-                if Some(member) != kept {
+                if Some(member) != survivor {
                     restarted.entry(*member).or_default().push((topic.id, *id));
                 }
             }

@@ -4,7 +4,7 @@
 //! change: it only names the znode to read again.
 //!
 //! Invariant: the broker sees the versions of a znode in order. ZooKeeper never gives a session an older version after
-//! a newer one. In addition, each task holds the lock `turn` from the start of its read until the broker has applied
+//! a newer one. In addition, each task holds the lock `update_lock` from the start of its read until the broker has applied
 //! the result, so results cannot overtake each other.
 
 use std::collections::BTreeSet;
@@ -28,7 +28,7 @@ use crate::store::zookeeper::session::watcher::{Found, Notifications, Target};
 #[derive(Clone)]
 pub(super) struct Settings {
     observer: Observer,
-    turn: Arc<tokio::sync::Mutex<()>>,
+    update_lock: Arc<tokio::sync::Mutex<()>>,
     /// The paths of the znodes that were last reported to the broker as existing. Those of topics are left out,
     /// because their deletion has no notification, and they would stay here forever.
     known: Arc<Mutex<BTreeSet<String>>>,
@@ -42,14 +42,14 @@ pub(super) struct Following {
 }
 
 impl Settings {
-    pub(super) fn new(observer: Observer, turn: Arc<tokio::sync::Mutex<()>>) -> Self {
-        Self { observer, turn, known: Arc::default() }
+    pub(super) fn new(observer: Observer, update_lock: Arc<tokio::sync::Mutex<()>>) -> Self {
+        Self { observer, update_lock, known: Arc::default() }
     }
 
     /// Reads everything, and sets the watches on the notifications. Unless `is_startup`, a znode that this broker may not
     /// read keeps its last value, unless it has ACLs.
     pub(super) async fn begin(&self, client: Client, is_startup: bool) -> Result<Following, Error> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.update_lock.lock().await;
         client.sync().await?;
 
         let reader = Reader::new(client);
@@ -85,7 +85,7 @@ impl Settings {
 
             if !changed.is_empty() {
                 let paths: Vec<String> = changed.into_iter().collect();
-                let _turn = self.turn.lock().await;
+                let _guard = self.update_lock.lock().await;
                 self.observe(read_permitted(&mut reader, paths).await?);
             }
         }
@@ -93,7 +93,7 @@ impl Settings {
 
     /// Reads znodes, and passes them on. Returns the offset of the change in the broker's metadata.
     pub(super) async fn refresh(&self, client: Client, paths: Vec<String>) -> Result<i64, Error> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.update_lock.lock().await;
         Ok(self.observe(read_newest(client, paths).await?))
     }
 

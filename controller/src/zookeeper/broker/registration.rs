@@ -222,11 +222,11 @@ pub(super) async fn watch_own(client: &Client, own: &Registered) -> Result<Optio
     }
 
     // Writing in place keeps the broker epoch, and writing twice keeps the version odd.
-    let wanted = own.current(client).await?.encode();
-    if wanted != data {
+    let expected = own.current(client).await?.encode();
+    if expected != data {
         let writes = [
-            Operation::SetData(&path, &wanted, Some(stat.version)),
-            Operation::SetData(&path, &wanted, None),
+            Operation::SetData(&path, &expected, Some(stat.version)),
+            Operation::SetData(&path, &expected, None),
         ];
         client.multi(&writes).await.map_err(|failed| failed.error)?;
     }

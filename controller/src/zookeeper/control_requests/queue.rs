@@ -205,7 +205,7 @@ impl ControlQueue {
         let replicas = request.topic_states.iter().flat_map(|topic| {
             topic.partition_states.iter().map(|state| (topic.topic_id, state.partition_index))
         });
-        let refused = Event::RolesRefused {
+        let rejected = Event::RolesRefused {
             broker: self.route.broker,
             epoch: self.route.broker_epoch,
             replicas: replicas.collect(),
@@ -213,7 +213,7 @@ impl ControlQueue {
 
         self.requests.pop_front();
         self.rejections += 1;
-        Some(refused)
+        Some(rejected)
     }
 
     /// The delay before the controller's loop is told about the broker's response. It is zero unless the broker has
@@ -338,14 +338,14 @@ mod tests {
     fn rejected_leader_and_isr_request_is_reported_instead_of_retried() {
         let mut queue = queue();
         let error_code = ErrorCode::UNKNOWN_SERVER_ERROR.code();
-        let refused = ControlResponse::UpdateMetadata(UpdateMetadataResponse { error_code });
-        assert_eq!(queue.take(&refused), Ok(None));
+        let rejected = ControlResponse::UpdateMetadata(UpdateMetadataResponse { error_code });
+        assert_eq!(queue.take(&rejected), Ok(None));
         assert!(matches!(*queue.next().unwrap(), ControlRequest::UpdateMetadata(_)), "it is sent again");
         assert_eq!(queue.take(&ControlResponse::UpdateMetadata(UpdateMetadataResponse::default())), Ok(None));
         assert!(matches!(*queue.next().unwrap(), ControlRequest::LeaderAndIsr(_)));
-        let refused = LeaderAndIsrResponse { error_code, ..LeaderAndIsrResponse::default() };
+        let rejected = LeaderAndIsrResponse { error_code, ..LeaderAndIsrResponse::default() };
         let event = Event::RolesRefused { broker: 2, epoch: 40, replicas: vec![(TOPIC, 0)] };
-        assert_eq!(queue.take(&ControlResponse::LeaderAndIsr(refused)), Ok(Some(event)));
+        assert_eq!(queue.take(&ControlResponse::LeaderAndIsr(rejected)), Ok(Some(event)));
         assert_eq!((queue.next(), queue.backoff()), (None, RESEND_BACKOFF));
     }
 }

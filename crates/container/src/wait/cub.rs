@@ -129,10 +129,10 @@ enum Permission {
 }
 
 /// Runs the program.
-pub fn run(words: Vec<OsString>) -> ExitCode {
+pub fn run(args: Vec<OsString>) -> ExitCode {
     let name =
-        words.first().and_then(|word| Path::new(word).file_name()).unwrap_or_default().display().to_string();
-    let checked = match Cub::parse_from(words) {
+        args.first().and_then(|word| Path::new(word).file_name()).unwrap_or_default().display().to_string();
+    let checked = match Cub::parse_from(args) {
         Cub::KafkaReady(kafka) => kafka.wait(),
         Cub::ZkReady { connect, seconds } => {
             // The first broker makes the path behind the servers.
@@ -158,9 +158,9 @@ pub fn run(words: Vec<OsString>) -> ExitCode {
             println!("{}", on_all_addresses(&advertised));
             Ok(())
         }
-        Cub::Other(words) => Err(format!(
+        Cub::Other(args) => Err(format!(
             "the command {} is not in this image. `{name} --help` lists the available commands",
-            words.first().map_or("", String::as_str)
+            args.first().map_or("", String::as_str)
         )),
     };
     checked.inspect_err(|why| eprintln!("{name}: {why}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
@@ -184,7 +184,7 @@ impl Kafka {
         let mut file = file.map_err(|e| e.to_string())?;
         let in_file = file.remove("bootstrap.servers").filter(|_| self.zookeeper_connect.is_none());
         let list = self.bootstrap_broker_list.or(in_file);
-        let Some(place) = list.as_ref().or(self.zookeeper_connect.as_ref()) else {
+        let Some(target) = list.as_ref().or(self.zookeeper_connect.as_ref()) else {
             return Err("specify -b or -z, or set bootstrap.servers in the file passed with -c".to_owned());
         };
         let protocol = file.get("security.protocol").map_or("PLAINTEXT", |protocol| protocol.trim());
@@ -193,12 +193,12 @@ impl Kafka {
             let found = match (&list, &protected) {
                 (Some(list), Some(config)) => protected_brokers(list, config)?,
                 (Some(list), None) => brokers(list)?,
-                (None, _) => children(place, "/brokers/ids", self.seconds)?,
+                (None, _) => children(target, "/brokers/ids", self.seconds)?,
             };
             let expected = self.brokers;
             (found >= expected)
                 .then_some(())
-                .ok_or_else(|| format!("{place} has {found} of {expected} brokers"))
+                .ok_or_else(|| format!("{target} has {found} of {expected} brokers"))
         })
     }
 }
@@ -211,30 +211,30 @@ fn addresses(list: &str) -> impl Iterator<Item = &str> {
 /// The number of brokers that the first reachable broker knows.
 fn brokers(list: &str) -> Result<usize, String> {
     let limits = Arc::new(ClientLimits { request_timeout: ATTEMPT_TIMEOUT, ..ClientLimits::default() });
-    let ask = async {
+    let query = async {
         let mut why = format!("{list} contains no HOST:PORT");
         for (host, port) in addresses(list).filter_map(|address| address.rsplit_once(':')) {
             let Ok(port) = port.parse() else { continue };
-            let asked = async {
+            let fetch_metadata = async {
                 let connection = Connection::open(host, port, limits.clone()).await?;
                 connection.request(1..=12, |_| MetadataRequest::default().with_topics(Some(Vec::new()))).await
             };
-            match asked.await {
+            match fetch_metadata.await {
                 Ok((_, response)) => return Ok(response.brokers.len()),
                 Err(e) => why = format!("{host}:{port}: {e}"),
             }
         }
         Err(why)
     };
-    block_on(ask).map_err(|_| "not enough system resources to open a connection")?
+    block_on(query).map_err(|_| "not enough system resources to open a connection")?
 }
 
 /// The number of brokers behind TLS or SASL. A tool asks, so the file means the same as for all tools.
 fn protected_brokers(list: &str, config: &Path) -> Result<usize, String> {
     let list = addresses(list).collect::<Vec<_>>().join(",");
-    let words = ["kafka-broker-api-versions", "--bootstrap-server", &list, "--command-config"];
-    let output = crate::program().and_then(|program| Command::new(program).args(words).arg(config).output());
-    let output = output.map_err(|e| format!("{}: {e}", words[0]))?;
+    let args = ["kafka-broker-api-versions", "--bootstrap-server", &list, "--command-config"];
+    let output = crate::program().and_then(|program| Command::new(program).args(args).arg(config).output());
+    let output = output.map_err(|e| format!("{}: {e}", args[0]))?;
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     if !output.status.success() {
         return Err(text.trim().to_owned());
@@ -249,9 +249,9 @@ fn children(servers: &str, path: &str, limit: Duration) -> Result<usize, String>
     let jaas = &security::jaas::named_file(java_options, settings::properties::text_of).unwrap_or_default();
     let security = Security::read(&Sources { properties: &|_| None, java_options, jaas }, SetAcl::Never)?;
 
-    let ask = async { Client::connect_with(servers, security).await?.get_children(path).await };
+    let list_children = async { Client::connect_with(servers, security).await?.get_children(path).await };
     match block_on(async {
-        tokio::time::timeout(limit.clamp(RETRY_BACKOFF * 10, ATTEMPT_TIMEOUT), ask).await
+        tokio::time::timeout(limit.clamp(RETRY_BACKOFF * 10, ATTEMPT_TIMEOUT), list_children).await
     }) {
         Ok(Ok(Ok((names, _)))) => Ok(names.len()),
         Ok(Ok(Err(e))) => Err(format!("{servers}: {e}")),
@@ -270,14 +270,14 @@ impl Service {
 
 fn get(url: &Url, tls: &Tls) -> Checked {
     let request = Request { method: "GET", url, headers: Vec::new(), body: None };
-    let place =
+    let address =
         format!("{}://{}:{}{}", if url.is_https { "https" } else { "http" }, url.host, url.port, url.path);
     match connect(&url.host, url.port, ATTEMPT_TIMEOUT)
         .and_then(|stream| request.send(stream, tls, Some(ATTEMPT_TIMEOUT)))
     {
         Ok(response) if (200..400).contains(&response.status) => Ok(()),
-        Ok(response) => Err(format!("{place} responded with {}", response.status)),
-        Err(e) => Err(format!("{place}: {e}")),
+        Ok(response) => Err(format!("{address} responded with {}", response.status)),
+        Err(e) => Err(format!("{address}: {e}")),
     }
 }
 

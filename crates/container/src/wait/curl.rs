@@ -87,8 +87,8 @@ struct Curl {
 }
 
 /// Runs the program.
-pub fn run(words: Vec<OsString>) -> ExitCode {
-    let mut curl = Curl::parse_from(words);
+pub fn run(args: Vec<OsString>) -> ExitCode {
+    let mut curl = Curl::parse_from(args);
     let format = curl.write_out.as_deref().unwrap_or_default().replace("%{response_code}", "%{http_code}");
     if let Some(at) = format.replace("%{http_code}", "").find("%{") {
         let rest = &format.replace("%{http_code}", "")[at..];

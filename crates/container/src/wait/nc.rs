@@ -42,8 +42,8 @@ struct Nc {
 }
 
 /// Runs the program.
-pub fn run(words: Vec<OsString>) -> ExitCode {
-    let Nc { zero, verbose, wait, quit, host, port, .. } = Nc::parse_from(words);
+pub fn run(args: Vec<OsString>) -> ExitCode {
+    let Nc { zero, verbose, wait, quit, host, port, .. } = Nc::parse_from(args);
     let wait = wait.filter(|wait| !wait.is_zero());
     let done = connect(&host, port, wait.unwrap_or(CONNECT_TIMEOUT)).and_then(|stream| {
         if verbose > 0 {

@@ -111,12 +111,12 @@ pub(super) fn is_for_zookeeper(variables: &Pairs, mounts: &[&str]) -> bool {
     let ends = ["_LISTENERS", "_PROCESS_ROLES", "_ZOOKEEPER_CONNECT", "_ID", "_HOST_NAME", "_CREATE_TOPICS"];
     let is_broker = of_kafka().any(|name| ends.iter().any(|end| name.ends_with(end)))
         || names.iter().any(|name| ["ZOOKEEPER_CONNECT", "NODE_ROLE", "CLUSTER_ID"].contains(name))
-        || mounts.iter().any(|place| {
-            place.ends_with("/server.properties") || Path::new(place).starts_with("/bitnami/kafka")
+        || mounts.iter().any(|mount| {
+            mount.ends_with("/server.properties") || Path::new(mount).starts_with("/bitnami/kafka")
         });
-    let has_volume = mounts.iter().any(|place| {
-        ["/datalog", "/conf/zoo.cfg"].contains(place)
-            || ["/opt/zookeeper-", "/bitnami/zookeeper"].iter().any(|start| place.starts_with(start))
+    let has_volume = mounts.iter().any(|mount| {
+        ["/datalog", "/conf/zoo.cfg"].contains(mount)
+            || ["/opt/zookeeper-", "/bitnami/zookeeper"].iter().any(|start| mount.starts_with(start))
     });
     let has_hint = has_volume || names.contains(&ANONYMOUS);
     !is_broker && (names.iter().any(is_of_zookeeper) || (has_hint && of_kafka().next().is_none()))
@@ -131,7 +131,7 @@ pub(super) fn translate(
     let (mut properties, mut without_effect) = (Pairs::new(), Vec::new());
     for (name, value) in own(variables) {
         let Some(rest) = without_prefix(name) else { continue };
-        refuse_protection(name, value)?;
+        reject_security_settings(name, value)?;
         match (key_of(name), rest) {
             (None, _) if IDS.contains(&rest) || PROTECTIONS.contains(&name) => {}
             _ if file.is_some() => without_effect.push(name.to_owned()),
@@ -155,7 +155,7 @@ pub(super) fn translate(
         properties.extend(pairs(keys));
     }
     // ZooKeeper always answers this word, for `zkServer.sh status`.
-    properties.entry(WHITELIST.to_owned()).and_modify(|words| words.push_str(",srvr"));
+    properties.entry(WHITELIST.to_owned()).and_modify(|commands| commands.push_str(",srvr"));
     Ok(Translation { properties, without_effect })
 }
 
@@ -163,7 +163,7 @@ fn pairs<'a>(texts: impl Iterator<Item = &'a str>) -> impl Iterator<Item = (Stri
     texts.filter_map(|text| text.split_once('=')).map(|(key, value)| (key.to_owned(), value.to_owned()))
 }
 
-fn refuse_protection(name: &str, value: &str) -> Result<(), String> {
+fn reject_security_settings(name: &str, value: &str) -> Result<(), String> {
     let protects = PROTECTIONS.contains(&name.trim_end_matches("_FILE"))
         || (name.starts_with("ZOO_CFG_") && name.to_uppercase().contains("AUTH"));
     if protects && !["no", "false", "0"].contains(&value.to_lowercase().as_str()) {
@@ -209,24 +209,24 @@ fn add_defaults(properties: &mut Pairs, variables: &Pairs, volumes: &Volumes<'_>
 
 impl Volumes<'_> {
     /// Whether a directory outlives the container.
-    fn is_kept(&self, folder: &str) -> bool {
-        self.mounts.iter().any(|place| *place != "/" && Path::new(folder).starts_with(place))
+    fn is_persistent(&self, folder: &str) -> bool {
+        self.mounts.iter().any(|mount| *mount != "/" && Path::new(folder).starts_with(mount))
     }
 
     /// The directories of the image whose volume is mounted. The old images declare volumes, so without one the data goes into the
     /// volume that this image declares: a broker must not keep its data while ZooKeeper loses its own.
     fn folders(&self, usual: DataDirs) -> (String, String) {
-        let of_wurstmeister = self.mounts.iter().filter(|place| place.starts_with("/opt/zookeeper-"));
+        let of_wurstmeister = self.mounts.iter().filter(|mount| mount.starts_with("/opt/zookeeper-"));
         let of_wurstmeister =
-            of_wurstmeister.filter(|place| place.ends_with("/data")).map(|data| (*data, *data));
+            of_wurstmeister.filter(|mount| mount.ends_with("/data")).map(|data| (*data, *data));
         let all: Vec<(&str, &str)> =
             [usual, CONFLUENT, BITNAMI, OFFICIAL].into_iter().chain(of_wurstmeister).collect();
         let used = all.iter().find(|(data, log)| (self.has_files)(data, "") || (self.has_files)(log, ""));
-        let mounted = || all.iter().find(|(data, log)| self.is_kept(data) || self.is_kept(log));
-        match (used.or_else(mounted), DECLARED.iter().find(|volume| self.is_kept(volume))) {
-            (Some((data, log)), _) if self.is_kept(data) => ((*data).to_owned(), self.log_folder(data, log)),
+        let mounted = || all.iter().find(|(data, log)| self.is_persistent(data) || self.is_persistent(log));
+        match (used.or_else(mounted), DECLARED.iter().find(|volume| self.is_persistent(volume))) {
+            (Some((data, log)), _) if self.is_persistent(data) => ((*data).to_owned(), self.log_folder(data, log)),
             // Snapshots that end with the container would leave a log without its beginning.
-            (Some((data, log)), _) if self.is_kept(log) && !(self.has_files)(data, "") => {
+            (Some((data, log)), _) if self.is_persistent(log) && !(self.has_files)(data, "") => {
                 ((*log).to_owned(), (*log).to_owned())
             }
             (Some((data, log)), _) => ((*data).to_owned(), (*log).to_owned()),
@@ -238,7 +238,7 @@ impl Volumes<'_> {
     /// The log stays where it is. A new one lies beside the snapshots, unless its own directory is mounted.
     fn log_folder(&self, data: &str, log: &str) -> String {
         let is_apart =
-            (self.has_files)(log, "log.") || (self.is_kept(log) && !(self.has_files)(data, "log."));
+            (self.has_files)(log, "log.") || (self.is_persistent(log) && !(self.has_files)(data, "log."));
         if is_apart { log } else { data }.to_owned()
     }
 }
@@ -265,8 +265,8 @@ mod tests {
         assert!(is_zookeeper("ZOO_MY_ID=1"));
         assert!(is_for_zookeeper(&Pairs::new(), &["/opt/zookeeper-3.4.13/data"]));
         assert!(!is_zookeeper(""));
-        for place in ["/etc/kafka/server.properties", "/bitnami/kafka/config"] {
-            assert!(!is_for_zookeeper(&variables("ALLOW_ANONYMOUS_LOGIN=yes|ZOO_MY_ID=1"), &[place]));
+        for mount_path in ["/etc/kafka/server.properties", "/bitnami/kafka/config"] {
+            assert!(!is_for_zookeeper(&variables("ALLOW_ANONYMOUS_LOGIN=yes|ZOO_MY_ID=1"), &[mount_path]));
         }
         assert!(!is_zookeeper("ZOOKEEPER_CLIENT_PORT=tcp://10.0.0.1:2181|ZOOKEEPER_SERVICE_HOST=a"));
         assert!(!is_zookeeper("ZOOKEEPER_CLIENT_PORT=2181|KAFKA_CFG_ZOOKEEPER_CONNECT=z:2181"));

@@ -236,8 +236,8 @@ impl GroupCoordinator {
     ) -> Reply<Result<FetchedTopics, ErrorCode>> {
         let token = self.token();
         let called = self.with_parking(self.partition_for(group_id), |shard, cx| {
-            let asked = FetchRequest { group_id, topics, is_stable: require_stable };
-            let (fetched, wait) = shard.fetch(asked, token, cx.now);
+            let fetch_request = FetchRequest { group_id, topics, is_stable: require_stable };
+            let (fetched, wait) = shard.fetch(fetch_request, token, cx.now);
             (fetched, (wait == Wait::Yes).then_some(token))
         });
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 /// The minimum number of recent changes that are kept.
-const MIN_CHANGES_KEPT: usize = 4_096;
+const MIN_RETAINED_CHANGES: usize = 4_096;
 
 /// The most recent topic changes.
 pub(super) struct TopicChanges {
@@ -34,8 +34,8 @@ impl TopicChanges {
     /// Records that these topics were changed or deleted at this metadata offset.
     pub(super) fn note<'a>(&mut self, topics: impl Iterator<Item = &'a str>, offset: i64) {
         for topic in topics {
-            if self.recent.len() == 2 * MIN_CHANGES_KEPT {
-                self.recent.drain(..MIN_CHANGES_KEPT);
+            if self.recent.len() == 2 * MIN_RETAINED_CHANGES {
+                self.recent.drain(..MIN_RETAINED_CHANGES);
             }
             self.recent.push(topic.into());
             self.count = self.count.wrapping_add(1);
@@ -83,8 +83,8 @@ mod tests {
         assert_eq!([follow(&changes), follow(&changes)], [1, 1]);
         changes.note(["mine", "other"].into_iter(), 3);
         assert_eq!([follow(&changes), follow(&changes)], [3, 3]);
-        changes.note(std::iter::repeat_n("other", 3 * MIN_CHANGES_KEPT), 4);
+        changes.note(std::iter::repeat_n("other", 3 * MIN_RETAINED_CHANGES), 4);
         assert_eq!(follow(&changes), 4, "the group has missed too much");
-        assert!(seen == 4 && changes.recent.len() <= 2 * MIN_CHANGES_KEPT);
+        assert!(seen == 4 && changes.recent.len() <= 2 * MIN_RETAINED_CHANGES);
     }
 }

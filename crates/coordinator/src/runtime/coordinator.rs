@@ -54,8 +54,8 @@ pub struct Coordinator<S: Shard> {
     next_token: AtomicU64,
     started: Instant,
     /// Each shard's alarm: the time of its next timer on the monotonic clock, and its partition.
-    alarms: Mutex<BTreeSet<(i64, i32)>>,
-    alarm_changed: Notify,
+    deadlines: Mutex<BTreeSet<(i64, i32)>>,
+    deadline_changed: Notify,
 }
 
 /// The slot of one partition: its shard behind a lock, and the updates that are queued outside the lock.
@@ -77,8 +77,8 @@ struct Inner<S: Shard> {
     state: CellState<S>,
     /// The parked requests.
     waiting: HashMap<Token, oneshot::Sender<S::Response>>,
-    /// The time of this shard's entry in `Coordinator::alarms`, if it has one.
-    alarm: Option<i64>,
+    /// The time of this shard's entry in `Coordinator::deadlines`, if it has one.
+    shard_deadline: Option<i64>,
     /// When to retry a failed removal of deleted topics.
     retry_drop_at: Option<i64>,
 }
@@ -181,8 +181,8 @@ impl<S: Shard> Coordinator<S> {
             partitions: AtomicI32::new(partitions),
             next_token: AtomicU64::new(0),
             started: Instant::now(),
-            alarms: Mutex::new(BTreeSet::new()),
-            alarm_changed: Notify::new(),
+            deadlines: Mutex::new(BTreeSet::new()),
+            deadline_changed: Notify::new(),
         })
     }
 
@@ -199,7 +199,7 @@ impl<S: Shard> Coordinator<S> {
     /// Fires the timers of all shards until `shutdown`.
     pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
         loop {
-            let next = self.alarms.lock().first().map(|(at, _)| *at);
+            let next = self.deadlines.lock().first().map(|(at, _)| *at);
             // Sleep until the exact time of the alarm. If the task woke even slightly earlier, it would have
             // to sleep a second time.
             let wake = next.map(|at| self.started + Duration::from_millis(at.max(0).cast_unsigned()));
@@ -207,21 +207,21 @@ impl<S: Shard> Coordinator<S> {
             tokio::select! {
                 biased;
                 () = shutdown.cancelled() => return,
-                () = self.alarm_changed.notified() => {}
-                () = sleep_until(wake) => self.fire_alarms().await,
+                () = self.deadline_changed.notified() => {}
+                () = sleep_until(wake) => self.fire_due_timers().await,
             }
         }
     }
 
     /// Fires the timers of each shard whose alarm is due.
-    async fn fire_alarms(&self) {
+    async fn fire_due_timers(&self) {
         let now = self.now().ticks_ms;
         loop {
             // Release the lock on the alarms before locking the shard, which comes first in the lock order.
             let partition = {
-                let mut alarms = self.alarms.lock();
-                match alarms.first() {
-                    Some((at, _)) if *at <= now => alarms.pop_first().map(|(_, partition)| partition),
+                let mut deadlines = self.deadlines.lock();
+                match deadlines.first() {
+                    Some((at, _)) if *at <= now => deadlines.pop_first().map(|(_, partition)| partition),
                     _ => None,
                 }
             };
@@ -231,12 +231,12 @@ impl<S: Shard> Coordinator<S> {
                 let Ok(mut inner) = cell.lock(&*self.log) else {
                     // The shard's lock is unavailable, perhaps because of a slow disk. Go on with the other
                     // shards, and retry this one later.
-                    self.alarms.lock().insert((now + RETRY_BACKOFF_MS, partition));
+                    self.deadlines.lock().insert((now + RETRY_BACKOFF_MS, partition));
                     continue;
                 };
 
-                inner.alarm = None;
-                let responses = self.settle(&cell, &mut inner);
+                inner.shard_deadline = None;
+                let responses = self.apply_pending(&cell, &mut inner);
                 self.release(&cell, inner, responses);
                 changes::tell();
             }
@@ -308,9 +308,9 @@ impl<S: Shard> Coordinator<S> {
     pub fn is_wanted(&self, load: &Load<S>) -> bool {
         let Some(cell) = self.cell(load.partition) else { return false };
 
-        let is_wanted = cell.inner.lock().state.is_waiting_for(load);
+        let is_needed = cell.inner.lock().state.is_waiting_for(load);
         self.catch_up(&cell);
-        is_wanted
+        is_needed
     }
 
     /// Abandons a load because the log cannot be read. Requests get NOT_COORDINATOR.
@@ -346,7 +346,7 @@ impl<S: Shard> Coordinator<S> {
         cell.has_deleted_topics.store(true, Ordering::SeqCst);
 
         inner.state = CellState::Active { epoch, shard: Box::new(shard) };
-        responses.append(&mut self.settle(&cell, &mut inner));
+        responses.append(&mut self.apply_pending(&cell, &mut inner));
         self.release(&cell, inner, responses);
         changes::tell();
     }
@@ -478,7 +478,7 @@ impl<S: Shard> Coordinator<S> {
             receiver
         });
 
-        responses.append(&mut self.settle(cell, &mut inner));
+        responses.append(&mut self.apply_pending(cell, &mut inner));
         self.release(cell, inner, responses);
         Ok((result, receiver.map(receive)))
     }
@@ -544,7 +544,7 @@ impl<S: Shard> Coordinator<S> {
     }
 
     /// Applies pending updates, fires due timers, and sets the next alarm.
-    fn settle(&self, cell: &Cell<S>, inner: &mut Inner<S>) -> Vec<(Token, S::Response)> {
+    fn apply_pending(&self, cell: &Cell<S>, inner: &mut Inner<S>) -> Vec<(Token, S::Response)> {
         let mut responses = Vec::new();
         let CellState::Active { epoch, shard } = &mut inner.state else { return responses };
         let high_watermark = cell.high_watermark.load(Ordering::SeqCst);
@@ -579,20 +579,20 @@ impl<S: Shard> Coordinator<S> {
         // Move the shard's alarm only if its next timer is now earlier. An alarm that fires too early is
         // harmless, and costs only one extra check.
         if let Some(next) = shard.next_timer_ms().into_iter().chain(inner.retry_drop_at).min()
-            && inner.alarm.is_none_or(|at| next < at)
+            && inner.shard_deadline.is_none_or(|at| next < at)
         {
-            let mut alarms = self.alarms.lock();
-            if let Some(before) = inner.alarm.replace(next) {
-                alarms.remove(&(before, cell.partition));
+            let mut deadlines = self.deadlines.lock();
+            if let Some(before) = inner.shard_deadline.replace(next) {
+                deadlines.remove(&(before, cell.partition));
             }
-            alarms.insert((next, cell.partition));
-            let is_first = alarms.first() == Some(&(next, cell.partition));
-            drop(alarms);
+            deadlines.insert((next, cell.partition));
+            let is_first = deadlines.first() == Some(&(next, cell.partition));
+            drop(deadlines);
 
             // The timer task sleeps until the earliest alarm of all shards, so wake it only if this alarm is
             // now the earliest.
             if is_first {
-                self.alarm_changed.notify_one();
+                self.deadline_changed.notify_one();
             }
         }
         responses
@@ -619,7 +619,7 @@ impl<S: Shard> Coordinator<S> {
                 return;
             }
 
-            let responses = self.settle(cell, &mut inner);
+            let responses = self.apply_pending(cell, &mut inner);
             deliver(inner, responses);
             changes::tell();
         }
@@ -653,7 +653,7 @@ impl<S: Shard> Cell<S> {
             inner: Mutex::new(Inner {
                 state: CellState::Resigned { epoch: -1 },
                 waiting: HashMap::new(),
-                alarm: None,
+                shard_deadline: None,
                 retry_drop_at: None,
             }),
         }

@@ -160,8 +160,8 @@ mod tests {
             }
             ranges.remove_below(15);
             prop_assert!(ranges.iter().all(|(first, _, _)| first >= 15));
-            let kept: i64 = ranges.iter().map(|(first, last, _)| last - first + 1).sum();
-            prop_assert_eq!(kept as usize, plain[15..].iter().flatten().count());
+            let covered: i64 = ranges.iter().map(|(first, last, _)| last - first + 1).sum();
+            prop_assert_eq!(covered as usize, plain[15..].iter().flatten().count());
         }
     }
 }

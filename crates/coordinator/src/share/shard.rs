@@ -207,19 +207,19 @@ impl Shard for StateShard {
 impl StateShard {
     /// Handles a request. The response to `token` comes through `cx`, now or later.
     pub(super) fn answer(&mut self, key: &ShareKey, request: &StateRequest, token: Token, cx: &mut Cx<'_>) {
-        let answered = self.execute(key, request, cx);
+        let result = self.execute(key, request, cx);
 
         // Hold back a successful response until the whole log is committed. This includes reads, whose result
         // may come from a record that is not committed yet.
         let is_committed = self.end_offset <= self.high_watermark;
-        if answered.is_err() || is_committed {
-            return cx.responses.push((token, StateResponse(answered)));
+        if result.is_err() || is_committed {
+            return cx.responses.push((token, StateResponse(result)));
         }
 
         let deadline_ms = cx.now.ticks_ms + self.common.config.write_timeout_ms;
         self.waiting.insert(
             (self.end_offset, token.0),
-            Waiting { token, answer: StateResponse(answered), deadline_ms },
+            Waiting { token, answer: StateResponse(result), deadline_ms },
         );
     }
 

@@ -46,7 +46,7 @@ pub struct Piece {
 
 /// A transaction that is waiting for its markers.
 struct PendingTransaction {
-    order: Order,
+    markers: Order,
     /// The number of partitions without a marker.
     left: usize,
 }
@@ -65,12 +65,12 @@ pub struct Markers {
 
 impl Markers {
     /// Queues the markers of a new order.
-    pub fn add(&mut self, order: Order, route: Router<'_>) {
+    pub fn add(&mut self, markers: Order, route: Router<'_>) {
         let transaction = self.next;
-        let partitions = order.partitions.clone();
+        let partitions = markers.partitions.clone();
         self.next += 1;
         let left = count(&partitions);
-        self.transactions.insert(transaction, PendingTransaction { order, left });
+        self.transactions.insert(transaction, PendingTransaction { markers, left });
 
         // The transaction is complete at once if it has no partitions, or if all of them were deleted.
         self.route(Piece { transaction, partitions }, route);
@@ -82,7 +82,7 @@ impl Markers {
     pub fn try_again(&mut self, route: Router<'_>, renew: impl Fn(&mut Order) -> bool) {
         for piece in std::mem::take(&mut self.retries) {
             let transaction = piece.transaction;
-            if self.transactions.get_mut(&transaction).is_some_and(|pending| renew(&mut pending.order)) {
+            if self.transactions.get_mut(&transaction).is_some_and(|pending| renew(&mut pending.markers)) {
                 self.route(piece, route);
                 self.maybe_complete(transaction);
             } else {
@@ -117,7 +117,7 @@ impl Markers {
             // Take at most one marker per producer, because the response identifies markers only by producer
             // id. A producer can have two orders: a stale one from before a coordinator change, and one for
             // its next transaction.
-            if taken.len() < MAX_TRANSACTIONS_PER_REQUEST && producers.insert(pending.order.producer.id) {
+            if taken.len() < MAX_TRANSACTIONS_PER_REQUEST && producers.insert(pending.markers.producer.id) {
                 taken.push(piece);
             } else {
                 left.push(piece);
@@ -133,18 +133,18 @@ impl Markers {
     /// Builds the WriteTxnMarkers request for these markers.
     pub fn request(&self, pieces: &[Piece]) -> WriteTxnMarkersRequest {
         let marker = |piece: &Piece| {
-            let PendingTransaction { order, .. } = self.transactions.get(&piece.transaction)?;
+            let PendingTransaction { markers, .. } = self.transactions.get(&piece.transaction)?;
             let topics = piece.partitions.iter().map(|(topic, partitions)| WritableTxnMarkerTopic {
                 name: topic.to_string(),
                 partition_indexes: partitions.iter().copied().collect(),
             });
             Some(WritableTxnMarker {
-                producer_id: order.producer.id,
-                producer_epoch: order.producer.epoch,
-                transaction_result: order.outcome == Outcome::Commit,
+                producer_id: markers.producer.id,
+                producer_epoch: markers.producer.epoch,
+                transaction_result: markers.outcome == Outcome::Commit,
                 topics: topics.collect(),
-                coordinator_epoch: order.coordinator_epoch,
-                transaction_version: i8::try_from(order.version.0).unwrap_or(i8::MAX),
+                coordinator_epoch: markers.coordinator_epoch,
+                transaction_version: i8::try_from(markers.version.0).unwrap_or(i8::MAX),
             })
         };
         WriteTxnMarkersRequest { markers: pieces.iter().filter_map(marker).collect() }
@@ -155,7 +155,7 @@ impl Markers {
         for mut piece in pieces {
             let Some(pending) = self.transactions.get_mut(&piece.transaction) else { continue };
 
-            let id = pending.order.producer.id;
+            let id = pending.markers.producer.id;
             let results = response.into_iter().flat_map(|response| &response.markers);
             for result in results.filter(|result| result.producer_id == id) {
                 pending.left -= remove_written(&mut piece.partitions, result);
@@ -177,7 +177,7 @@ impl Markers {
         if self.transactions.get(&transaction).is_some_and(|pending| pending.left == 0)
             && let Some(pending) = self.transactions.remove(&transaction)
         {
-            self.complete.push(pending.order);
+            self.complete.push(pending.markers);
         }
     }
 
@@ -189,7 +189,7 @@ impl Markers {
         let mut leaderless = Partitions::new();
         for (topic, partitions) in piece.partitions {
             for partition in partitions {
-                let place = match route(&topic, partition) {
+                let destination = match route(&topic, partition) {
                     Route::Leader(broker) => by_leader.entry(broker).or_default(),
                     Route::Nowhere => &mut leaderless,
                     Route::Deleted => {
@@ -197,7 +197,7 @@ impl Markers {
                         continue;
                     }
                 };
-                place.entry(topic.clone()).or_default().insert(partition);
+                destination.entry(topic.clone()).or_default().insert(partition);
             }
         }
 

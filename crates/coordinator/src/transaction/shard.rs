@@ -129,8 +129,8 @@ impl Shard for TransactionShard {
         let Some(id) = decode_key(record.key)? else { return Ok(()) };
         match record.value.map(decode_value).transpose()?.and_then(records::read) {
             Some(transaction) => {
-                if let Some(note) = self.common.on_loaded_id.get() {
-                    note(transaction.producer.id);
+                if let Some(on_loaded_id) = self.common.on_loaded_id.get() {
+                    on_loaded_id(transaction.producer.id);
                 }
                 self.transactions.insert(id.into(), transaction);
             }
@@ -299,18 +299,18 @@ impl TransactionShard {
     /// Completes a transaction whose markers have all been written.
     ///
     /// An error means that the record cannot be written now. If the order is outdated, nothing happens.
-    pub(super) fn finish(&mut self, order: &Order, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
-        let Some(current) = self.transactions.get(&order.id).filter(|_| self.is_wanted(order)) else {
+    pub(super) fn finish(&mut self, markers: &Order, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
+        let Some(current) = self.transactions.get(&markers.id).filter(|_| self.is_wanted(markers)) else {
             return Ok(());
         };
         let next = current.complete(cx.now.wall_ms);
-        self.append(&order.id.clone(), Box::new(next), None, cx)
+        self.append(&markers.id.clone(), Box::new(next), None, cx)
     }
 
     /// Whether the markers of an order are still missing.
-    pub(super) fn is_wanted(&self, order: &Order) -> bool {
-        let is_newest = self.orders.get(&order.id) == Some(&order.number);
-        is_newest && self.transactions.get(&order.id).is_some_and(|current| !current.is_changing)
+    pub(super) fn is_wanted(&self, markers: &Order) -> bool {
+        let is_newest = self.orders.get(&markers.id) == Some(&markers.number);
+        is_newest && self.transactions.get(&markers.id).is_some_and(|current| !current.is_changing)
     }
 
     fn check_loaded(&self) -> Result<(), ErrorCode> {
@@ -417,7 +417,7 @@ impl TransactionShard {
 
                 self.arm_timers(&id, next.state, cx);
                 self.transactions.insert(id.clone(), *next);
-                self.order_markers(&id, cx);
+                self.request_markers(&id, cx);
                 self.retry_held(&id, cx);
             }
             Change::Delete(ids) => {
@@ -459,12 +459,12 @@ impl TransactionShard {
         let ids: Vec<_> = self.transactions.iter().map(|(id, current)| (id.clone(), current.state)).collect();
         for (id, state) in ids {
             self.arm_timers(&id, state, cx);
-            self.order_markers(&id, cx);
+            self.request_markers(&id, cx);
         }
     }
 
     /// Issues the order to write a transaction's markers, if it is in PrepareCommit or PrepareAbort.
-    fn order_markers(&mut self, id: &Arc<str>, cx: &Cx<'_>) {
+    fn request_markers(&mut self, id: &Arc<str>, cx: &Cx<'_>) {
         self.orders.remove(id);
         let Some(current) = self.transactions.get(id).filter(|current| current.state.is_ending()) else {
             return;

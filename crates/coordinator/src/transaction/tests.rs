@@ -102,9 +102,9 @@ impl World {
         world
     }
 
-    /// Simulates a failover in which only the first `kept` records of the log survive.
-    fn fail_over(&mut self, kept: i64) {
-        self.log.records.borrow_mut().truncate(usize::try_from(kept).unwrap());
+    /// Simulates a failover in which only the first `surviving_end` records of the log survive.
+    fn fail_over(&mut self, surviving_end: i64) {
+        self.log.records.borrow_mut().truncate(usize::try_from(surviving_end).unwrap());
         let mut responses = Vec::new();
         let dead = std::mem::replace(&mut self.shard, TransactionShard::new(&self.common));
         dead.unload(ErrorCode::NOT_COORDINATOR, &mut responses);
@@ -150,7 +150,7 @@ impl World {
     }
 
     /// Sends a request. If it needs a new producer id, sends it again with one.
-    fn ask(&mut self, request: impl Fn(&mut TransactionShard, Option<i64>, Token, &mut Cx<'_>)) -> Token {
+    fn send(&mut self, request: impl Fn(&mut TransactionShard, Option<i64>, Token, &mut Cx<'_>)) -> Token {
         let mut fresh_id = None;
         loop {
             self.tokens += 1;
@@ -164,21 +164,21 @@ impl World {
     }
 
     fn begin_init(&mut self, id: &str, expected: Option<Producer>) -> Token {
-        self.ask(|shard, fresh_id, token, cx| {
+        self.send(|shard, fresh_id, token, cx| {
             shard.init(id, Init { timeout_ms: 60_000, expected, fresh_id }, token, cx);
         })
     }
 
     fn begin_add(&mut self, id: &str, producer: Producer, version: i16, partitions: &[(&str, i32)]) -> Token {
         let partitions = set(partitions);
-        self.ask(|shard, _, token, cx| {
+        self.send(|shard, _, token, cx| {
             let by = Adding { producer, version: TransactionVersion(version), may_wait: true };
             shard.add(id, by, &partitions, token, cx);
         })
     }
 
     fn begin_end(&mut self, id: &str, producer: Producer, version: i16, outcome: Outcome) -> Token {
-        self.ask(|shard, fresh_id, token, cx| {
+        self.send(|shard, fresh_id, token, cx| {
             let version = TransactionVersion(version);
             shard.end(id, End { producer, outcome, version, fresh_id }, token, cx);
         })
@@ -224,12 +224,12 @@ impl World {
 
     /// Completes the transactions whose orders have been given.
     fn write_markers(&mut self) -> Vec<Order> {
-        let mut orders = Vec::new();
-        while let Ok(order) = self.orders.try_recv() {
-            self.run(|shard, cx| shard.finish(&order, cx)).unwrap();
-            orders.push(order);
+        let mut written = Vec::new();
+        while let Ok(markers) = self.orders.try_recv() {
+            self.run(|shard, cx| shard.finish(&markers, cx)).unwrap();
+            written.push(markers);
         }
-        orders
+        written
     }
 
     fn state(&self, id: &str) -> State {

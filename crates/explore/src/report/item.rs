@@ -41,7 +41,7 @@ impl Item {
         options: &Options,
     ) -> Self {
         let rule = snippet::compact(&fault.rule);
-        let can_be_kept = !fault.kind.rejects_record() && !evidence.is_unnoticed;
+        let can_be_accepted = !fault.kind.rejects_record() && !evidence.is_unnoticed;
         Self {
             test: test.to_owned(),
             kind: fault.kind,
@@ -55,7 +55,7 @@ impl Item {
                 &fault.id,
                 verdict == Verdict::Warning || evidence.is_unnoticed && options.accepted_file().is_some(),
             ),
-            code: if can_be_kept { snippet::injection(kit, rule.clone()) } else { String::new() },
+            code: if can_be_accepted { snippet::injection(kit, rule.clone()) } else { String::new() },
             wait: evidence.awaitable.as_ref().map(|group| snippet::wait(kit, group)),
             id: fault.id,
             evidence,

@@ -83,7 +83,7 @@ impl<'a> Judge<'a> {
 
         match rejection {
             Some(Rejection::Handled) => return Trial::Passed(Verdict::Survived, evidence),
-            Some(Rejection::Doubtful(note)) => return self.warn(note, evidence),
+            Some(Rejection::Doubtful(remark)) => return self.warn(remark, evidence),
             Some(Rejection::Ambiguous) => return Trial::Failed { is_ambiguous: true, evidence },
             Some(Rejection::CarriedOn) | None => {}
         }
@@ -93,7 +93,7 @@ impl<'a> Judge<'a> {
             .broken
             .iter()
             .find(|(_, other)| other.fired.is_none() && other.follows.as_deref() == Some(name));
-        let (note, is_own) = if test.failure.is_some() && name != WHOLE_COMMAND {
+        let (remark, is_own) = if test.failure.is_some() && name != WHOLE_COMMAND {
             (None, test.follows.is_none() || has_repeated_work)
         } else if !test.has_passed() || self.has_unexplained_exit {
             (Some(format!("the command {exit}")), false)
@@ -105,7 +105,7 @@ impl<'a> Judge<'a> {
             return self.trial_of_passing_test(&effects, evidence);
         };
 
-        (evidence.note, evidence.output) = (note, self.run.excerpt(name));
+        (evidence.note, evidence.output) = (remark, self.run.excerpt(name));
         if test.has_caught_up
             && !has_repeated_work
             && !is_harmful
@@ -153,15 +153,15 @@ impl<'a> Judge<'a> {
         }
     }
 
-    fn warn(&self, note: &str, mut evidence: Evidence) -> Trial {
+    fn warn(&self, remark: &str, mut evidence: Evidence) -> Trial {
         evidence.is_unnoticed = true;
         if self.options.strict {
-            evidence.note = Some(format!("{note}, and --strict is set"));
+            evidence.note = Some(format!("{remark}, and --strict is set"));
             return Trial::Failed { is_ambiguous: false, evidence };
         }
 
         // Otherwise, an accepted early end could turn into a crash without any change of the exit code.
-        evidence.note = Some(note.to_owned());
+        evidence.note = Some(remark.to_owned());
         if self.options.accepted_file().is_some() && !is_only_repeated_work(&evidence.harms) {
             return Trial::Failed { is_ambiguous: false, evidence };
         }

@@ -184,8 +184,8 @@ impl Access {
 
     /// Returns the value for a response's `cluster_authorized_operations` field. The value is `i32::MIN` if
     /// the client did not request it, and 0 if the client lacks the Describe permission on the cluster.
-    pub fn cluster_operations(&self, is_asked: bool) -> i32 {
-        match is_asked {
+    pub fn cluster_operations(&self, is_requested: bool) -> i32 {
+        match is_requested {
             false => i32::MIN,
             true if self.may(Operation::Describe, Resource::CLUSTER) => self.operations(Resource::CLUSTER),
             true => 0,

@@ -85,10 +85,10 @@ pub(super) fn keep_first<'a>(
     found: &mut Option<&'a AccessControlEntryRecord>,
     acl: &'a AccessControlEntryRecord,
 ) {
-    let order = |acl: &'a AccessControlEntryRecord| {
+    let sort_key = |acl: &'a AccessControlEntryRecord| {
         (Reverse(&acl.resource_name), acl.pattern_type, acl.operation, &acl.principal, &acl.host)
     };
-    if found.is_none_or(|found| order(acl) < order(found)) {
+    if found.is_none_or(|found| sort_key(acl) < sort_key(found)) {
         *found = Some(acl);
     }
 }

@@ -24,11 +24,11 @@ impl Access {
 
     /// Authorizes each resource of a DescribeConfigs request.
     pub fn describe_configs(&self, request: &mut DescribeConfigsRequest) -> Checked<DescribeConfigsResponse> {
-        let mut refused = Vec::new();
+        let mut denied = Vec::new();
         request.resources.retain(|resource| {
             let (kind, name) = (resource.resource_type, &resource.resource_name);
             let error = self.config_error(Operation::DescribeConfigs, kind, name);
-            refused.extend(error.map(|code| {
+            denied.extend(error.map(|code| {
                 DescribeConfigsResult::default()
                     .with_resource_type(kind)
                     .with_resource_name(name.clone())
@@ -37,6 +37,6 @@ impl Access {
             }));
             error.is_none()
         });
-        Checked::partly(move |response: &mut DescribeConfigsResponse| response.results.extend(refused))
+        Checked::partly(move |response: &mut DescribeConfigsResponse| response.results.extend(denied))
     }
 }

@@ -36,14 +36,14 @@ fn acl(
 
 #[test]
 fn authorization_decisions_match_those_recorded_from_apache_kafka() {
-    let mut asked = 0;
+    let mut checked = 0;
     for line in include_str!("../../testdata/authorizer-4.1.2.jsonl").lines() {
         let case: Case = serde_json::from_str(line).unwrap();
         let settings = AuthorizerSettings {
             super_users: vec![Principal::user("root")],
             allow_everyone_if_no_acl_found: case.allow_everyone_if_no_acl_found,
         };
-        let acls: Vec<_> = case.acls.iter().map(|words| acl(words.each_ref().map(String::as_str))).collect();
+        let acls: Vec<_> = case.acls.iter().map(|fields| acl(fields.each_ref().map(String::as_str))).collect();
         let authorizer = Authorizer::new(Arc::new(settings), &acls);
         for (principal, host, kind, name, operation, one, any) in &case.asked {
             let principal = Principal::parse(principal).unwrap();
@@ -53,10 +53,10 @@ fn authorization_decisions_match_those_recorded_from_apache_kafka() {
             assert_eq!(rule.is_allowed(), *one == 1, "{who:?} {operation:?} {kind:?} {name} in {line}");
             let with_any = authorizer.may_with_any(who, operation, kind);
             assert_eq!(with_any, *any == 1, "{who:?} {operation:?} any {kind:?} in {line}");
-            asked += 1;
+            checked += 1;
         }
     }
-    assert_eq!(asked, 960);
+    assert_eq!(checked, 960);
 }
 
 #[test]

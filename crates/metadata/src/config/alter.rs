@@ -200,15 +200,15 @@ fn alter_list(before: &str, operation: Operation, operand: &str) -> String {
 }
 
 /// Converts a legacy AlterConfigs request to changes. The request replaces the whole configuration, so keys
-/// that are not in `wanted` are removed.
-pub fn legacy(resource: ResourceType, current: &dyn Overrides, wanted: &[(&str, &str)]) -> Vec<Change> {
-    let mut changes: Vec<Change> = wanted
+/// that are not in `requested` are removed.
+pub fn legacy(resource: ResourceType, current: &dyn Overrides, requested: &[(&str, &str)]) -> Vec<Change> {
+    let mut changes: Vec<Change> = requested
         .iter()
         .filter(|(name, value)| current.get(name) != Some(value) || resource == ResourceType::Broker)
         .map(|(name, value)| Change { name: (*name).to_owned(), value: Some((*value).to_owned()) })
         .collect();
     current.each(&mut |name, _| {
-        if !wanted.iter().any(|(kept, _)| *kept == name) {
+        if !requested.iter().any(|(requested_name, _)| *requested_name == name) {
             changes.push(Change { name: name.to_owned(), value: None });
         }
     });
@@ -276,18 +276,18 @@ pub fn validate(
 ///
 /// INVALID_TOPIC_EXCEPTION with the reason.
 pub fn validate_topic_name(name: &str) -> Result<(), ConfigError> {
-    let refuse = |why: String| Err(ConfigError::Topic(format!("Topic name is invalid: {why}")));
+    let reject = |why: String| Err(ConfigError::Topic(format!("Topic name is invalid: {why}")));
     if name.is_empty() {
-        return refuse("the empty string is not allowed".to_owned());
+        return reject("the empty string is not allowed".to_owned());
     }
     if name == "." || name == ".." {
-        return refuse(format!("'{name}' is not allowed"));
+        return reject(format!("'{name}' is not allowed"));
     }
     if name.len() > 249 {
-        return refuse(format!("the length of '{name}' is longer than the max allowed length 249"));
+        return reject(format!("the length of '{name}' is longer than the max allowed length 249"));
     }
     if !name.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b)) {
-        return refuse(format!(
+        return reject(format!(
             "'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
         ));
     }
@@ -403,7 +403,7 @@ fn validate_group(all: &BTreeMap<String, String>, layers: &Layers<'_>) -> Result
         }
     }
 
-    let refused = if all
+    let reason = if all
         .get("errors.deadletterqueue.topic.name")
         .is_some_and(|name| name.trim().starts_with("__"))
     {
@@ -416,7 +416,7 @@ fn validate_group(all: &BTreeMap<String, String>, layers: &Layers<'_>) -> Result
     } else {
         return Ok(());
     };
-    Err(ConfigError::Invalid(refused))
+    Err(ConfigError::Invalid(reason))
 }
 
 /// The only assignor that streams groups support.
@@ -523,13 +523,13 @@ fn check_threads(name: &str, all: &BTreeMap<String, String>, layers: &Layers<'_>
         };
 
         let of_pool = format!("Dynamic thread count update validation failed for {key}={new}, ");
-        return Err(refused_while_running(&format!("{}{why}", if cleaner { "" } else { &of_pool })));
+        return Err(dynamic_update_error(&format!("{}{why}", if cleaner { "" } else { &of_pool })));
     }
     Ok(())
 }
 
 /// Kafka's error for a dynamic update that a broker component rejects.
-fn refused_while_running(why: &str) -> ConfigError {
+fn dynamic_update_error(why: &str) -> ConfigError {
     ConfigError::Request(format!(
         "Invalid value org.apache.kafka.common.config.ConfigException: {why} for configuration Invalid dynamic \
          configuration"
@@ -545,7 +545,7 @@ fn check_effect(
 ) -> Result<(), ConfigError> {
     for (name, value) in all.iter().filter(|(name, value)| current.get(name) != Some(value)) {
         let Some(key) = layers.definition(name) else { continue };
-        parse_dynamic(key, value).map_err(|why| refused_while_running(&why.to_string()))?;
+        parse_dynamic(key, value).map_err(|why| dynamic_update_error(&why.to_string()))?;
 
         let why = match key.effect {
             // An empty list is accepted because it requires no Java class to be loaded.
@@ -576,7 +576,7 @@ pub fn check_dynamic(
     per_broker: bool,
     fixed: &StaticConfig,
 ) -> Result<(), ConfigError> {
-    let refuse = |why: &str, set: &str, pick: &dyn Fn(&str) -> bool| {
+    let reject = |why: &str, set: &str, pick: &dyn Fn(&str) -> bool| {
         let names: Vec<&str> = all.keys().map(String::as_str).filter(|name| pick(name)).collect();
         if names.is_empty() {
             return Ok(());
@@ -588,8 +588,8 @@ pub fn check_dynamic(
     };
 
     let scope = |name: &str| fixed.key(name).map(|key| key.scope);
-    refuse("Cannot update these configs dynamically", "Set", &|name| scope(name) == Some(Scope::ReadOnly))?;
-    refuse(
+    reject("Cannot update these configs dynamically", "Set", &|name| scope(name) == Some(Scope::ReadOnly))?;
+    reject(
         "These security configs can be dynamically updated only per-listener using the listener prefix",
         "HashSet",
         &|name| scope(name) == Some(Scope::PerListener),
@@ -605,7 +605,7 @@ pub fn check_dynamic(
     if per_broker {
         return Ok(());
     }
-    refuse(
+    reject(
         "Cannot update these configs at default cluster level, broker id must be specified",
         "Set",
         &|name| match listener_base(name) {

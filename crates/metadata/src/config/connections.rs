@@ -17,11 +17,11 @@ pub fn parse_per_ip_overrides(text: &str) -> Result<Vec<(String, i32)>, ConfigEr
         (!host.is_empty() && is_host(host)).then_some(())?;
         Some((host.to_owned(), count.trim_start().parse().ok()?))
     };
-    let refuse = |pair: &String| {
+    let reject = |pair: &String| {
         ConfigError::Invalid(format!(
             "Error parsing configuration property 'max.connections.per.ip.overrides': {pair} is not in the form \
              {{host}}:{{count}}"
         ))
     };
-    split_csv(text).iter().map(|pair| parse(pair).ok_or_else(|| refuse(pair))).collect()
+    split_csv(text).iter().map(|pair| parse(pair).ok_or_else(|| reject(pair))).collect()
 }

@@ -230,16 +230,16 @@ impl ConfigDef {
         self.check(Check::Between(min, max))
     }
 
-    pub(super) const fn one_of(self, words: &'static [&'static str]) -> Self {
-        self.check(Check::OneOf(words))
+    pub(super) const fn one_of(self, allowed: &'static [&'static str]) -> Self {
+        self.check(Check::OneOf(allowed))
     }
 
-    pub(super) const fn one_of_any_case(self, words: &'static [&'static str]) -> Self {
-        self.check(Check::OneOfAnyCase(words))
+    pub(super) const fn one_of_any_case(self, allowed: &'static [&'static str]) -> Self {
+        self.check(Check::OneOfAnyCase(allowed))
     }
 
-    pub(super) const fn list_of(self, words: &'static [&'static str]) -> Self {
-        self.check(Check::ListOf(words))
+    pub(super) const fn list_of(self, allowed: &'static [&'static str]) -> Self {
+        self.check(Check::ListOf(allowed))
     }
 
     pub(super) const fn per_broker(mut self) -> Self {

@@ -127,8 +127,8 @@ impl Field for TimestampType {
 
 impl Field for CleanupPolicy {
     fn from_value(value: Option<Value>) -> Self {
-        let words = Vec::<String>::from_value(value);
-        let has = |word: &str| words.iter().any(|other| other.eq_ignore_ascii_case(word));
+        let policies = Vec::<String>::from_value(value);
+        let has = |word: &str| policies.iter().any(|other| other.eq_ignore_ascii_case(word));
         Self { delete: has("delete"), compact: has("compact") }
     }
 }

@@ -139,8 +139,8 @@ impl StaticConfig {
         }
 
         let properties = &mut config.properties;
-        for (given, missing) in [("broker.id", "node.id"), ("node.id", "broker.id")] {
-            if let (Some(id), false) = (properties.get(given).cloned(), properties.contains_key(missing)) {
+        for (present, missing) in [("broker.id", "node.id"), ("node.id", "broker.id")] {
+            if let (Some(id), false) = (properties.get(present).cloned(), properties.contains_key(missing)) {
                 properties.insert(missing.to_owned(), id);
             }
         }

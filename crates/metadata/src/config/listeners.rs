@@ -160,15 +160,15 @@ pub fn parse_listeners(
     map: &ProtocolMap,
     distinct_ports: bool,
 ) -> Result<Vec<Endpoint>, ConfigError> {
-    let refuse =
+    let invalid =
         |why: String| ConfigError::Invalid(format!("Error creating broker listeners from '{text}': {why}"));
     let mut endpoints: Vec<Endpoint> = Vec::new();
     for entry in split_csv(text) {
         let (name, host, port) = split_listener(&entry)
-            .ok_or_else(|| refuse(format!("Unable to parse {entry} to a broker endpoint")))?;
+            .ok_or_else(|| invalid(format!("Unable to parse {entry} to a broker endpoint")))?;
         let protocol = *map
             .get(&name)
-            .ok_or_else(|| refuse(format!("No security protocol defined for listener {name}")))?;
+            .ok_or_else(|| invalid(format!("No security protocol defined for listener {name}")))?;
 
         if endpoints.iter().any(|endpoint| endpoint.name == name) {
             return Err(ConfigError::Invalid(format!(

@@ -59,13 +59,13 @@ pub fn parse_voters(entries: &[String]) -> Result<Vec<Voter>, ConfigError> {
 ///
 /// The error names the malformed entry.
 pub fn parse_bootstrap_servers(entries: &[String]) -> Result<Vec<(String, u16)>, ConfigError> {
-    let refuse = |entry: &String| {
+    let reject = |entry: &String| {
         ConfigError::Invalid(format!(
             "Failed to parse host name from {entry} for the configuration {BOOTSTRAP_SERVERS}. Each \
              entry should be in the form \"{{host}}:{{port}}\""
         ))
     };
-    entries.iter().map(|entry| parse_host_port(entry).ok_or_else(|| refuse(entry))).collect()
+    entries.iter().map(|entry| parse_host_port(entry).ok_or_else(|| reject(entry))).collect()
 }
 
 /// Splits `host:port` or `[IPv6 address]:port`; `None` if one of the two parts is missing.

@@ -162,13 +162,13 @@ fn zookeeper_mode_accepts_the_topic_properties_of_kafka_3_9() {
         ("segment.bytes", "13"),
         ("internal.segment.bytes", "100"),
     ] {
-        let refused = alter::validate_topic(&map(&[(name, value)]), &Layers::of(&zookeeper)).unwrap_err();
-        assert_eq!(refused.code(), 40, "{name}={value}");
+        let error = alter::validate_topic(&map(&[(name, value)]), &Layers::of(&zookeeper)).unwrap_err();
+        assert_eq!(error.code(), 40, "{name}={value}");
     }
     for name in ["remote.log.copy.disable", "remote.log.delete.on.disable"] {
         let validate = |value, fixed| alter::validate_topic(&map(&[(name, value)]), &Layers::of(fixed));
-        let refused = validate("true", &zookeeper).unwrap_err();
-        assert!(refused.to_string().ends_with("under Zookeeper's mode."), "{refused}");
+        let error = validate("true", &zookeeper).unwrap_err();
+        assert!(error.to_string().ends_with("under Zookeeper's mode."), "{error}");
         assert_eq!((validate("false", &zookeeper), validate("true", &kraft)), (Ok(()), Ok(())));
     }
 }
@@ -185,8 +185,8 @@ fn static_properties_of_kafka_3_9_cannot_be_changed_dynamically() {
         "reserved.broker.max.id",
         "password.encoder.secret",
     ] {
-        let refused = Err(format!("Cannot update these configs dynamically: Set({name})"));
-        assert_eq!(change(name, &with_zookeeper(&[])), refused);
+        let error = Err(format!("Cannot update these configs dynamically: Set({name})"));
+        assert_eq!(change(name, &with_zookeeper(&[])), error);
     }
     assert_eq!(change("log.message.timestamp.difference.max.ms", &with_zookeeper(&[])), Ok(()));
 }
@@ -385,8 +385,8 @@ fn topic_group_and_broker_config_changes_are_validated() {
     let listeners = fixed.original("listeners").unwrap();
     let own = |name: &str, pairs: &[(&str, &str)]| alter::broker_change(1, name, &map(pairs), &layers);
     assert_eq!(own("1", &[("listeners", listeners)]), Ok(()), "that is where it listens");
-    let refused = own("1", &[("listeners", &format!("{listeners},EXTRA://:1"))]).unwrap_err();
-    assert!(refused.to_string().contains("restart the node"), "{refused}");
+    let error = own("1", &[("listeners", &format!("{listeners},EXTRA://:1"))]).unwrap_err();
+    assert!(error.to_string().contains("restart the node"), "{error}");
     assert_eq!(broker("1", &[("num.replica.fetchers", "2"), ("metric.reporters", "")]), Ok(()));
     for (name, base) in [
         ("max.connections", "max.connections"),
@@ -394,12 +394,12 @@ fn topic_group_and_broker_config_changes_are_validated() {
         ("listener.name.plaintext.max.connections", "max.connections"),
         ("listener.name.plaintext.max.connection.creation.rate", "max.connection.creation.rate"),
     ] {
-        let refused = own("1", &[(name, "0")]).unwrap_err();
+        let error = own("1", &[(name, "0")]).unwrap_err();
         let why = format!(
             "Invalid value org.apache.kafka.common.config.ConfigException: Invalid {base} 0 for configuration Invalid \
              dynamic configuration"
         );
-        assert_eq!((refused.code(), refused.to_string()), (42, why), "{name}");
+        assert_eq!((error.code(), error.to_string()), (42, why), "{name}");
         assert_eq!(own("1", &[(name, "1")]), Ok(()), "{name}");
         let stored = map(&[(name, "0")]);
         let layers = Layers { broker: &stored, ..layers };
@@ -411,9 +411,9 @@ fn topic_group_and_broker_config_changes_are_validated() {
         ("listener.name.plaintext.max.connections.per.ip", "5"),
         ("listener.name.plaintext.message.max.bytes", "9"),
     ] {
-        let refused = own("", &[(name, value)]).unwrap_err();
+        let error = own("", &[(name, value)]).unwrap_err();
         let why = "Cannot update these configs at default cluster level, broker id must be specified";
-        assert_eq!((refused.code(), refused.to_string()), (42, format!("{why}: [{name}]")));
+        assert_eq!((error.code(), error.to_string()), (42, format!("{why}: [{name}]")));
     }
     assert_eq!(broker("", &[("listener.name.plaintext.max.connections", "5")]), Ok(()));
     assert_eq!(broker("", &[("log.cleaner.dedupe.buffer.size", "1048576")]).unwrap_err().code(), 42);
@@ -590,13 +590,13 @@ fn zookeeper_mode_configuration_is_validated() {
     ];
     let control = |name| node(&[&listeners[..], &[("control.plane.listener.name", name)]].concat());
     assert_eq!(of(&control("b").unwrap()).control_listener_name, "B");
-    let refused = |config: Result<NodeConfig, ConfigError>| config.unwrap_err().to_string();
+    let error_of = |config: Result<NodeConfig, ConfigError>| config.unwrap_err().to_string();
     assert_eq!(
-        refused(control("A")),
+        error_of(control("A")),
         "control.plane.listener.name, when defined, should have a different value from the inter broker listener \
          name. Currently they both have the value A"
     );
-    assert!(refused(control("C")).contains("must be a listener name defined in advertised.listeners"));
+    assert!(error_of(control("C")).contains("must be a listener name defined in advertised.listeners"));
     for (change, expected) in [
         (
             &[("broker.id", "1001")][..],
@@ -613,7 +613,7 @@ fn zookeeper_mode_configuration_is_validated() {
             "controller.listener.names must be empty when not running in KRaft mode: [CONTROLLER]",
         ),
     ] {
-        assert_eq!(refused(node(change)), expected);
+        assert_eq!(error_of(node(change)), expected);
     }
     assert!(node(&[("broker.id", "1001"), ("broker.id.generation.enable", "false")]).is_ok());
 }

@@ -85,15 +85,15 @@ fn ensure_valid(key: &ConfigDef, value: &Value) -> Result<(), ConfigError> {
     match (&key.check, value) {
         (Check::AtLeast(min), _) => range(key, value, Some(*min), None),
         (Check::Between(min, max), _) => range(key, value, Some(*min), Some(*max)),
-        (Check::OneOf(words), Value::Text(text)) => one_of(key, text, words),
-        (Check::ListOf(words), Value::List(items)) => {
-            items.iter().try_for_each(|item| one_of(key, item, words))
+        (Check::OneOf(allowed), Value::Text(text)) => one_of(key, text, allowed),
+        (Check::ListOf(allowed), Value::List(items)) => {
+            items.iter().try_for_each(|item| one_of(key, item, allowed))
         }
-        (Check::OneOfAnyCase(words), Value::Text(text)) => {
-            if words.iter().any(|word| word.eq_ignore_ascii_case(text)) {
+        (Check::OneOfAnyCase(allowed), Value::Text(text)) => {
+            if allowed.iter().any(|word| word.eq_ignore_ascii_case(text)) {
                 return Ok(());
             }
-            let names = words.iter().map(|word| word.to_uppercase()).collect::<Vec<_>>().join(", ");
+            let names = allowed.iter().map(|word| word.to_uppercase()).collect::<Vec<_>>().join(", ");
             let why = format!("String must be one of (case insensitive): {names}");
             Err(ConfigError::invalid_value(key.name, text, &why))
         }
@@ -132,19 +132,19 @@ fn range(key: &ConfigDef, value: &Value, min: Option<i64>, max: Option<i64>) -> 
         _ => false,
     };
 
-    let refuse = |why: String| Err(ConfigError::invalid_value(key.name, &value.to_string(), &why));
+    let reject = |why: String| Err(ConfigError::invalid_value(key.name, &value.to_string(), &why));
     match (min, max) {
-        (Some(min), _) if below(min) => refuse(format!("Value must be at least {min}")),
-        (_, Some(max)) if above(max) => refuse(format!("Value must be no more than {max}")),
+        (Some(min), _) if below(min) => reject(format!("Value must be at least {min}")),
+        (_, Some(max)) if above(max) => reject(format!("Value must be no more than {max}")),
         _ => Ok(()),
     }
 }
 
-fn one_of(key: &ConfigDef, text: &str, words: &[&str]) -> Result<(), ConfigError> {
-    if words.contains(&text) {
+fn one_of(key: &ConfigDef, text: &str, allowed: &[&str]) -> Result<(), ConfigError> {
+    if allowed.contains(&text) {
         return Ok(());
     }
-    let why = format!("String must be one of: {}", words.join(", "));
+    let why = format!("String must be one of: {}", allowed.join(", "));
     Err(ConfigError::invalid_value(key.name, text, &why))
 }
 

@@ -55,7 +55,7 @@ impl ZooKeeperConfig {
         advertised: &[Endpoint],
         inter_broker_listener: &str,
     ) -> Result<Self, ConfigError> {
-        refuse_unsupported(properties)?;
+        reject_unsupported(properties)?;
 
         let millis = |key| u32::try_from(properties.integer(key)).unwrap_or(0).max(1);
         let session_timeout_ms = millis("zookeeper.session.timeout.ms");
@@ -88,7 +88,7 @@ impl ZooKeeperConfig {
 }
 
 /// Rejects settings that enable unsupported features.
-fn refuse_unsupported(properties: &StaticConfig) -> Result<(), ConfigError> {
+fn reject_unsupported(properties: &StaticConfig) -> Result<(), ConfigError> {
     require(!properties.is_true("zookeeper.metadata.migration.enable"), || {
         "zookeeper.metadata.migration.enable=true is not supported: only Apache Kafka 3.9 can take part in a live \
          migration as a broker in ZooKeeper mode. For an offline migration, run `minikafka migrate --help`."
@@ -147,11 +147,11 @@ fn control_listener(
 /// # Errors
 /// The error names the part that is wrong.
 pub fn parse_connect(text: &str) -> Result<String, ConfigError> {
-    let refuse = |why: &str| Err(ConfigError::invalid_value(CONNECT, text, why));
+    let reject = |why: &str| Err(ConfigError::invalid_value(CONNECT, text, why));
     let (servers, path) = text.find('/').map_or((text, ""), |at| text.split_at(at));
     let servers = split_csv(servers);
     if servers.is_empty() {
-        return refuse("The value must start with a list of host:port");
+        return reject("The value must start with a list of host:port");
     }
 
     for server in &servers {
@@ -162,13 +162,13 @@ pub fn parse_connect(text: &str) -> Result<String, ConfigError> {
         };
         let is_host = |c: char| c.is_ascii_alphanumeric() || "-%._:[]".contains(c);
         if host.is_empty() || !host.chars().all(is_host) || !port.parse::<u16>().is_ok_and(|port| port > 0) {
-            return refuse(&format!("{server} is not in the form host:port"));
+            return reject(&format!("{server} is not in the form host:port"));
         }
     }
 
     let path = path.trim_end_matches('/');
     if path.split('/').skip(1).any(|part| part.is_empty() || part == "." || part == "..") {
-        return refuse("The chroot after the servers is not a valid ZooKeeper path");
+        return reject("The chroot after the servers is not a valid ZooKeeper path");
     }
     Ok(servers.join(",") + path)
 }

@@ -33,11 +33,11 @@ fn chunk_of(id: i32) -> i32 {
 }
 
 /// Like `binary_search`, but first tries the index `guess`, which is correct if the ids have no gaps.
-fn find<T>(list: &[T], guess: i32, wanted: i32, key: impl Fn(&T) -> i32) -> Result<usize, usize> {
+fn find<T>(list: &[T], guess: i32, target: i32, key: impl Fn(&T) -> i32) -> Result<usize, usize> {
     match usize::try_from(guess) {
-        Ok(at) if list.get(at).is_some_and(|item| key(item) == wanted) => Ok(at),
-        _ if list.last().is_none_or(|last| key(last) < wanted) => Err(list.len()),
-        _ => list.binary_search_by_key(&wanted, key),
+        Ok(at) if list.get(at).is_some_and(|item| key(item) == target) => Ok(at),
+        _ if list.last().is_none_or(|last| key(last) < target) => Err(list.len()),
+        _ => list.binary_search_by_key(&target, key),
     }
 }
 

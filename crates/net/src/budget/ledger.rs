@@ -120,8 +120,8 @@ impl Ledger {
         let fits = if holding.is_beyond { more > 0 } else { self.fits(&waiter, 0) };
 
         // Queue the request even if it fits, because `next_beyond` chooses from the queue.
-        let place = holding.is_waiting.then(|| self.waiters.iter_mut().find(|w| w.connection == connection));
-        match place.flatten() {
+        let queued = holding.is_waiting.then(|| self.waiters.iter_mut().find(|w| w.connection == connection));
+        match queued.flatten() {
             Some(known) => *known = waiter,
             None => {
                 self.waiters.push_back(waiter);

@@ -257,7 +257,7 @@ impl TokenCache {
                 let path = path.clone();
                 (blocking(move || read_text(&path)).await.map_err(|error| format!("{URL}: {error}"))?, None)
             }
-            Source::Server { .. } => self.ask().await?,
+            Source::Server { .. } => self.request_token().await?,
         };
 
         let now_ms = wall_ms();
@@ -270,7 +270,7 @@ impl TokenCache {
     /// Requests a token, retrying retriable errors until the total time would reach
     /// `sasl.login.retry.backoff.max.ms`. Returns the token, and its lifetime in milliseconds if the response
     /// has one.
-    async fn ask(&self) -> Result<(String, Option<i64>), String> {
+    async fn request_token(&self) -> Result<(String, Option<i64>), String> {
         let Source::Server { endpoint, grant, scope, backoff } = &self.source else {
             return Err("no token endpoint is configured".to_owned());
         };
@@ -362,9 +362,9 @@ mod tests {
     fn client_id_and_secret_are_url_encoded_if_configured() {
         let entry =
             security::jaas::parse_entry(r#"a.B required clientId="id:1" clientSecret="a+b é";"#).unwrap();
-        let login = |wanted: &str| {
+        let login = |expected: &str| {
             let source = TokenIssuer::server("http://127.0.0.1:1", &entry, &|key| {
-                (key == URLENCODE).then(|| wanted.to_owned())
+                (key == URLENCODE).then(|| expected.to_owned())
             });
             let Source::Server { grant: Grant::ClientCredentials { authorization }, .. } = source? else {
                 panic!("no server")

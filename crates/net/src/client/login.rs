@@ -203,7 +203,7 @@ pub(super) async fn within<T>(
 /// the server has rejected it.
 pub(super) fn lost(error: &io::Error) -> ClientError {
     match error.get_ref().filter(|inner| inner.is::<rustls::Error>() || inner.is::<ListenerHasTls>()) {
-        Some(refused) => ClientError::Tls(refused.to_string()),
+        Some(tls_error) => ClientError::Tls(tls_error.to_string()),
         None => ClientError::Disconnected,
     }
 }

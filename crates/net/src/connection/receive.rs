@@ -63,13 +63,13 @@ impl<S: Service> Connection<S> {
             self.read.grow(OWN_BYTES)?;
         } else if self.read.is_discarding() {
             // The frame's size still includes batches that will be discarded, so the buffer grows in small steps.
-            let wanted = self.read.memory() + BUFFER_BYTES;
+            let new_size = self.read.memory() + BUFFER_BYTES;
             let memory = self.bounds.limits.memory;
-            match memory.is_large(wanted) {
+            match memory.is_large(new_size) {
                 true => memory
-                    .take(BUFFER_BYTES, || self.read.grow(wanted))
+                    .take(BUFFER_BYTES, || self.read.grow(new_size))
                     .ok_or(io::ErrorKind::OutOfMemory)??,
-                false => self.read.grow(wanted)?,
+                false => self.read.grow(new_size)?,
             }
         } else {
             if self.granted < frame {

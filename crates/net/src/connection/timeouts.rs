@@ -46,12 +46,12 @@ pub(super) struct Timeouts {
     /// When the read buffer began to count against the budget.
     frame_since: Option<Instant>,
     /// When parked requests or unread responses began to count against the budget.
-    kept_since: Option<Instant>,
+    retained_since: Option<Instant>,
 }
 
 impl Timeouts {
     pub(super) fn new(limit: Duration) -> Self {
-        Self { limit, missing: None, received: 0, frame_since: None, kept_since: None }
+        Self { limit, missing: None, received: 0, frame_since: None, retained_since: None }
     }
 
     /// Returns the interval between checks while the connection's memory counts against the budget.
@@ -84,7 +84,7 @@ impl Timeouts {
     /// Restarts the timeout for parked requests and unsent responses, after a parked request has completed or
     /// all responses have been sent.
     pub(super) fn answered(&mut self) {
-        self.kept_since = None;
+        self.retained_since = None;
     }
 
     /// Returns the reason to end the connection, if its first frame has taken too long.
@@ -109,7 +109,7 @@ impl Timeouts {
 
     /// Returns the reason to end the connection, if its parked requests or responses have taken too long.
     pub(super) fn check_kept(&mut self, now: Instant, held: Option<Held>) -> Result<(), &'static str> {
-        keep_to_schedule(&mut self.kept_since, self.limit, now, held)
+        keep_to_schedule(&mut self.retained_since, self.limit, now, held)
     }
 }
 

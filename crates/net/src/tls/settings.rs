@@ -85,10 +85,10 @@ impl TlsSettings {
         let trimmed = |key: &str| get(key).map(|value| value.trim().to_owned());
         let value = |key: &str| trimmed(key).filter(|value| !value.is_empty());
         let is_true = |key: &str| value(key).is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        let words = |key: &str| {
+        let list = |key: &str| {
             let text = value(key).unwrap_or_default();
-            let words = text.split(',').map(str::trim).filter(|word| !word.is_empty());
-            words.map(str::to_owned).collect::<Vec<_>>()
+            let list = text.split(',').map(str::trim).filter(|word| !word.is_empty());
+            list.map(str::to_owned).collect::<Vec<_>>()
         };
 
         let client_auth = match value("ssl.client.auth").as_deref() {
@@ -242,7 +242,7 @@ fn is_pem(kind: Option<String>) -> bool {
 
 /// Returns the error message for an unusable file, naming the property that would fix it. `store` is
 /// `keystore` or `truststore`.
-fn refusal(store: &str, path: &str, error: &StoreError) -> String {
+fn store_error(store: &str, path: &str, error: &StoreError) -> String {
     let remedy = match error {
         StoreError::IsPem => {
             format!(". Set ssl.{store}.type=PEM (in upper case) and remove ssl.{store}.password")
@@ -319,7 +319,7 @@ impl KeyStore {
                     true => stores::key_of_pem(&bytes, &bytes, passwords.key),
                     false => stores::key_of_store(&bytes, passwords),
                 }
-                .map_err(|error| refusal("keystore", path, &error))
+                .map_err(|error| store_error("keystore", path, &error))
             }
         }
     }
@@ -359,7 +359,7 @@ impl TrustStore {
                     true => stores::certificates_of_pem(&bytes),
                     false => stores::certificates_of_store(&bytes, password.as_deref()),
                 };
-                read.map_err(|error| refusal("truststore", path, &error))
+                read.map_err(|error| store_error("truststore", path, &error))
             }
         }
     }
@@ -376,12 +376,12 @@ pub(super) fn server(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Ident
 
     let clients: Arc<dyn ClientCertVerifier> = match settings.client_auth {
         ClientAuth::None => WebPkiClientVerifier::no_client_auth(),
-        wanted => {
+        client_auth => {
             let trusted = settings.trusted(false)?;
             let usual = WebPkiClientVerifier::builder_with_provider(trusted.roots.clone(), provider.clone());
             let mut all = RootCertStore::empty();
             all.add_parsable_certificates(trusted.certificates.iter().cloned());
-            let is_required = wanted == ClientAuth::Required;
+            let is_required = client_auth == ClientAuth::Required;
             Arc::new(ClientTrust { trusted, is_required, hints: all.subjects(), usual: usual.build().ok() })
         }
     };
@@ -503,7 +503,7 @@ mod tests {
     #[test]
     fn unsupported_key_error_lists_the_supported_key_types() {
         let key = rustls::pki_types::PrivatePkcs8KeyDer::from(vec![0x30, 0]).into();
-        let refused = certified(KeyEntry { key, chain: Vec::new() }, &read(&[]).provider().unwrap());
-        assert!(refused.err().unwrap().contains("P-384 or P-521"));
+        let result = certified(KeyEntry { key, chain: Vec::new() }, &read(&[]).provider().unwrap());
+        assert!(result.err().unwrap().contains("P-384 or P-521"));
     }
 }

@@ -51,7 +51,7 @@ impl Trusted {
             _ if is_in_store => true,
             Some(old) => self.roots.roots.iter().any(|root| old.is_issued_by(root, self.algorithms.all)),
             None => {
-                check_purpose(certificate, purpose).map_err(refusal)?;
+                check_purpose(certificate, purpose).map_err(certificate_error)?;
 
                 // rustls ignores keyUsage, so give it only the intermediates that may sign certificates
                 // (keyCertSign).
@@ -71,7 +71,7 @@ impl Trusted {
                         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. },
                     )) if chain.vouches_for(certificate, purpose) => true,
                     Err(_) if signers.len() < intermediates.len() => {
-                        return Err(refusal(
+                        return Err(certificate_error(
                             "the keyUsage of a CA in the certificate chain lacks keyCertSign",
                         ));
                     }
@@ -123,7 +123,7 @@ impl Trusted {
     }
 }
 
-fn refusal(reason: &'static str) -> Error {
+fn certificate_error(reason: &'static str) -> Error {
     let reason: Box<dyn std::error::Error + Send + Sync> = reason.into();
     CertificateError::Other(OtherError(reason.into())).into()
 }

@@ -159,9 +159,9 @@ impl TlsStream {
     /// Returns a mostly consumed buffer to the pool, and keeps a copy of the unread bytes.
     pub(crate) fn shrink(&mut self) {
         if self.received.len() > 2 * self.unread.len() {
-            let kept = self.received[self.unread.clone()].to_vec();
-            self.unread = 0..kept.len();
-            pool::put(std::mem::replace(&mut self.received, kept));
+            let unread = self.received[self.unread.clone()].to_vec();
+            self.unread = 0..unread.len();
+            pool::put(std::mem::replace(&mut self.received, unread));
         }
     }
 

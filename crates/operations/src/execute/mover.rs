@@ -88,9 +88,9 @@ impl Mover<'_> {
                 Vec::new()
             };
             if !batch.is_empty() {
-                let wanted = batch.len();
+                let batch_size = batch.len();
                 let started = self.start(batch, &running).await?;
-                has_started_all &= started.len() == wanted;
+                has_started_all &= started.len() == batch_size;
                 running.extend(started);
                 interval = MIN_POLL_INTERVAL;
             }

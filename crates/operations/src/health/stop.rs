@@ -75,8 +75,8 @@ fn check_partitions(snapshot: &Snapshot, stopped: &BTreeSet<i32>, found: &mut Su
 
         // A reassignment can complete at any moment, and leave the partition with fewer replicas.
         let moving = snapshot.moving.get(&name);
-        let is_kept = |id: &i32| moving.is_none_or(|moving| !moving.removing.contains(id));
-        let target: Vec<i32> = partition.replicas.iter().copied().filter(is_kept).collect();
+        let is_staying = |id: &i32| moving.is_none_or(|moving| !moving.removing.contains(id));
+        let target: Vec<i32> = partition.replicas.iter().copied().filter(is_staying).collect();
         let later = impact(target.len(), &target, min_isr.min(target.len()), stopped);
 
         match [&in_sync, &writable].map(|replicas| impact(assigned.len(), replicas, min_isr, stopped)) {

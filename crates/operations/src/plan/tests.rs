@@ -181,29 +181,29 @@ fn only_the_named_topics_move() {
 
 #[test]
 fn unsafe_or_impossible_goals_are_refused() {
-    let refusal = |goal: Goal, change: fn(&mut Snapshot)| {
+    let rejection = |goal: Goal, change: fn(&mut Snapshot)| {
         let mut snapshot = Snapshot::with_racks("abca").with_topic("t", &[[1, 2, 3]]);
         snapshot.partition_mut("t", 0).bytes = 2;
         change(&mut snapshot);
         plan(&snapshot, &goal).unwrap_err()
     };
-    assert!(matches!(refusal(draining(&[1, 4]), |_| {}), Refusal::TooFewBrokers { .. }));
-    assert!(matches!(refusal(draining(&[2]), |_| {}), Refusal::RackLoss(_)));
+    assert!(matches!(rejection(draining(&[1, 4]), |_| {}), Refusal::TooFewBrokers { .. }));
+    assert!(matches!(rejection(draining(&[2]), |_| {}), Refusal::RackLoss(_)));
     assert!(matches!(
-        refusal(Goal { replicas: Some(1), ..Goal::default() }, |_| {}),
+        rejection(Goal { replicas: Some(1), ..Goal::default() }, |_| {}),
         Refusal::BelowMinIsr { .. }
     ));
     assert!(matches!(
-        refusal(draining(&[1]), |s| s.partition_mut("t", 0).leader = None),
+        rejection(draining(&[1]), |s| s.partition_mut("t", 0).leader = None),
         Refusal::Offline(_)
     ));
-    assert!(matches!(refusal(draining(&[1]), |s| _ = s.add_dir(4, 50)), Refusal::NoSpace(_)));
+    assert!(matches!(rejection(draining(&[1]), |s| _ = s.add_dir(4, 50)), Refusal::NoSpace(_)));
     assert_eq!(
-        refusal(draining(&[1]), |s| s.broker_mut(2).state = BrokerState::Absent),
+        rejection(draining(&[1]), |s| s.broker_mut(2).state = BrokerState::Absent),
         Refusal::BrokerDown(2)
     );
-    assert_eq!(refusal(Goal::default(), |s| s.broker_mut(2).is_cordoned = true), Refusal::Cordoned(2));
-    assert_eq!(refusal(Goal::default(), |s| s.broker_mut(4).rack = None), Refusal::MissingRack(4));
+    assert_eq!(rejection(Goal::default(), |s| s.broker_mut(2).is_cordoned = true), Refusal::Cordoned(2));
+    assert_eq!(rejection(Goal::default(), |s| s.broker_mut(4).rack = None), Refusal::MissingRack(4));
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn copies_to_brokers_that_may_share_a_disk_must_fit_on_it_together() {
     (1..=3).for_each(|id| _ = snapshot.add_dir(id, 450));
     let goal = Goal { replicas: Some(3), ..Goal::default() };
 
-    let refusal = plan(&snapshot, &goal).unwrap_err().to_string();
-    assert!(refusal.contains("seem to share that disk: 1, 2, 3"), "{refusal}");
+    let rejection = plan(&snapshot, &goal).unwrap_err().to_string();
+    assert!(rejection.contains("seem to share that disk: 1, 2, 3"), "{rejection}");
     assert!(plan(&snapshot, &Goal { has_separate_disks: true, ..goal }).is_ok());
 }

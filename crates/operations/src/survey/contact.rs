@@ -73,8 +73,8 @@ pub(super) async fn with_all(admin: &Admin, is_thorough: bool) -> Result<Contact
     Ok(contacts)
 }
 
-async fn discover(admin: &Admin, asks_all: bool) -> Result<BTreeMap<i32, Node>> {
-    let addresses = admin.client().bootstrap_nodes().iter().filter(|_| asks_all);
+async fn discover(admin: &Admin, queries_all: bool) -> Result<BTreeMap<i32, Node>> {
+    let addresses = admin.client().bootstrap_nodes().iter().filter(|_| queries_all);
     let tries = addresses.map(|node| async move {
         Some((node, connect_once(admin, node).await?.describe_cluster().await.ok()?))
     });
@@ -163,9 +163,9 @@ impl Contacts {
         }
 
         let named = self.responding.values().filter_map(|contact| contact.cluster.controller);
-        let refusals =
+        let errors =
             self.responding.values().filter_map(|contact| contact.controller.as_ref()?.as_ref().err());
-        let error = refusals.chain(named.filter_map(|id| self.failed.get(&id))).next();
+        let error = errors.chain(named.filter_map(|id| self.failed.get(&id))).next();
         Some(error.map_or("the cluster has no controller".to_owned(), Error::to_string))
     }
 

@@ -139,7 +139,7 @@ fn topic_view(topic: Topic, starts: &Offsets, ends: &Offsets) -> TopicView {
 
 /// Counts the records of users' topics, as far as [`MAX_COUNTED_OFFSETS`] allows.
 async fn count_records(client: &Client, topics: &mut [TopicView]) -> client::Result<()> {
-    let (mut wanted, mut left) = (BTreeMap::new(), MAX_COUNTED_OFFSETS);
+    let (mut ranges_to_count, mut left) = (BTreeMap::new(), MAX_COUNTED_OFFSETS);
     for topic in topics.iter().filter(|topic| !topic.is_internal) {
         let range =
             |p: &PartitionView| Some((TopicPartition::new(&topic.name, p.partition), p.start?..p.end?));
@@ -148,10 +148,10 @@ async fn count_records(client: &Client, topics: &mut [TopicView]) -> client::Res
             ranges.iter().map(|(_, range)| (range.end - range.start).max(0)).fold(0, i64::saturating_add);
         if offsets <= left {
             left -= offsets;
-            wanted.extend(ranges);
+            ranges_to_count.extend(ranges);
         }
     }
-    let (mut reader, mut counts) = (Reader::new(client, wanted)?, HashMap::new());
+    let (mut reader, mut counts) = (Reader::new(client, ranges_to_count)?, HashMap::new());
     let mut count = |record: Received| *counts.entry(record.topic).or_insert(0) += 1;
     reader.read(|records| records.into_iter().for_each(&mut count)).await?;
     for topic in topics {
@@ -168,11 +168,11 @@ fn group_view(group: GroupState, ends: &Offsets) -> GroupView {
         client_id: member.client,
         host: member.host,
     };
-    let (members, places) =
+    let (members, committed) =
         (group.members.map(|members| members.into_iter().map(member).collect()), group.committed);
 
-    let lag = places.as_ref().and_then(|places| lag(places, ends));
-    let offsets = places.unwrap_or_default().into_iter().map(|(partition, offset)| OffsetView {
+    let lag = committed.as_ref().and_then(|committed| lag(committed, ends));
+    let offsets = committed.unwrap_or_default().into_iter().map(|(partition, offset)| OffsetView {
         lag: behind(ends, &partition, offset),
         topic: partition.topic,
         partition: partition.partition,
@@ -194,9 +194,9 @@ fn behind(ends: &Offsets, partition: &TopicPartition, offset: i64) -> Option<i64
 }
 
 /// The lag in all partitions. If that of one is unknown or negative, any sum would be too small.
-fn lag(places: &Offsets, ends: &Offsets) -> Option<i64> {
-    let mut places = places.iter();
-    places.try_fold(0_i64, |sum, (partition, offset)| {
+fn lag(committed: &Offsets, ends: &Offsets) -> Option<i64> {
+    let mut committed = committed.iter();
+    committed.try_fold(0_i64, |sum, (partition, offset)| {
         Some(sum.saturating_add(behind(ends, partition, *offset).filter(|lag| *lag >= 0)?))
     })
 }

@@ -39,7 +39,7 @@ impl Reader {
 
     /// Whether the range of this partition is read to its end.
     pub(crate) fn has_read(&self, partition: &TopicPartition) -> bool {
-        let place = self.consumer.position(partition).zip(self.ranges.get(partition));
-        place.is_some_and(|(position, range)| position >= range.end)
+        let progress = self.consumer.position(partition).zip(self.ranges.get(partition));
+        progress.is_some_and(|(position, range)| position >= range.end)
     }
 }

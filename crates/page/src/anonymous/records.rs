@@ -47,7 +47,7 @@ struct RecordView {
 /// records for a while.
 pub(crate) async fn look(
     client: &Client,
-    turns: &Semaphore,
+    permits: &Semaphore,
     topic: &str,
     from: Option<BTreeMap<i32, i64>>,
 ) -> client::Result<RecordsView> {
@@ -55,9 +55,9 @@ pub(crate) async fn look(
         if from.is_none() { (INITIAL_RECORDS, Duration::ZERO) } else { (MAX_RECORDS, LONG_POLL_TIMEOUT) };
     let (mut next, deadline) = (from.unwrap_or_default(), Instant::now() + wait);
     loop {
-        let turn = turns.acquire().await;
+        let permit = permits.acquire().await;
         let records = read(client, topic, &mut next, most).await?;
-        drop(turn);
+        drop(permit);
         if !records.is_empty() || Instant::now() >= deadline {
             return Ok(RecordsView { records, next });
         }
@@ -75,10 +75,10 @@ async fn read(
     let ranges = ranges(client, topic).await?;
     let moved = beginnings(&ranges, next);
     next.extend(moved);
-    let wanted = next.iter().map(|(partition, at)| {
+    let to_read = next.iter().map(|(partition, at)| {
         (TopicPartition::new(topic, *partition), *at..ranges.get(partition).map_or(*at, |range| range.end))
     });
-    let mut reader = Reader::new(client, wanted.collect())?;
+    let mut reader = Reader::new(client, to_read.collect())?;
     let mut records: Vec<RecordView> = Vec::new();
     let keep = |more: Vec<Received>| {
         next.extend(more.iter().map(|record| (record.partition, record.offset + 1)));
@@ -98,14 +98,14 @@ type Ranges = BTreeMap<i32, Range<i64>>;
 async fn ranges(client: &Client, topic: &str) -> client::Result<Ranges> {
     let (admin, names) = (client.admin(), [topic]);
     let found = admin.describe_topics(&names).await?.all()?;
-    let places = |at: OffsetAt| -> Vec<_> {
+    let queries = |at: OffsetAt| -> Vec<_> {
         let partitions = found.iter().flat_map(|(_, found)| &found.partitions);
         let led = partitions.filter(|partition| partition.leader.is_some());
         led.map(|partition| (TopicPartition::new(topic, partition.index), at)).collect()
     };
     let (starts, ends) = futures_util::join!(
-        admin.list_offsets(places(OffsetAt::Earliest)),
-        admin.list_offsets(places(OffsetAt::Latest))
+        admin.list_offsets(queries(OffsetAt::Earliest)),
+        admin.list_offsets(queries(OffsetAt::Latest))
     );
     let starts: BTreeMap<i32, i64> =
         starts.into_iter().filter_map(|(p, found)| Some((p.partition, found.ok()?.offset?))).collect();

@@ -63,7 +63,7 @@ impl Decoding {
     }
 
     /// The record with JSON in place of its bytes.
-    pub(super) fn view(&self, place: (i32, i64), record: &RecordRef<'_>, max_bytes: usize) -> RecordView {
+    pub(super) fn view(&self, position: (i32, i64), record: &RecordRef<'_>, max_bytes: usize) -> RecordView {
         let decoded = self.decode(record);
         let [key, value] =
             decoded.each_ref().map(|decoded| Some(decoded.as_ref()?.json.as_ref().ok()?.as_bytes()));
@@ -75,7 +75,7 @@ impl Decoding {
         if key.is_some() || value.is_some() {
             self.schemas
                 .borrow_mut()
-                .insert(place, RecordSchemas { partition: place.0, offset: place.1, key, value });
+                .insert(position, RecordSchemas { partition: position.0, offset: position.1, key, value });
         }
         view
     }

@@ -140,16 +140,16 @@ fn parts<'a>(record: &RecordRef<'a>) -> impl Iterator<Item = &'a [u8]> {
 impl Search {
     fn hit(&self, batch: &Batch<'_>, offset: i64, record: &RecordRef<'_>) -> Option<Hit> {
         let decoded = self.decoding.as_ref().map(|decoding| decoding.texts(record)).unwrap_or_default();
-        let is_wanted = self.text.as_deref().is_none_or(|text| {
+        let has_text = self.text.as_deref().is_none_or(|text| {
             decoded.iter().flatten().any(|json| json.contains(text))
                 || parts(record).any(|part| part.utf8_chunks().any(|chunk| chunk.valid().contains(text)))
         });
-        let has_field = |(path, wanted): &(String, String)| {
+        let has_field = |(path, expected): &(String, String)| {
             let value = decoded[1].as_deref().or_else(|| str::from_utf8(record.value?).ok());
-            value.is_some_and(|json| registry::has_field(json, path, wanted))
+            value.is_some_and(|json| registry::has_field(json, path, expected))
         };
 
-        (is_wanted && self.field.as_ref().is_none_or(has_field)).then(|| Hit {
+        (has_text && self.field.as_ref().is_none_or(has_field)).then(|| Hit {
             timestamp: batch.header.timestamp_of(record),
             offset,
             bytes: self.shown_bytes(record)
@@ -277,11 +277,11 @@ impl Reader {
     fn show(&mut self, search: &Search, views: &mut BTreeMap<(i32, i64), RecordView>) -> Option<()> {
         self.chosen.sort_unstable();
         let (partition, mut next) = (self.partition, 0);
-        for &wanted in &self.chosen {
-            if wanted < next {
+        for &chosen_offset in &self.chosen {
+            if chosen_offset < next {
                 continue;
             }
-            walk(&self.log, wanted..wanted + 1, |batch| {
+            walk(&self.log, chosen_offset..chosen_offset + 1, |batch| {
                 next = batch.header.next_offset();
                 batch.records_while(|offset, record| {
                     if self.chosen.binary_search(&offset).is_ok() {
@@ -305,19 +305,19 @@ impl Reader {
 impl RecordQuery {
     fn search(&self) -> Result<Search, Problem> {
         let forward = [self.after.is_some(), self.offset.is_some(), self.time.is_some()];
-        let places = forward.into_iter().filter(|is_given| *is_given).count();
-        if places + usize::from(self.before.is_some()) > 1 {
+        let forward_count = forward.into_iter().filter(|is_set| *is_set).count();
+        if forward_count + usize::from(self.before.is_some()) > 1 {
             return Err(Problem::new(400, "only one of before, after, offset and time can be given"));
         }
         if self.search.as_ref().is_some_and(|text| text.len() > SEARCH_BYTES) {
             return Err(Problem::invalid("search", format!("search must not exceed {SEARCH_BYTES} bytes")));
         }
-        let bounded = |field, given: Option<usize>, [usual, most]: [usize; 2]| match given.unwrap_or(usual) {
+        let bounded = |field, requested: Option<usize>, [usual, most]: [usize; 2]| match requested.unwrap_or(usual) {
             value if (1..=most).contains(&value) => Ok(value),
             _ => Err(Problem::invalid(field, format!("{field} must be between 1 and {most}"))),
         };
         Ok(Search {
-            is_forward: places > 0,
+            is_forward: forward_count > 0,
             limit: bounded("limit", self.limit, LIMITS)?,
             max_bytes: bounded("maxBytes", self.max_bytes, SHOWN_BYTES)?,
             text: self.search.clone().filter(|text| !text.is_empty()),
@@ -351,7 +351,7 @@ impl RecordQuery {
         let (mut readers, mut unavailable) = (Vec::new(), Vec::new());
         let lookahead = search.limit / logs.iter().flatten().count().max(1) + 1;
         for ((partition, log), known) in (0..).zip(logs).zip(&cursor) {
-            if self.partition.is_some_and(|wanted| wanted != partition) {
+            if self.partition.is_some_and(|requested| requested != partition) {
                 continue;
             }
             let reader = log.and_then(|log| {
@@ -396,7 +396,7 @@ impl RecordQuery {
                 cursor.into_iter().map(|offset| offset.map(|at| at.to_string()).unwrap_or_default());
             offsets.collect::<Vec<_>>().join(".")
         };
-        let records = order.iter().filter_map(|place| views.remove(place)).collect();
+        let records = order.iter().filter_map(|position| views.remove(position)).collect();
         let (older, newer) = (has_older.then(|| text(older)), text(newer));
         RecordPage { records, older, newer, has_newer, stopped_early, unavailable }
     }
@@ -415,9 +415,9 @@ pub async fn read(
 
     let mut topic = source.find_topic(&query.topic).await?;
     let count = topic.partitions.len();
-    if let Some(wanted) = query.partition {
-        check_partition(&topic.name, count, wanted)?;
-        topic.partitions.retain(|partition| partition.index == wanted);
+    if let Some(requested) = query.partition {
+        check_partition(&topic.name, count, requested)?;
+        topic.partitions.retain(|partition| partition.index == requested);
     }
     let cursor = query.cursor(count)?;
 

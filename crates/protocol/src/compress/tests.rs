@@ -213,8 +213,8 @@ proptest! {
         let mut packed = compress(codec, None, &input);
         for (at, byte) in flips {
             let at = at.index(packed.len() + 1);
-            if let Some(place) = packed.get_mut(at) {
-                *place = byte;
+            if let Some(slot) = packed.get_mut(at) {
+                *slot = byte;
             }
         }
         if let Ok(bytes) = decompress(codec, &packed, 10_000) {

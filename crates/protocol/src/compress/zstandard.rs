@@ -12,7 +12,7 @@ use super::{Codec, DecompressError, Spares};
 /// Kafka's default level.
 pub(super) const DEFAULT_LEVEL: i32 = 3;
 /// A larger compression context is freed after use. The default level needs 1.3 MB.
-const MAX_KEPT_BYTES: usize = 4 * 1024 * 1024;
+const MAX_CACHED_BYTES: usize = 4 * 1024 * 1024;
 /// Without a known input size, the levels above this one would allocate tables of up to 650 MB.
 const HIGHEST_FRUGAL_LEVEL: i32 = 10;
 /// For those levels, the window and each table are limited to 2^22 entries, which take 36 MiB together.
@@ -139,7 +139,7 @@ pub(super) fn compress(level: Option<i32>, input: &[u8], out: &mut BytesMut) {
         .expect("the level is in range and the output has room for any input");
     out.truncate(start + len);
 
-    if context.sizeof() <= MAX_KEPT_BYTES {
+    if context.sizeof() <= MAX_CACHED_BYTES {
         COMPRESSORS.put(context);
     }
 }

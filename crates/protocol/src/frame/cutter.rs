@@ -15,7 +15,7 @@ pub const DISCARDED_RECORDS: &[u8; 9] = b"discarded";
 pub const POSTPONED_RECORDS: &[u8; 9] = b"postponed";
 
 /// However little memory is free, batches stay in the request until they add up to this size.
-const KEPT_BYTES: usize = 2 * 1024 * 1024;
+const MIN_RETAINED_BYTES: usize = 2 * 1024 * 1024;
 /// The most bytes that a step examines. Each call repeats an incomplete step, so this bounds the work for a malformed request.
 const STEP_BYTES: usize = 128 * 1024;
 const SIZE_FIELD: usize = 4;
@@ -29,7 +29,7 @@ pub struct RecordCutter {
     left: usize,
     /// How many of the next bytes are kept or dropped without being examined.
     pending: Pending,
-    kept_record_bytes: usize,
+    retained_record_bytes: usize,
     max_record_bytes: usize,
     form: Form,
     next: Part,
@@ -67,8 +67,8 @@ impl RecordCutter {
             done: SIZE_FIELD,
             left,
             pending: Pending::Keep(0),
-            kept_record_bytes: 0,
-            max_record_bytes: max_record_bytes.max(KEPT_BYTES),
+            retained_record_bytes: 0,
+            max_record_bytes: max_record_bytes.max(MIN_RETAINED_BYTES),
             form: Form { version, flexible: is_flexible(api_key, version) },
             next: Part::Head,
             topics_left: 0,
@@ -177,8 +177,8 @@ impl RecordCutter {
         if size > self.left - read {
             return Err(DecodeError::Length(size as i64));
         }
-        if size <= DISCARDED_RECORDS.len() || self.kept_record_bytes + size <= self.max_record_bytes {
-            self.kept_record_bytes += size;
+        if size <= DISCARDED_RECORDS.len() || self.retained_record_bytes + size <= self.max_record_bytes {
+            self.retained_record_bytes += size;
             (self.pending, self.next) = (Pending::Keep(read + size), Part::EndOfPartition);
             return Ok(None);
         }
@@ -254,7 +254,7 @@ mod tests {
 
     #[test]
     fn large_batches_are_replaced_and_small_ones_and_later_requests_stay() {
-        let large = vec![1; KEPT_BYTES + 1];
+        let large = vec![1; MIN_RETAINED_BYTES + 1];
         for version in [0, 3, 8, 9, 13] {
             let with = |batch| frame(version, &[Some(b"a small batch"), Some(batch), None, Some(batch)]);
             let next = frame(version, &[Some(b"the next request")]);
@@ -269,7 +269,7 @@ mod tests {
 
     #[test]
     fn request_is_not_finished_before_its_last_dropped_byte() {
-        let sent = frame(8, &[Some(&vec![1; KEPT_BYTES + 1])]);
+        let sent = frame(8, &[Some(&vec![1; MIN_RETAINED_BYTES + 1])]);
         assert!(!cut(&sent[..sent.len() - 1], 100_000).1);
     }
 

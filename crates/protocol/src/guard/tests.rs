@@ -401,8 +401,8 @@ fn request_with_many_unknown_tagged_fields_exceeds_the_memory_bound() {
     put_uvarint(count + 1, &mut body);
     (0..count).for_each(|_| body.put_slice(&element));
     body.put_slice(&[0, 0, 0, 0]);
-    let refused = check(ApiKey::METADATA, 9, &body);
-    assert!(matches!(refused, Err(GuardError::Amplified { .. })), "{refused:?}");
+    let result = check(ApiKey::METADATA, 9, &body);
+    assert!(matches!(result, Err(GuardError::Amplified { .. })), "{result:?}");
 }
 
 #[test]

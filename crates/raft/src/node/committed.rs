@@ -145,9 +145,9 @@ mod tests {
 
     /// Builds a log with one batch per word. The digit is the epoch, and the letter is the content. `L` starts an epoch
     /// with three voters, `A` starts one with a sole voter, and `S` is followed by a snapshot.
-    fn log(words: &str) -> MemoryLog {
+    fn log(description: &str) -> MemoryLog {
         let mut log = MemoryLog::default();
-        for (offset, word) in (0..).zip(words.split(' ')) {
+        for (offset, word) in (0..).zip(description.split(' ')) {
             let epoch = word[..1].parse().unwrap();
             let begin = |voters: &[i32]| {
                 control::encode_batch(offset, epoch, 0, &[control::leader_change(1, voters, voters)])
@@ -181,9 +181,9 @@ mod tests {
                 }
                 other => panic!("{other:?}"),
             };
-            let answered =
+            let effect =
                 leader.step(Input::Request { id, listener: "CONTROLLER".into(), request }, 0).pop();
-            let Some(Effect::Reply { response, .. }) = answered else { panic!("{answered:?}") };
+            let Some(Effect::Reply { response, .. }) = effect else { panic!("{effect:?}") };
             effects = node.step(Input::Response { id, result: Ok(response) }, 0);
         }
         assert!(node.log().entries().eq(leader.log().entries()));

@@ -75,8 +75,8 @@ impl<L: Log> Node<L> {
             || request.last_fetched_epoch < 0
             || epoch < 0
             || request.last_fetched_epoch > epoch;
-        let refusal = if malformed { Err(ErrorCode::INVALID_REQUEST) } else { self.leader_only(epoch) };
-        if let Err(error) = refusal {
+        let validation = if malformed { Err(ErrorCode::INVALID_REQUEST) } else { self.leader_only(epoch) };
+        if let Err(error) = validation {
             return Ok(Some(self.empty_fetch_response(listener, error)));
         }
 

@@ -46,7 +46,7 @@ impl<L: Log> Node<L> {
                 match sent {
                     Sent::Vote { .. } => self.voter_unreachable(peer)?,
                     Sent::KRaftVersions { .. } => self.new_voter_unreachable(sent),
-                    _ if error == SendError::Refused => self.leader_refuses(peer, sent),
+                    _ if error == SendError::Refused => self.leader_refuses_connections(peer, sent),
                     _ => {}
                 }
                 false
@@ -80,7 +80,7 @@ impl<L: Log> Node<L> {
 
     /// Schedules an early election, because the leader's process has ended. A false alarm is harmless, because
     /// the other voters reject the pre-vote while they still hear from the leader.
-    fn leader_refuses(&mut self, peer: Peer, sent: Sent) {
+    fn leader_refuses_connections(&mut self, peer: Peer, sent: Sent) {
         let Role::Follower(follower) = &mut self.role else { return };
         if !sent.is_fetch() || peer != Peer::Node(follower.leader.id) || follower.is_leader_gone {
             return;

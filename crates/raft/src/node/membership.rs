@@ -38,7 +38,7 @@ enum Change {
 enum Stage {
     /// The leader is asking the new voter which levels of `kraft.version` it supports, and gives up at `response_deadline`. No
     /// other change can start in the meantime.
-    Asking { request: AddVoterRequest, response_deadline: i64 },
+    CheckingVersion { request: AddVoterRequest, response_deadline: i64 },
     /// The voters record is in the log at `offset`, and waits to be committed.
     Committing { offset: i64 },
 }
@@ -46,14 +46,14 @@ enum Stage {
 impl PendingChange {
     pub(super) fn deadline(&self) -> i64 {
         match self.stage {
-            Stage::Asking { response_deadline, .. } => self.deadline.min(response_deadline),
+            Stage::CheckingVersion { response_deadline, .. } => self.deadline.min(response_deadline),
             Stage::Committing { .. } => self.deadline,
         }
     }
 
     /// Whether this change is waiting for the response to `sent`.
     fn is_waiting_for(&self, sent: Sent) -> bool {
-        matches!(&self.stage, Stage::Asking { request, .. } if sent == Sent::KRaftVersions { voter: request.voter })
+        matches!(&self.stage, Stage::CheckingVersion { request, .. } if sent == Sent::KRaftVersions { voter: request.voter })
     }
 }
 
@@ -76,11 +76,11 @@ fn no_response(error: ErrorCode) -> VoterChangeResponse {
 impl<L: Log> Node<L> {
     /// Rejects a request for a different cluster id.
     fn check_cluster(&self, cluster_id: Option<&str>) -> Result<(), VoterChangeResponse> {
-        match cluster_id.filter(|given| *given != self.config.cluster_id) {
-            Some(given) => Err(VoterChangeResponse::because(
+        match cluster_id.filter(|requested| *requested != self.config.cluster_id) {
+            Some(requested) => Err(VoterChangeResponse::because(
                 ErrorCode::INCONSISTENT_CLUSTER_ID,
                 format!(
-                    "The given id \"{given}\" doesn't match the cluster id \"{}\"",
+                    "The given id \"{requested}\" doesn't match the cluster id \"{}\"",
                     self.config.cluster_id
                 ),
             )),
@@ -89,8 +89,8 @@ impl<L: Log> Node<L> {
     }
 
     pub(super) fn handle_add_voter(&mut self, id: u64, request: AddVoterRequest) -> Result<(), Fault> {
-        if let Err(refusal) = self.validate_addition(&request) {
-            self.reply_change(id, Change::Addition, refusal);
+        if let Err(rejection) = self.validate_addition(&request) {
+            self.reply_change(id, Change::Addition, rejection);
             return Ok(());
         }
 
@@ -98,7 +98,7 @@ impl<L: Log> Node<L> {
         let deadline = self.now_ms + i64::from(request.timeout_ms.max(0));
         if let Role::Leader(leader) = &mut self.role {
             let stage =
-                Stage::Asking { request, response_deadline: self.now_ms + self.config.request_timeout_ms };
+                Stage::CheckingVersion { request, response_deadline: self.now_ms + self.config.request_timeout_ms };
             leader.change = Some(PendingChange { request_id: id, stage, deadline, change: Change::Addition });
         }
         Ok(())
@@ -114,13 +114,13 @@ impl<L: Log> Node<L> {
         }
         let listener = &self.config.listener_name;
         if !request.endpoints.iter().any(|endpoint| endpoint.name == *listener) {
-            let given = request.endpoints.iter().map(|Endpoint { name, host, port }| {
+            let endpoints = request.endpoints.iter().map(|Endpoint { name, host, port }| {
                 format!("ListenerName({name})={host}/<unresolved>:{port}")
             });
             return Err(invalid(format!(
                 "Add voter request didn't include the endpoint (Endpoints(endpoints={{{}}})) for the default listener \
                  ListenerName({listener})",
-                given.collect::<Vec<_>>().join(", ")
+                endpoints.collect::<Vec<_>>().join(", ")
             )));
         }
 
@@ -174,7 +174,7 @@ impl<L: Log> Node<L> {
     /// Asks the node that is being added which levels of `kraft.version` it supports.
     pub(super) fn send_change_request(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
-        let Some(PendingChange { stage: Stage::Asking { request, .. }, .. }) = &leader.change else { return };
+        let Some(PendingChange { stage: Stage::CheckingVersion { request, .. }, .. }) = &leader.change else { return };
 
         let peer = Peer::Node(request.voter.id);
         let voter = request.voter;
@@ -202,7 +202,7 @@ impl<L: Log> Node<L> {
         let Some(pending) = leader.change.take_if(|change| change.is_waiting_for(sent)) else {
             return Ok(true);
         };
-        let PendingChange { request_id, stage: Stage::Asking { request, .. }, deadline, .. } = pending else {
+        let PendingChange { request_id, stage: Stage::CheckingVersion { request, .. }, deadline, .. } = pending else {
             return Ok(true);
         };
 
@@ -213,7 +213,7 @@ impl<L: Log> Node<L> {
         let level = self.kraft_version();
         let (min_kraft_version, max_kraft_version) = range.unwrap_or((0, 0));
         let voter = request.voter;
-        let refusal = if !(min_kraft_version..=max_kraft_version).contains(&level) {
+        let rejection = if !(min_kraft_version..=max_kraft_version).contains(&level) {
             Some(invalid(format!(
                 "Aborted add voter operation for {voter} since the kraft.version range (min: {min_kraft_version}, max: \
                  {max_kraft_version} doesn't support the finalized version {level}"
@@ -223,8 +223,8 @@ impl<L: Log> Node<L> {
         } else {
             None
         };
-        if let Some(refusal) = refusal {
-            self.reply_change(request_id, Change::Addition, refusal);
+        if let Some(rejection) = rejection {
+            self.reply_change(request_id, Change::Addition, rejection);
             return Ok(true);
         }
 
@@ -244,8 +244,8 @@ impl<L: Log> Node<L> {
             Ok(voters) => {
                 self.append_voters(voters, Some((id, Change::Removal, self.now_ms + REMOVE_TIMEOUT_MS)))
             }
-            Err(refusal) => {
-                self.reply_change(id, Change::Removal, refusal);
+            Err(rejection) => {
+                self.reply_change(id, Change::Removal, rejection);
                 Ok(())
             }
         }
@@ -272,8 +272,8 @@ impl<L: Log> Node<L> {
 
     /// Replaces a voter's entry in the log. That is allowed only when adding a voter would be allowed.
     pub(super) fn replace_voter(&mut self, voter: Voter) -> Result<ErrorCode, Fault> {
-        if let Err(refusal) = self.may_change_voters(Change::Addition) {
-            return Ok(refusal.error);
+        if let Err(rejection) = self.may_change_voters(Change::Addition) {
+            return Ok(rejection.error);
         }
         self.append_voters(self.voters().with(voter), None)?;
         Ok(ErrorCode::NONE)
@@ -323,16 +323,16 @@ impl<L: Log> Node<L> {
         if let Role::Leader(leader) = &mut self.role
             && let Some(change) = leader.change.take_if(|change| change.deadline() <= now)
         {
-            let refusal = match change.stage {
-                Stage::Asking { .. } => no_response(ErrorCode::REQUEST_TIMED_OUT),
+            let rejection = match change.stage {
+                Stage::CheckingVersion { .. } => no_response(ErrorCode::REQUEST_TIMED_OUT),
                 Stage::Committing { .. } => ErrorCode::REQUEST_TIMED_OUT.into(),
             };
-            self.fail_change(change, refusal);
+            self.fail_change(change, rejection);
         }
     }
 
-    pub(super) fn fail_change(&mut self, change: PendingChange, refusal: VoterChangeResponse) {
-        self.reply_change(change.request_id, change.change, refusal);
+    pub(super) fn fail_change(&mut self, change: PendingChange, rejection: VoterChangeResponse) {
+        self.reply_change(change.request_id, change.change, rejection);
     }
 
     fn reply_change(&mut self, id: u64, change: Change, response: VoterChangeResponse) {

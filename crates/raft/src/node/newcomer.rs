@@ -130,8 +130,8 @@ impl<L: Log> Node<L> {
 
         // Only a rejection by a voter that may have a log ends this election. A rejection by another newcomer
         // (a voter without the log) does not, because that node may simply have voted for a third newcomer.
-        let has_refused = election.votes.get(&voter_id) == Some(&Some(false));
-        election.is_opposed |= has_refused && !self.newcomers.others.contains(&voter_id);
+        let has_rejected = election.votes.get(&voter_id) == Some(&Some(false));
+        election.is_opposed |= has_rejected && !self.newcomers.others.contains(&voter_id);
 
         // With a majority, wait only briefly for the voters that have not responded.
         if election.has_majority() {

@@ -22,7 +22,7 @@ use protocol::ErrorCode;
 pub(super) struct MovedVoter {
     voter: Voter,
     /// Whether the check was sent. If it fails, the voter's next UpdateRaftVoter request causes another one.
-    is_asked: bool,
+    is_sent: bool,
 }
 
 impl<L: Log> Node<L> {
@@ -40,7 +40,7 @@ impl<L: Log> Node<L> {
             }
             Ok(Some(voter)) if self.has_moved(&voter) => {
                 if let Role::Leader(leader) = &mut self.role {
-                    leader.moved_voters.insert(voter.key.id, MovedVoter { voter, is_asked: false });
+                    leader.moved_voters.insert(voter.key.id, MovedVoter { voter, is_sent: false });
                 }
                 // The voter cannot fetch while it waits for this response. It asks again if its entry stays outdated.
                 ErrorCode::REQUEST_TIMED_OUT
@@ -98,7 +98,7 @@ impl<L: Log> Node<L> {
     /// such as this one at `localhost`, rejects it.
     pub(super) fn send_address_checks(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
-        let due = leader.moved_voters.values().filter(|moved| !moved.is_asked);
+        let due = leader.moved_voters.values().filter(|moved| !moved.is_sent);
         let due: Vec<(ReplicaKey, Address)> = due
             .filter(|moved| self.connections.is_ready(Peer::Node(moved.voter.key.id), self.now_ms))
             .filter_map(|moved| Some((moved.voter.key, self.quorum_address(&moved.voter)?)))
@@ -107,7 +107,7 @@ impl<L: Log> Node<L> {
         for (key, address) in due {
             self.send_to(Peer::Node(key.id), address, Sent::AddressCheck, self.begin_request(Some(key)));
             if let Role::Leader(leader) = &mut self.role {
-                leader.moved_voters.entry(key.id).and_modify(|moved| moved.is_asked = true);
+                leader.moved_voters.entry(key.id).and_modify(|moved| moved.is_sent = true);
             }
         }
     }
@@ -125,7 +125,7 @@ impl<L: Log> Node<L> {
 
         // An entry that is not asked yet has replaced the one that this response is about.
         if let Entry::Occupied(moved) = leader.moved_voters.entry(voter_id)
-            && moved.get().is_asked
+            && moved.get().is_sent
         {
             let voter = moved.remove().voter;
             if self.voters().contains(&voter.key) {

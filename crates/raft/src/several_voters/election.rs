@@ -30,7 +30,7 @@ fn with_another_directory(id: i32) -> ReplicaKey {
 }
 
 /// Returns whether the node grants the vote, or the error in its response.
-fn ask(driver: &mut Driver, request: VoteRequest) -> Result<bool, ErrorCode> {
+fn request_vote(driver: &mut Driver, request: VoteRequest) -> Result<bool, ErrorCode> {
     let Some(Response::Vote(response)) = driver.request(Request::Vote(request)) else {
         panic!("no response")
     };
@@ -64,30 +64,30 @@ fn malformed_vote_request_is_rejected() {
         VoteRequest { epoch: i32::MAX, ..vote(2) },
         VoteRequest { candidate: ReplicaKey { id: -1, directory_id: None }, ..vote(2) },
     ] {
-        assert_eq!(ask(&mut Driver::new(3), request.clone()), Err(ErrorCode::INVALID_REQUEST), "{request:?}");
+        assert_eq!(request_vote(&mut Driver::new(3), request.clone()), Err(ErrorCode::INVALID_REQUEST), "{request:?}");
     }
-    assert_eq!(ask(&mut Driver::new(3), vote(0)), Ok(true), "0 is a valid node id");
+    assert_eq!(request_vote(&mut Driver::new(3), vote(0)), Ok(true), "0 is a valid node id");
 }
 
 #[test]
 fn vote_request_from_an_older_epoch_is_fenced() {
     let request = VoteRequest { epoch: EPOCH - 1, ..vote(2) };
-    assert_eq!(ask(&mut Driver::new(3), request), Err(ErrorCode::FENCED_LEADER_EPOCH));
+    assert_eq!(request_vote(&mut Driver::new(3), request), Err(ErrorCode::FENCED_LEADER_EPOCH));
 }
 
 #[test]
 fn leader_steps_down_for_a_higher_epoch_even_if_it_rejects_the_candidate() {
     let driver = &mut Driver::new(3).into_leader();
-    assert_eq!(ask(driver, VoteRequest { epoch: EPOCH + 2, ..vote(2) }), Ok(false));
+    assert_eq!(request_vote(driver, VoteRequest { epoch: EPOCH + 2, ..vote(2) }), Ok(false));
     assert_eq!((driver.node.role(), driver.node.epoch()), (RoleName::Unattached, EPOCH + 2));
 }
 
 #[test]
 fn vote_request_for_another_voter_key_is_rejected() {
-    let ask_voter = |voter| ask(&mut Driver::new(3), VoteRequest { voter: Some(voter), ..vote(2) });
-    assert_eq!(ask_voter(with_another_directory(1)), Err(ErrorCode::INVALID_VOTER_KEY));
-    assert_eq!(ask_voter(ReplicaKey { id: 3, directory_id: None }), Err(ErrorCode::INVALID_VOTER_KEY));
-    assert_eq!(ask_voter(ReplicaKey { id: 1, directory_id: None }), Ok(true));
+    let request_from_voter = |voter| request_vote(&mut Driver::new(3), VoteRequest { voter: Some(voter), ..vote(2) });
+    assert_eq!(request_from_voter(with_another_directory(1)), Err(ErrorCode::INVALID_VOTER_KEY));
+    assert_eq!(request_from_voter(ReplicaKey { id: 3, directory_id: None }), Err(ErrorCode::INVALID_VOTER_KEY));
+    assert_eq!(request_from_voter(ReplicaKey { id: 1, directory_id: None }), Ok(true));
 }
 
 /// Logs are compared by their last epochs first, and then by their lengths.
@@ -101,7 +101,7 @@ fn vote_and_pre_vote_require_a_log_that_is_at_least_as_up_to_date() {
             (LAST_EPOCH + 1, LOG_END - 1, true),
         ] {
             let request = VoteRequest { last_epoch, last_offset, pre_vote, ..vote(2) };
-            assert_eq!(ask(&mut Driver::new(3), request.clone()), Ok(is_granted), "{request:?}");
+            assert_eq!(request_vote(&mut Driver::new(3), request.clone()), Ok(is_granted), "{request:?}");
         }
     }
 }
@@ -109,12 +109,12 @@ fn vote_and_pre_vote_require_a_log_that_is_at_least_as_up_to_date() {
 #[test]
 fn voter_votes_for_only_one_candidate_per_epoch() {
     let driver = &mut Driver::new(3);
-    assert_eq!(ask(driver, pre_vote(3)), Ok(true), "a pre-vote is not binding");
-    assert_eq!(ask(driver, vote(2)), Ok(true));
-    assert_eq!(ask(driver, vote(2)), Ok(true), "a retry gets the same response");
-    assert_eq!(ask(driver, vote(3)), Ok(false));
-    assert_eq!(ask(driver, VoteRequest { candidate: with_another_directory(2), ..vote(2) }), Ok(false));
-    assert_eq!(ask(driver, VoteRequest { epoch: EPOCH + 1, ..vote(3) }), Ok(true));
+    assert_eq!(request_vote(driver, pre_vote(3)), Ok(true), "a pre-vote is not binding");
+    assert_eq!(request_vote(driver, vote(2)), Ok(true));
+    assert_eq!(request_vote(driver, vote(2)), Ok(true), "a retry gets the same response");
+    assert_eq!(request_vote(driver, vote(3)), Ok(false));
+    assert_eq!(request_vote(driver, VoteRequest { candidate: with_another_directory(2), ..vote(2) }), Ok(false));
+    assert_eq!(request_vote(driver, VoteRequest { epoch: EPOCH + 1, ..vote(3) }), Ok(true));
 }
 
 /// Version 0 of `quorum-state` stores only the candidate's id.
@@ -122,18 +122,18 @@ fn voter_votes_for_only_one_candidate_per_epoch() {
 fn restored_vote_without_a_directory_id_is_matched_by_node_id() {
     let voted = Some(ReplicaKey { id: 2, directory_id: None });
     let driver = &mut Driver::start(3, config(), QuorumState { voted, ..unattached() });
-    assert_eq!(ask(driver, vote(3)), Ok(false));
-    assert_eq!(ask(driver, vote(2)), Ok(true));
+    assert_eq!(request_vote(driver, vote(3)), Ok(false));
+    assert_eq!(request_vote(driver, vote(2)), Ok(true));
 }
 
 #[test]
 fn voter_that_knows_the_leader_of_an_epoch_does_not_vote_in_it() {
     let driver = &mut follower();
-    assert_eq!(ask(driver, vote(3)), Ok(false));
+    assert_eq!(request_vote(driver, vote(3)), Ok(false));
 
     driver.wait_for_next_role();
     assert_eq!(driver.node.role(), RoleName::Prospective);
-    assert_eq!(ask(driver, vote(3)), Ok(false));
+    assert_eq!(request_vote(driver, vote(3)), Ok(false));
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn leader_rejects_pre_votes() {
     let driver = &mut Driver::new(3).into_leader();
     let epoch = driver.node.epoch();
     let request = VoteRequest { epoch, last_epoch: epoch, last_offset: LOG_END + 1, ..pre_vote(2) };
-    assert_eq!(ask(driver, request), Ok(false));
+    assert_eq!(request_vote(driver, request), Ok(false));
     assert_eq!(driver.node.role(), RoleName::Leader);
 }
 
@@ -149,11 +149,11 @@ fn leader_rejects_pre_votes() {
 fn follower_rejects_pre_votes_until_its_fetch_timeout() {
     let driver = &mut follower();
     driver.now_ms += config().fetch_timeout_ms - 1;
-    assert_eq!(ask(driver, pre_vote(3)), Ok(false));
+    assert_eq!(request_vote(driver, pre_vote(3)), Ok(false));
 
     // The timeout has a random extension, which is shorter than the election timeout.
     driver.now_ms += config().election_timeout_ms;
-    assert_eq!(ask(driver, pre_vote(3)), Ok(true));
+    assert_eq!(request_vote(driver, pre_vote(3)), Ok(true));
 }
 
 #[test]

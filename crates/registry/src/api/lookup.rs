@@ -22,20 +22,20 @@ pub(super) fn find<'a>(
     call: &Call<'a>,
     content: &Content,
     parsed: Option<&Parsed>,
-    is_wanted: impl Fn(&&Version) -> bool,
+    is_candidate: impl Fn(&&Version) -> bool,
 ) -> Result<Option<&'a Version>> {
-    let (subject, found) = (call.subject()?, identical(call, content)?.into_iter().rfind(&is_wanted));
+    let (subject, found) = (call.subject()?, identical(call, content)?.into_iter().rfind(&is_candidate));
     if found.is_some() || content.format == Format::Json || call.state.mode(Some(subject)) == Mode::Import {
         return Ok(found);
     }
 
     // A generated Java class has the types of its references written out.
     let may_be_inlined = content.format == Format::Avro && content.references.is_empty();
-    let Some(wanted) = parsed.and_then(fingerprint) else { return Ok(None) };
-    Ok(call.state.versions(subject).filter(is_wanted).rfind(|Version { schema, .. }| {
+    let Some(expected) = parsed.and_then(fingerprint) else { return Ok(None) };
+    Ok(call.state.versions(subject).filter(is_candidate).rfind(|Version { schema, .. }| {
         schema.content.format == content.format
             && (may_be_inlined || schema.content.references == content.references)
-            && stored_fingerprint(call, schema) == Some(wanted)
+            && stored_fingerprint(call, schema) == Some(expected)
     }))
 }
 

@@ -37,9 +37,9 @@ impl Candidate {
     fn find<'a>(
         &self,
         call: &Call<'a>,
-        is_wanted: impl Fn(&&Version) -> bool,
+        is_candidate: impl Fn(&&Version) -> bool,
     ) -> Result<Option<&'a Version>> {
-        find(call, &self.content, self.parsed.as_ref().ok(), is_wanted)
+        find(call, &self.content, self.parsed.as_ref().ok(), is_candidate)
     }
 
     /// Fails unless the schema may become a new version.
@@ -71,12 +71,12 @@ pub(super) fn register(call: &Call<'_>) -> Result<Reply> {
 
     let candidate = candidate(call, &body)?;
     let (id, number) = (body.id.filter(|id| *id > 0), body.version.filter(|number| *number > 0));
-    let is_wanted = |version: &&Version| {
+    let is_candidate = |version: &&Version| {
         !version.is_deleted
             && id.is_none_or(|id| id == version.schema.id)
             && number.is_none_or(|number| number == version.number)
     };
-    if let Some(existing) = candidate.find(call, is_wanted)? {
+    if let Some(existing) = candidate.find(call, is_candidate)? {
         return respond(Vec::new(), existing);
     }
 

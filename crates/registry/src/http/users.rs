@@ -28,12 +28,12 @@ impl Users {
     pub(crate) fn from_entries(entries: BTreeMap<String, String>) -> (Self, Vec<String>) {
         let (mut users, mut unusable) = (Self::default(), Vec::new());
         for (name, entry) in entries {
-            let mut words = entry.split(',').map(str::trim);
-            match words.next().and_then(Password::parse) {
+            let mut fields = entry.split(',').map(str::trim);
+            match fields.next().and_then(Password::parse) {
                 Some(password) => {
                     users.0.insert(
                         name,
-                        (password, words.filter(|role| !role.is_empty()).map(str::to_owned).collect()),
+                        (password, fields.filter(|role| !role.is_empty()).map(str::to_owned).collect()),
                     );
                 }
                 None => unusable.push(name),
@@ -50,11 +50,11 @@ impl Users {
         // Clients differ in the encoding.
         let decoded = String::from_utf8(decoded).unwrap_or_else(|error| text::latin1(error.as_bytes()));
 
-        let (name, given) = decoded.split_once(':')?;
+        let (name, supplied) = decoded.split_once(':')?;
         let (password, roles) = self.0.get(name)?;
         let is_right = match password {
-            Password::Plain(plain) => plain.ct_eq(given.as_bytes()),
-            Password::Md5(hash) => hash.ct_eq(&Md5::digest(given)[..]),
+            Password::Plain(plain) => plain.ct_eq(supplied.as_bytes()),
+            Password::Md5(hash) => hash.ct_eq(&Md5::digest(supplied)[..]),
         };
         bool::from(is_right).then_some(roles)
     }

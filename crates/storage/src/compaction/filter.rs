@@ -156,11 +156,11 @@ impl Rules<'_> {
         let records = BatchRecords::open(header, batch, &mut progress.scratch, self.free_memory)?;
 
         // Select the records to keep.
-        let (mut kept, mut first_offset) = (Selection::default(), None);
+        let (mut retained, mut first_offset) = (Selection::default(), None);
         let (mut has_tombstones, mut old_tombstone) = (false, None);
         records.visit(&mut { self.map }, |_, record| {
             let keeps = header.is_control() || self.keeps(record, is_expired);
-            kept.push(keeps);
+            retained.push(keeps);
             first_offset = first_offset.or(keeps.then_some(record.offset));
             if keeps && !record.has_value {
                 has_tombstones = true;
@@ -174,7 +174,7 @@ impl Rules<'_> {
         // The batch must be rewritten if it has lost records, or needs a delete horizon for the first time.
         let horizon = header.delete_horizon_ms().filter(|_| may_expire);
         let is_horizon_new = may_expire && horizon.is_none() && (has_tombstones || is_idle_marker);
-        if kept.has_all() && !is_horizon_new {
+        if retained.has_all() && !is_horizon_new {
             return Ok(Some(if may_expire { CleanedBatch::Keep } else { without_horizon(header) }));
         }
 
@@ -183,7 +183,7 @@ impl Rules<'_> {
         let rebuild = |horizon: Option<i64>| {
             let builder = builder(header, base_offset, records.size_hint())
                 .codec(header.codec().unwrap_or_default(), None);
-            records.copy(&kept, horizon.into_iter().fold(builder, BatchBuilder::delete_horizon))
+            records.copy(&retained, horizon.into_iter().fold(builder, BatchBuilder::delete_horizon))
         };
 
         // A tombstone that an earlier cleaning has left without a delete horizon must get into the offset map first. The batch

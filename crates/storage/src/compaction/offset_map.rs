@@ -67,9 +67,9 @@ impl OffsetMap {
         let load_factor = if load_factor > 0.0 && load_factor < 1.0 { load_factor } else { 0.9 };
 
         // At least one slot always stays free, so that every probe terminates.
-        let wanted = ((keys as f64 / load_factor.min(PREFERRED_LOAD)) as u64).saturating_add(2);
+        let needed = ((keys as f64 / load_factor.min(PREFERRED_LOAD)) as u64).saturating_add(2);
         let allowed = (memory_bytes / size_of::<Slot>() as u64).max(MIN_SLOTS);
-        let slots = wanted.min(allowed);
+        let slots = needed.min(allowed);
         OffsetMap {
             slots: vec![[0; 3]; slots as usize],
             max_keys: ((slots as f64 * load_factor) as u64).clamp(1, slots - 1),

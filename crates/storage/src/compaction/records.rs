@@ -174,7 +174,7 @@ impl<'a> BatchRecords<'a> {
     /// Completes the batch of `builder` with the selected records.
     pub(super) fn copy(&self, selection: &Selection, builder: BatchBuilder) -> Result<BytesMut, Unreadable> {
         let header = self.header;
-        let place = |offset_delta, timestamp_delta| {
+        let offset_and_timestamp = |offset_delta, timestamp_delta| {
             (header.base_offset + i64::from(offset_delta), header.timestamp_of_delta(timestamp_delta))
         };
 
@@ -187,7 +187,7 @@ impl<'a> BatchRecords<'a> {
         let mut copier = BatchCopier::new(builder, limit);
         self.stream(|records| {
             selection.iter().try_for_each(|is_selected| {
-                if is_selected { copier.copy(records, place) } else { records.next_record() }.map(drop)
+                if is_selected { copier.copy(records, offset_and_timestamp) } else { records.next_record() }.map(drop)
             })
         })?;
         copier.build().map_err(|_| Unreadable::TooLarge)

@@ -167,15 +167,15 @@ impl Bench {
             return;
         }
         let before = Seen::of(&self.log.borrow());
-        let mut doomed = DoomedFiles::default();
+        let mut pending_deletion = DoomedFiles::default();
         let cleaned =
-            clean(|| self.log.borrow_mut(), &cleanable, args(self.now), |old| doomed.paths.extend(old.paths))
+            clean(|| self.log.borrow_mut(), &cleanable, args(self.now), |old| pending_deletion.paths.extend(old.paths))
                 .unwrap();
         assert_eq!(cleaned.end_offset, cleanable.first_uncleanable_offset);
         assert_eq!(self.log.borrow().clean_offset(), cleaned.end_offset);
         let after = Seen::of(&self.log.borrow());
         after.check_cleaned(&before, cleaned.end_offset);
-        doomed.remove().unwrap();
+        pending_deletion.remove().unwrap();
         self.check_names();
         self.check_recoveries();
     }
@@ -485,9 +485,9 @@ fn clean_again(bench: &mut Bench, replicated_offset: i64) -> Vec<i64> {
     bench.now += 1000;
     bench.log.borrow_mut().set_clean_offset(0);
     let cleanable = bench.log.borrow_mut().cleanable(bench.now).unwrap().unwrap();
-    let (args, mut doomed) = (CleanArgs { replicated_offset, ..args(bench.now) }, DoomedFiles::default());
-    clean(|| bench.log.borrow_mut(), &cleanable, args, |old| doomed.paths.extend(old.paths)).unwrap();
-    doomed.remove().unwrap();
+    let (args, mut pending_deletion) = (CleanArgs { replicated_offset, ..args(bench.now) }, DoomedFiles::default());
+    clean(|| bench.log.borrow_mut(), &cleanable, args, |old| pending_deletion.paths.extend(old.paths)).unwrap();
+    pending_deletion.remove().unwrap();
     bench.check_recoveries();
     let bytes = read_all(&bench.log.borrow());
     let headers = batches(&bytes).map(|batch| batch.unwrap().header().unwrap());
@@ -565,13 +565,13 @@ fn small_offset_map_cleans_the_log_in_several_passes() {
             break;
         }
         let args = CleanArgs { memory_bytes: 0, ..args(NOW) };
-        let mut doomed = DoomedFiles::default();
+        let mut pending_deletion = DoomedFiles::default();
         ends.push(
-            clean(|| bench.log.borrow_mut(), &cleanable, args, |old| doomed.paths.extend(old.paths))
+            clean(|| bench.log.borrow_mut(), &cleanable, args, |old| pending_deletion.paths.extend(old.paths))
                 .unwrap()
                 .end_offset,
         );
-        doomed.remove().unwrap();
+        pending_deletion.remove().unwrap();
     }
     assert!(ends.len() > 3 && ends.is_sorted() && ends.last() == Some(&6000), "{ends:?}");
     assert_eq!(offsets(&bench), (0..3000).map(|i| i * 2 + 1).collect::<Vec<_>>());
@@ -597,10 +597,10 @@ fn small_offset_map_makes_progress_within_one_large_batch() {
     while end < 2 * KEYS {
         let cleanable = bench.log.borrow_mut().cleanable(NOW).unwrap().unwrap();
         let args = CleanArgs { memory_bytes: 0, ..args(NOW) };
-        let mut doomed = DoomedFiles::default();
+        let mut pending_deletion = DoomedFiles::default();
         let cleaned =
-            clean(|| bench.log.borrow_mut(), &cleanable, args, |old| doomed.paths.extend(old.paths)).unwrap();
-        doomed.remove().unwrap();
+            clean(|| bench.log.borrow_mut(), &cleanable, args, |old| pending_deletion.paths.extend(old.paths)).unwrap();
+        pending_deletion.remove().unwrap();
         assert!((end + 1..end + KEYS).contains(&cleaned.end_offset), "{cleaned:?} after {end}");
         end = cleaned.end_offset;
         // A record goes when the map has a later one with its key.

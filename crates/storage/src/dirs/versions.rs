@@ -70,8 +70,8 @@ mod tests {
                 check_versions(dir.path()).unwrap();
             }
             fs::write(dir.path().join(name), "1\n0\n").unwrap();
-            let refusal = check_versions(dir.path()).unwrap_err().to_string();
-            assert!(refusal.contains(&format!("{name}: version 1 is not known")), "{refusal}");
+            let message = check_versions(dir.path()).unwrap_err().to_string();
+            assert!(message.contains(&format!("{name}: version 1 is not known")), "{message}");
         }
     }
 }

@@ -261,8 +261,8 @@ impl Log {
         if self.swapping != group.base_offset() {
             return Err(CleanError::Stale);
         }
-        let place = match self.index_range_of(group) {
-            Ok(place) => place,
+        let range = match self.index_range_of(group) {
+            Ok(range) => range,
             Err(e) => {
                 self.cancel_swap()?;
                 return Err(e);
@@ -271,8 +271,8 @@ impl Log {
 
         // Swap the files on disk.
         let base_offsets: Vec<i64> = group.sources.iter().map(|source| source.base_offset).collect();
-        let mut doomed = DoomedFiles { paths: Vec::new(), log_bytes: group.bytes_before() };
-        doomed.paths = rename_all(&swap::remove_old(&self.dir, &base_offsets))?;
+        let mut pending_deletion = DoomedFiles { paths: Vec::new(), log_bytes: group.bytes_before() };
+        pending_deletion.paths = rename_all(&swap::remove_old(&self.dir, &base_offsets))?;
 
         // The removals must be durable first, or a power loss could leave old segments that overlap the cleaned one.
         // A single old segment has the same name as the cleaned one, so it cannot survive beside it. A failed sync is
@@ -284,10 +284,10 @@ impl Log {
 
         // Swap the segments in memory.
         let cleaned = Segment::existing(&self.dir, group.base_offset(), group.size(), &self.config, 0);
-        self.segments.splice(place, [cleaned]);
+        self.segments.splice(range, [cleaned]);
         self.replace_producer_files(&base_offsets, group.has_txn_index);
         synced?;
-        Ok(doomed)
+        Ok(pending_deletion)
     }
 
     /// Cancels the swap that is in progress, if any, and removes its `.swap` files. Called when a truncation or

@@ -155,9 +155,9 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
             if let Some((kind, base)) = name.to_str().and_then(FileKind::parse)
                 && kind != FileKind::Snapshot
                 && (*offset..next_offset.max(*offset + 1)).contains(&base)
-                && let Some(doomed) = mark_file_deleted(&dir.join(name))?
+                && let Some(renamed) = mark_file_deleted(&dir.join(name))?
             {
-                remove(&doomed)?;
+                remove(&renamed)?;
                 removed += 1;
             }
         }

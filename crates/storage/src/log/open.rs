@@ -475,7 +475,7 @@ impl Opening {
         let torn = checked.damage.iter().position(|damage| self.is_torn(at, damage));
         let torn = torn.map(|torn| checked.cut_before(torn));
         if self.args.durable_end.is_some() {
-            self.refuse_damage(at, &checked)?;
+            self.reject_damage(at, &checked)?;
         }
 
         self.report_damaged_epoch(&checked.epochs)?;
@@ -544,8 +544,8 @@ impl Opening {
         if damage.first_offset < self.synced_to {
             return false;
         }
-        let settled_to = self.synced_to.max(self.args.log_start_offset);
-        if later.first().is_some_and(|next| next.base_offset() <= settled_to) {
+        let durable_to = self.synced_to.max(self.args.log_start_offset);
+        if later.first().is_some_and(|next| next.base_offset() <= durable_to) {
             return false;
         }
 
@@ -597,7 +597,7 @@ impl Opening {
 
     /// Fails if the segment at index `at` has missing or damaged records, which the metadata log does not tolerate. A
     /// torn write is allowed, and the caller has already removed it from `checked`.
-    fn refuse_damage(&self, at: usize, checked: &Checked) -> Result<(), OpenError> {
+    fn reject_damage(&self, at: usize, checked: &Checked) -> Result<(), OpenError> {
         let limit = self.segments.get(at + 1).map(Segment::base_offset);
         let is_short = limit.is_some_and(|limit| checked.next_offset < limit);
         let first = checked.damage.first();

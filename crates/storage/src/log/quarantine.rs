@@ -51,13 +51,13 @@ impl Log {
     /// Like [`Log::quarantine_from`], but skips the copy if it would take too much disk space. This is meant for
     /// records that will be fetched again from the leader.
     ///
-    /// `kept_bytes` is the total size of the copies made so far. No copy is made if it would raise that total above a
+    /// `quarantined_bytes` is the total size of the copies made so far. No copy is made if it would raise that total above a
     /// tenth of the free disk space.
-    pub fn quarantine_if_small(&mut self, offset: i64, kept_bytes: &AtomicU64) -> Result<(), StorageError> {
+    pub fn quarantine_if_small(&mut self, offset: i64, quarantined_bytes: &AtomicU64) -> Result<(), StorageError> {
         let bytes: u64 = self.segments[self.segment_index(offset)..].iter().map(Segment::size).sum();
         let limit = VolumeSpace::of(&self.dir).map_or(0, |space| space.usable / 10);
-        let add = |kept: u64| Some(kept + bytes).filter(|total| *total <= limit);
-        match kept_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add) {
+        let add = |so_far: u64| Some(so_far + bytes).filter(|total| *total <= limit);
+        match quarantined_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add) {
             Ok(_) => self.quarantine_from(offset),
             Err(_) => Ok(()),
         }
@@ -138,8 +138,8 @@ pub(super) fn write_ranges(to: &Path, from: &SegmentFile, ranges: &[Range<u64>])
     for range in ranges {
         let mut at = range.start;
         while at < range.end {
-            let wanted = (buffer.len() as u64).min(range.end - at) as usize;
-            let n = from.read_at(&mut buffer[..wanted], at).map_err(StorageError::of("read", to))?;
+            let read_len = (buffer.len() as u64).min(range.end - at) as usize;
+            let n = from.read_at(&mut buffer[..read_len], at).map_err(StorageError::of("read", to))?;
             if n == 0 {
                 return Err(StorageError::of("read", to)(io::ErrorKind::UnexpectedEof.into()));
             }

@@ -63,11 +63,11 @@ impl Log {
         }
 
         // Batches from before the log was opened may be corrupt, so check their headers before serving them.
-        let wanted = end.min(found.position.saturating_add(limit as u64));
-        let good_end = segment.plausible_end(&found, wanted, self.offset_limit(at))?;
+        let requested_end = end.min(found.position.saturating_add(limit as u64));
+        let good_end = segment.plausible_end(&found, requested_end, self.offset_limit(at))?;
 
         let available = end.saturating_sub(found.position);
-        let len = if good_end < wanted {
+        let len = if good_end < requested_end {
             (good_end - found.position) as usize
         } else if available <= limit as u64 {
             available as usize

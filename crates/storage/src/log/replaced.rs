@@ -87,12 +87,12 @@ fn retire(dir: &Path, is_all_replaced: bool) -> Result<(), StorageError> {
         return rename_subdir(dir, REPLACED, DONE);
     }
 
-    let kept = quarantine::unused_dir_name(dir);
+    let quarantine_name = quarantine::unused_dir_name(dir);
     tracing::warn!(
         "Some records may not have been refetched, so the old segments are kept in {}",
-        dir.join(&kept).display()
+        dir.join(&quarantine_name).display()
     );
-    rename_subdir(dir, REPLACED, &kept)
+    rename_subdir(dir, REPLACED, &quarantine_name)
 }
 
 /// The files of the segments from `base_offset` on, newest first. The producer snapshot at exactly that offset is

@@ -235,10 +235,10 @@ impl SearchRange {
             };
 
             // The header is enough to skip most batches.
-            let is_wanted = header.max_timestamp >= timestamp
+            let is_candidate = header.max_timestamp >= timestamp
                 && header.last_offset() >= self.first_offset
                 && header.records_count > 0;
-            if !is_wanted {
+            if !is_candidate {
                 continue;
             }
 
@@ -254,18 +254,18 @@ impl SearchRange {
     }
 }
 
-/// Finds the first record of a batch whose offset and timestamp satisfy `wanted`. Returns `Some(None)` if no record
+/// Finds the first record of a batch whose offset and timestamp satisfy `predicate`. Returns `Some(None)` if no record
 /// does, and `None` if the batch cannot be decoded.
 fn first_record(
     header: &BatchHeader,
     bytes: &[u8],
-    wanted: impl Fn(i64, i64) -> bool,
+    predicate: impl Fn(i64, i64) -> bool,
 ) -> Option<Option<TimestampOffset>> {
-    let if_wanted = |offset_delta: i32, timestamp_delta: i64| {
+    let if_matching = |offset_delta: i32, timestamp_delta: i64| {
         let offset = header.base_offset.saturating_add(i64::from(offset_delta));
         let timestamp = header.timestamp_of_delta(timestamp_delta);
         let leader_epoch = header.partition_leader_epoch;
-        wanted(offset, timestamp).then_some(TimestampOffset { timestamp, offset, leader_epoch })
+        predicate(offset, timestamp).then_some(TimestampOffset { timestamp, offset, leader_epoch })
     };
 
     // Message formats 0 and 1 are decompressed as a whole.
@@ -274,7 +274,7 @@ fn first_record(
         let limit = max_decompressed(bytes.len(), LOG_RATIO);
         let records = RawBatch { position: 0, bytes }.open_records(limit, &mut scratch).ok()?;
         return Some(
-            records.flatten().find_map(|record| if_wanted(record.offset_delta, record.timestamp_delta)),
+            records.flatten().find_map(|record| if_matching(record.offset_delta, record.timestamp_delta)),
         );
     }
 
@@ -286,7 +286,7 @@ fn first_record(
         let mut records = RecordStream::new(&mut pieces);
         for _ in 0..header.records_count {
             let record = records.next_record().ok()?;
-            if let Some(found) = if_wanted(record.offset_delta, record.timestamp_delta) {
+            if let Some(found) = if_matching(record.offset_delta, record.timestamp_delta) {
                 return Some(Some(found));
             }
         }

@@ -93,13 +93,13 @@ impl Log {
         self.cancel_swap()?;
 
         // Delete the segments that lie entirely at or above the offset, newest first.
-        let mut doomed = DoomedFiles::default();
+        let mut pending_deletion = DoomedFiles::default();
         while self.active().base_offset() >= offset && self.segments.len() > 1 {
             if let Some(segment) = self.segments.pop() {
-                self.delete_segment(&segment, &mut doomed)?;
+                self.delete_segment(&segment, &mut pending_deletion)?;
             }
         }
-        if !doomed.paths.is_empty() {
+        if !pending_deletion.paths.is_empty() {
             // Without this sync, a power loss could bring back a deleted segment and leave a gap in the log.
             durable::sync_dir(&self.dir)?;
         }
@@ -126,7 +126,7 @@ impl Log {
 
         self.truncate_epochs_from(end)?;
         self.truncate_producers()?;
-        Ok(doomed)
+        Ok(pending_deletion)
     }
 
     /// Empties the log. It then starts and ends at `offset`.
@@ -140,11 +140,11 @@ impl Log {
 
         // Delete the newest segment first, so that a crash leaves a prefix of the log. Deleting the oldest first would
         // advance the log start offset.
-        let mut doomed = DoomedFiles::default();
+        let mut pending_deletion = DoomedFiles::default();
         for segment in std::mem::take(&mut self.segments).into_iter().rev() {
-            self.delete_segment(&segment, &mut doomed)?;
+            self.delete_segment(&segment, &mut pending_deletion)?;
         }
-        if doomed.log_bytes > 0 {
+        if pending_deletion.log_bytes > 0 {
             // Without this sync, a power loss could bring back old segments beside the new one.
             durable::sync_dir(&self.dir)?;
         }
@@ -163,8 +163,8 @@ impl Log {
 
         self.record_truncation(0)?;
         self.clear_epochs()?;
-        self.clear_producers(&mut doomed)?;
-        Ok(doomed)
+        self.clear_producers(&mut pending_deletion)?;
+        Ok(pending_deletion)
     }
 
     /// Advances the log start offset, but not beyond the high watermark, and returns whether it changed. This is used
@@ -187,7 +187,7 @@ impl Log {
     /// `retention.ms` and `retention.bytes`. Segments with records at or above the high watermark are kept. The files
     /// are only renamed, and the caller removes them after `file.delete.delay.ms`.
     pub fn apply_retention(&mut self, now_ms: i64) -> Result<DoomedFiles, StorageError> {
-        let mut doomed = DoomedFiles::default();
+        let mut pending_deletion = DoomedFiles::default();
 
         if self.config.cleanup_delete && !self.config.is_cleanup_suspended {
             // Time-based retention. A negative limit disables it.
@@ -199,7 +199,7 @@ impl Log {
                     log.warn_of_future_timestamp(at, age);
                     Ok(age > limit)
                 })?;
-                self.remove_front(end, now_ms, &mut doomed)?;
+                self.remove_front(end, now_ms, &mut pending_deletion)?;
             }
 
             // Size-based retention. A segment is deleted only if the rest of the log is still at least as large as the
@@ -212,7 +212,7 @@ impl Log {
                     size -= segment;
                     Ok(fits)
                 })?;
-                self.remove_front(end, now_ms, &mut doomed)?;
+                self.remove_front(end, now_ms, &mut pending_deletion)?;
             }
         }
 
@@ -220,8 +220,8 @@ impl Log {
         let end = self.deletable(|log, at| {
             Ok(log.segments.get(at + 1).is_some_and(|next| next.base_offset() <= log.log_start_offset))
         })?;
-        self.remove_front(end, now_ms, &mut doomed)?;
-        Ok(doomed)
+        self.remove_front(end, now_ms, &mut pending_deletion)?;
+        Ok(pending_deletion)
     }
 
     /// Logs a warning, once, if the segment at index `at` has a timestamp in the future. Time-based retention stops at
@@ -284,7 +284,7 @@ impl Log {
         &mut self,
         count: usize,
         now_ms: i64,
-        doomed: &mut DoomedFiles,
+        pending_deletion: &mut DoomedFiles,
     ) -> Result<(), StorageError> {
         if count == 0 {
             return Ok(());
@@ -307,10 +307,10 @@ impl Log {
         self.advance_log_start(first);
         self.dir_changes += 1;
         for segment in self.segments.drain(..count).collect::<Vec<_>>() {
-            self.delete_segment(&segment, doomed)?;
+            self.delete_segment(&segment, pending_deletion)?;
         }
         self.truncate_epochs_to(first)?;
-        self.trim_producers(doomed)?;
+        self.trim_producers(pending_deletion)?;
 
         if is_announced {
             durable::sync_dir(&self.dir)?;
@@ -319,11 +319,11 @@ impl Log {
         Ok(())
     }
 
-    fn delete_segment(&mut self, segment: &Segment, doomed: &mut DoomedFiles) -> Result<(), StorageError> {
+    fn delete_segment(&mut self, segment: &Segment, pending_deletion: &mut DoomedFiles) -> Result<(), StorageError> {
         let paths = segment.mark_deleted()?;
         tracing::info!(log = %segment.path(FileKind::Log).display(), bytes = segment.size(), "deleting a segment");
-        doomed.log_bytes += segment.size();
-        doomed.paths.extend(paths);
+        pending_deletion.log_bytes += segment.size();
+        pending_deletion.paths.extend(paths);
         self.forget_txn_index(segment.base_offset());
         Ok(())
     }

@@ -301,8 +301,8 @@ fn first_transactional_append_requires_the_current_verification_guard() {
     assert_ne!(second, guard);
     let bumped = data(log.end, (1, 1, 4), 1, true);
     let args = ProducerArgs { origin: AppendOrigin::Client, guard: Some(second) };
-    let refused = log.append(&bumped, args).map_err(|error| error.code());
-    assert_eq!(refused, Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+    let result = log.append(&bumped, args).map_err(|error| error.code());
+    assert_eq!(result, Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
     log.states.remove_expired(DAY);
     assert!(log.states.transactions.as_ref().unwrap().verifications.is_empty());
 }

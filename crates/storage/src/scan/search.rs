@@ -59,8 +59,8 @@ impl<'a> Search<'a> {
         let mut chunk = vec![0; SEARCH_CHUNK.min(self.end.saturating_sub(from) as usize)];
         let mut at = from;
         while self.end.saturating_sub(at) >= batch::MIN_SIZE as u64 {
-            let wanted = (chunk.len() as u64).min(self.end - at) as usize;
-            let filled = self.file.read_at(&mut chunk[..wanted], at)?;
+            let read_len = (chunk.len() as u64).min(self.end - at) as usize;
+            let filled = self.file.read_at(&mut chunk[..read_len], at)?;
 
             // Only try the positions that have `needed` bytes left in the chunk. The next chunk starts at the first
             // untried position, so a header that crosses the boundary is found there. In the last chunk, fewer bytes

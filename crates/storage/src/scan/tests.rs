@@ -95,10 +95,10 @@ fn recovery_removes_only_the_damaged_old_format_message() {
 
 #[test]
 fn torn_old_format_message_is_truncated() {
-    for kept in 1..position_of(45) - position_of(40) {
-        let dir = folder(&OLD[..position_of(40) + kept]);
+    for intact_bytes in 1..position_of(45) - position_of(40) {
+        let dir = folder(&OLD[..position_of(40) + intact_bytes]);
         let (log, report) = Log::open(dir.path(), config(), args(false)).unwrap();
-        assert_eq!((report.torn_bytes, log.log_end_offset()), (kept as u64, 40));
+        assert_eq!((report.torn_bytes, log.log_end_offset()), (intact_bytes as u64, 40));
     }
 }
 

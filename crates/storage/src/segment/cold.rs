@@ -67,8 +67,8 @@ impl Segment {
         // Ask the kernel about the bytes that the read would touch, plus some read-ahead.
         let entry = lazy.indexes.as_mut().and_then(|indexes| self.entry_before(indexes, offset).ok()?);
         let start = entry.map_or(0, |entry| u64::from(entry.position));
-        let wanted = max_bytes as u64 + INDEX_SLACK_BYTES;
-        let end = self.size.min(start.saturating_add(wanted.max(READ_AHEAD_BYTES)));
+        let needed = max_bytes as u64 + INDEX_SLACK_BYTES;
+        let end = self.size.min(start.saturating_add(needed.max(READ_AHEAD_BYTES)));
         let cold = ColdPart::of_records(&self.file_in(&mut lazy)?, start..end);
 
         if cold.is_none() {
@@ -77,7 +77,7 @@ impl Segment {
             // would pass `end`, and exclude the offsets from that entry on.
             let next = match &mut lazy.indexes {
                 Some(indexes) if end < self.size => {
-                    let is_inside = |e: &OffsetEntry| u64::from(e.position) + wanted <= end;
+                    let is_inside = |e: &OffsetEntry| u64::from(e.position) + needed <= end;
                     indexes.offsets.ceiling(is_inside).ok().flatten()
                 }
                 _ => None,

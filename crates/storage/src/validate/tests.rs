@@ -277,8 +277,8 @@ fn each_invalid_record_is_reported_even_if_timestamps_repeat() {
     }
     let strict = ValidateArgs { compacted: true, timestamp_before_max_ms: 1, ..args() };
     let error = validate(&mut builder.build(), &strict).unwrap_err();
-    let refused: Vec<_> = error.record_errors().iter().map(|error| error.batch_index).collect();
-    assert_eq!(refused, [1, 2, 4, 5]);
+    let rejected: Vec<_> = error.record_errors().iter().map(|error| error.batch_index).collect();
+    assert_eq!(rejected, [1, 2, 4, 5]);
 }
 
 #[test]

@@ -338,10 +338,10 @@ async fn find(admin: &Admin, resources: &BTreeSet<Resource>) -> Thrown<Chosen> {
             .with_resource_name_filter(Some(text(&resource.name)))
             .with_pattern_type_filter(resource.pattern)
     };
-    let asked: Vec<_> =
+    let requests: Vec<_> =
         if resources.is_empty() { vec![any.clone()] } else { resources.iter().map(of).collect() };
     let mut found = Chosen::new();
-    for request in asked {
+    for request in requests {
         found.extend(described(admin, &request).await?);
     }
     Ok(found)

@@ -60,13 +60,13 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
 
 /// Checks that the options fit together.
 fn check(options: &Options) -> Result<(), Exit> {
-    let refuse = |message: &str| Err(Exception::illegal_argument(message).into());
+    let reject = |message: &str| Err(Exception::illegal_argument(message).into());
     if options.count(&ACTIONS) != 1 {
         let message = "Command must include exactly one action: --alter, --delete, --describe or --list.";
         return usage_error(message);
     }
     if !options.has("bootstrap-server") {
-        return refuse("--bootstrap-server must be specified.");
+        return reject("--bootstrap-server must be specified.");
     }
     let changes = ["generate-name", "interval", "match", "metrics"];
     options.exclude("delete", &changes)?;
@@ -74,15 +74,15 @@ fn check(options: &Options) -> Result<(), Exit> {
     options.exclude("list", &["name", "generate-name", "interval", "match", "metrics"])?;
     if options.has("alter") {
         if options.has("name") == options.has("generate-name") {
-            return refuse("One of --name or --generate-name must be specified with --alter.");
+            return reject("One of --name or --generate-name must be specified with --alter.");
         }
         let interval = options.text("interval")?;
         if !interval.is_empty() && interval.parse::<i32>().is_err() {
-            return refuse("Invalid interval value. Enter an integer, or leave empty to reset.");
+            return reject("Invalid interval value. Enter an integer, or leave empty to reset.");
         }
     }
     if options.has("delete") && !options.has("name") {
-        return refuse("A client metrics resource name must be specified with --delete.");
+        return reject("A client metrics resource name must be specified with --delete.");
     }
     Ok(())
 }
@@ -122,8 +122,8 @@ fn generated() -> String {
 
 /// The settings that were given. An empty one is removed.
 fn changes(options: &Options) -> Vec<(String, Alteration)> {
-    let given = SETTINGS.into_iter().filter(|(option, _)| options.has(option));
-    let changes = given.map(|(option, key)| {
+    let present = SETTINGS.into_iter().filter(|(option, _)| options.has(option));
+    let changes = present.map(|(option, key)| {
         let value = options.values(option).join(",");
         (key.to_owned(), if value.is_empty() { Alteration::Delete } else { Alteration::Set(value) })
     });

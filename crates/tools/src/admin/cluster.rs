@@ -79,22 +79,22 @@ const CLIENT: &str = "org.apache.kafka.clients.admin.KafkaAdminClient";
 
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
-    let given = COMMANDS.read(arguments)?;
-    given.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
-    let properties = connect::properties(given.value("--config"))?;
-    let controllers = given.value("--bootstrap-controller");
-    let admin = connect::with_addresses(properties, given.value("--bootstrap-server"), controllers)?;
-    match given.command {
+    let parsed = COMMANDS.read(arguments)?;
+    parsed.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
+    let properties = connect::properties(parsed.value("--config"))?;
+    let controllers = parsed.value("--bootstrap-controller");
+    let admin = connect::with_addresses(properties, parsed.value("--bootstrap-server"), controllers)?;
+    match parsed.command {
         "cluster-id" => {
             let cluster = admin.describe_cluster().await?;
-            let mut listing = Listing::new(given.has(JSON_OPTION));
+            let mut listing = Listing::new(parsed.has(JSON_OPTION));
             let id = cluster.cluster_id;
             listing.add(format!("Cluster ID: {id}"), || json!({ "clusterId": id }));
             listing.end();
         }
-        "unregister" => unregister(&admin, given.required_number("--id")?).await?,
+        "unregister" => unregister(&admin, parsed.required_number("--id")?).await?,
         "unregister-controller" => {
-            let id = given.required_number("--id")?;
+            let id = parsed.required_number("--id")?;
             unregister_controller(&admin, id).await.inspect_err(|exception| {
                 if exception.is("UnsupportedVersionException") {
                     screen::out("The target cluster does not support the controller unregistration API.");
@@ -106,14 +106,14 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
             let mut answers = admin.api_versions().await?;
             answers.sort_by_key(|(node, _)| node.id);
             let listener = if controllers.is_some() { Listener::Controller } else { Listener::Broker };
-            broker_api_versions::print(answers, listener, Listing::new(given.has(JSON_OPTION)));
+            broker_api_versions::print(answers, listener, Listing::new(parsed.has(JSON_OPTION)));
         }
         _ => {
-            if given.has(FENCED) && controllers.is_some() {
+            if parsed.has(FENCED) && controllers.is_some() {
                 let message = format!("The option {FENCED} is only supported with --bootstrap-server option");
                 return Err(Exception::illegal_argument(message).into());
             }
-            list(&admin, &given).await?;
+            list(&admin, &parsed).await?;
         }
     }
     Ok(())
@@ -141,10 +141,10 @@ pub(crate) async fn unregister_controller(admin: &Admin, id: i32) -> Thrown<()> 
     })
 }
 
-async fn list(admin: &Admin, given: &Given) -> Thrown<()> {
-    let are_controllers = given.has("--bootstrap-controller");
+async fn list(admin: &Admin, parsed: &Given) -> Thrown<()> {
+    let are_controllers = parsed.has("--bootstrap-controller");
     let cluster = admin.describe_cluster().await?;
-    let fenced = if given.has(FENCED) { &*cluster.fenced } else { &[] };
+    let fenced = if parsed.has(FENCED) { &*cluster.fenced } else { &[] };
     let nodes = || cluster.nodes.iter().chain(fenced);
     let mut table = Table::default();
     table.column("ID", 10, nodes().map(|node| node.id));
@@ -160,7 +160,7 @@ async fn list(admin: &Admin, given: &Given) -> Thrown<()> {
     }
     let kind = if are_controllers { "controller" } else { "broker" };
     table.column("ENDPOINT_TYPE", 15, nodes().map(|_| kind));
-    let mut listing = Listing::new(given.has(JSON_OPTION));
+    let mut listing = Listing::new(parsed.has(JSON_OPTION));
     listing.table("", &table, " ");
     listing.end();
     Ok(())

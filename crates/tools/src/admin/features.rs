@@ -130,39 +130,39 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
 }
 
 async fn act(arguments: &[String]) -> Result<(), Exit> {
-    let given = COMMANDS.read(arguments)?;
+    let parsed = COMMANDS.read(arguments)?;
     // These two need no cluster.
-    match given.command {
-        "version-mapping" => return Ok(print_mapping(given.value("--release-version"))?),
+    match parsed.command {
+        "version-mapping" => return Ok(print_mapping(parsed.value("--release-version"))?),
         "feature-dependencies" => {
-            given.required("--feature")?;
-            return Ok(given.values("--feature").into_iter().try_for_each(print_dependencies)?);
+            parsed.required("--feature")?;
+            return Ok(parsed.values("--feature").into_iter().try_for_each(print_dependencies)?);
         }
         _ => {}
     }
-    given.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
-    let properties = connect::properties(given.value("--command-config"))?;
-    let (servers, controllers) = (given.value("--bootstrap-server"), given.value("--bootstrap-controller"));
+    parsed.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
+    let properties = connect::properties(parsed.value("--command-config"))?;
+    let (servers, controllers) = (parsed.value("--bootstrap-server"), parsed.value("--bootstrap-controller"));
     let admin = connect::with_addresses(properties, servers, controllers)?;
     let is_unsafe =
-        || if given.has("--unsafe") { FeatureChange::UnsafeDowngrade } else { FeatureChange::SafeDowngrade };
-    match given.command {
-        "describe" => describe(&admin, node(&given)?, Listing::new(given.has(JSON_OPTION))).await?,
+        || if parsed.has("--unsafe") { FeatureChange::UnsafeDowngrade } else { FeatureChange::SafeDowngrade };
+    match parsed.command {
+        "describe" => describe(&admin, node(&parsed)?, Listing::new(parsed.has(JSON_OPTION))).await?,
         "upgrade" => {
-            update(&admin, &given, FeatureChange::Upgrade, &levels(&given, FeatureChange::Upgrade)?).await?
+            update(&admin, &parsed, FeatureChange::Upgrade, &levels(&parsed, FeatureChange::Upgrade)?).await?
         }
-        "downgrade" => update(&admin, &given, is_unsafe(), &levels(&given, is_unsafe())?).await?,
+        "downgrade" => update(&admin, &parsed, is_unsafe(), &levels(&parsed, is_unsafe())?).await?,
         _ => {
-            let levels = given.values("--feature").into_iter().map(|name| Ok((name.to_owned(), 0)));
-            update(&admin, &given, is_unsafe(), &once_each(levels)?).await?;
+            let levels = parsed.values("--feature").into_iter().map(|name| Ok((name.to_owned(), 0)));
+            update(&admin, &parsed, is_unsafe(), &once_each(levels)?).await?;
         }
     }
     Ok(())
 }
 
 /// The node that `describe` asks.
-fn node(given: &Given) -> Result<Target<'static>, Exit> {
-    match given.number::<i32>("--node-id")? {
+fn node(parsed: &Given) -> Result<Target<'static>, Exit> {
+    match parsed.number::<i32>("--node-id")? {
         Some(id @ ..0) => Err(failed(format!("Invalid node id {id}: must be non-negative.")).into()),
         id => Ok(id.map_or(Target::Any, Target::Node)),
     }
@@ -232,9 +232,9 @@ fn metadata_version(name: &str) -> Thrown<MetadataVersion> {
 }
 
 /// Reads the levels that `upgrade` and `downgrade` are given.
-fn levels(given: &Given, change: FeatureChange) -> Thrown<Levels> {
-    let (metadata, features) = (given.value("--metadata"), given.values("--feature"));
-    if let Some(release) = given.value("--release-version") {
+fn levels(parsed: &Given, change: FeatureChange) -> Thrown<Levels> {
+    let (metadata, features) = (parsed.value("--metadata"), parsed.values("--feature"));
+    if let Some(release) = parsed.value("--release-version") {
         if metadata.is_some() || !features.is_empty() {
             return Err(failed("Can not specify `release-version` with other feature flags."));
         }
@@ -261,8 +261,8 @@ fn name_and_level(text: &str) -> Thrown<(String, i16)> {
     Ok((name.to_owned(), number))
 }
 
-async fn update(admin: &Admin, given: &Given, change: FeatureChange, levels: &Levels) -> Thrown<()> {
-    let command = given.command;
+async fn update(admin: &Admin, parsed: &Given, change: FeatureChange, levels: &Levels) -> Thrown<()> {
+    let command = parsed.command;
     if levels.is_empty() {
         return Err(failed(format!("You must specify at least one feature to {command}")));
     }
@@ -272,7 +272,7 @@ async fn update(admin: &Admin, given: &Given, change: FeatureChange, levels: &Le
             .with_max_version_level(*level)
             .with_upgrade_type(change as i8)
     });
-    let is_dry_run = given.has("--dry-run");
+    let is_dry_run = parsed.has("--dry-run");
     let request = UpdateFeaturesRequest::default()
         .with_feature_updates(updates.collect())
         .with_validate_only(is_dry_run);
@@ -363,8 +363,8 @@ mod tests {
     #[test]
     fn upgrade_omits_features_that_the_release_does_not_enable() {
         let upgrade = |release: &str| {
-            let given = COMMANDS.read(&["upgrade", "--release-version", release].map(str::to_owned)).unwrap();
-            let levels = levels(&given, FeatureChange::Upgrade).unwrap();
+            let parsed = COMMANDS.read(&["upgrade", "--release-version", release].map(str::to_owned)).unwrap();
+            let levels = levels(&parsed, FeatureChange::Upgrade).unwrap();
             [METADATA_VERSION, SHARE_VERSION, STREAMS_VERSION].map(|name| levels.get(name).copied())
         };
         assert_eq!(upgrade("4.1"), [Some(27), None, None]);

@@ -166,13 +166,13 @@ async fn print_offsets(options: &Options, rules: &[Rule], at: OffsetAt) -> Throw
     let topics = admin.list_topics().await?;
     let topics = topics.iter().filter(|topic| with_internal || !is_internal(&topic.name));
     let partitions = topics.flat_map(|topic| topic.partitions.iter().map(|p| (&*topic.name, p.index)));
-    let wanted = partitions.filter(|(topic, p)| rules.iter().any(|rule| rule.fits(topic, *p)));
-    let wanted: Vec<TopicPartition> = wanted.map(TopicPartition::from).collect();
-    if wanted.is_empty() {
+    let selected = partitions.filter(|(topic, p)| rules.iter().any(|rule| rule.fits(topic, *p)));
+    let selected: Vec<TopicPartition> = selected.map(TopicPartition::from).collect();
+    if selected.is_empty() {
         return Err(Exception::terse("Could not match any topic-partitions with the specified filters"));
     }
     let mut all: Vec<(String, TopicPartition, i64)> = Vec::new();
-    for (partition, found) in admin.list_offsets(wanted.into_iter().map(|p| (p, at))).await {
+    for (partition, found) in admin.list_offsets(selected.into_iter().map(|p| (p, at))).await {
         match found {
             Ok(found) => {
                 if let Some(offset) = found.offset {

@@ -73,20 +73,20 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
 
 /// Checks that the options fit together.
 fn check(options: &Options) -> Thrown<()> {
-    let refuse = |message: String| Err(Exception::command_failed(message));
+    let reject = |message: String| Err(Exception::command_failed(message));
     let missing = ["bootstrap-server", "election-type"].into_iter().filter(|name| !options.has(name));
     let missing: Vec<&str> = missing.collect();
     if !missing.is_empty() {
-        return refuse(format!("Missing required option(s): {}", missing.join(", ")));
+        return reject(format!("Missing required option(s): {}", missing.join(", ")));
     }
-    let places = ["topic", "all-topic-partitions", "path-to-json-file"];
-    if options.count(&places) != 1 {
-        let places = places.join(", ");
-        return refuse(format!("One and only one of the following options is required: {places}"));
+    let selectors = ["topic", "all-topic-partitions", "path-to-json-file"];
+    if options.count(&selectors) != 1 {
+        let selectors = selectors.join(", ");
+        return reject(format!("One and only one of the following options is required: {selectors}"));
     }
     match (options.has("topic"), options.has("partition")) {
-        (true, false) => refuse("Missing required option(s): partition".to_owned()),
-        (false, true) => refuse("Option partition is only allowed if topic is used".to_owned()),
+        (true, false) => reject("Missing required option(s): partition".to_owned()),
+        (false, true) => reject("Option partition is only allowed if topic is used".to_owned()),
         _ => Ok(()),
     }
 }

@@ -33,16 +33,16 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let admin = connect::to_brokers(&options)?;
     let list = |name| Thrown::Ok(options.text(name)?.split(',').filter(|x| !x.is_empty()));
     let topics: Vec<&str> = list("topic-list")?.collect();
-    let wanted = list("broker-list")?.map(|id| id.parse().map_err(|_| Exception::number_format(id)));
-    let wanted: Vec<i32> = wanted.collect::<Thrown<_>>()?;
+    let broker_ids = list("broker-list")?.map(|id| id.parse().map_err(|_| Exception::number_format(id)));
+    let broker_ids: Vec<i32> = broker_ids.collect::<Thrown<_>>()?;
     let all: Vec<i32> = admin.describe_cluster().await?.nodes.iter().map(|n| n.id).collect();
-    let absent: Vec<i32> = wanted.iter().copied().filter(|id| !all.contains(id)).collect();
+    let absent: Vec<i32> = broker_ids.iter().copied().filter(|id| !all.contains(id)).collect();
     if !absent.is_empty() {
         let message = "ERROR: The given brokers do not exist from --broker-list";
         screen::err(format!("{message}: {}. Current existent brokers: {}", id_list(&absent), id_list(&all)));
         return Err(Exit::Failed);
     }
-    let brokers = if wanted.is_empty() { all } else { wanted };
+    let brokers = if broker_ids.is_empty() { all } else { broker_ids };
     // Standard output has JSON anyway, but also two lines around it.
     let remarks = Listing::new(options.has(JSON));
     remarks.remark("Querying brokers for log directories information");
@@ -65,9 +65,9 @@ fn log_dir(path: &str, dir: &Answered<LogDir>, topics: &[&str]) -> String {
         Ok(dir) => (&*dir.replicas, "null".to_owned()),
         Err(error) => (&[][..], json::text(Exception::from(error.clone()).class())),
     };
-    let is_wanted = |topic: &str| topics.is_empty() || topics.contains(&topic);
+    let is_selected = |topic: &str| topics.is_empty() || topics.contains(&topic);
     let mut replicas: Vec<_> =
-        replicas.iter().filter(|replica| is_wanted(&replica.partition.topic)).collect();
+        replicas.iter().filter(|replica| is_selected(&replica.partition.topic)).collect();
     hash_order::sort(&mut replicas, hash_order::DEFAULT, |replica| &replica.partition);
     let replicas = replicas.into_iter().map(|replica| {
         json::object([

@@ -70,27 +70,27 @@ pub(crate) const COMMANDS: Commands = Commands {
 
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
-    let given = COMMANDS.read(arguments)?;
-    given.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
-    let properties = connect::properties(given.value("--command-config"))?;
-    let (servers, controllers) = (given.value("--bootstrap-server"), given.value("--bootstrap-controller"));
+    let parsed = COMMANDS.read(arguments)?;
+    parsed.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
+    let properties = connect::properties(parsed.value("--command-config"))?;
+    let (servers, controllers) = (parsed.value("--bootstrap-server"), parsed.value("--bootstrap-controller"));
     let admin = || connect::with_addresses(properties.clone(), servers, controllers);
-    match given.command {
-        "describe" => match (given.has("--status"), given.has("--replication")) {
+    match parsed.command {
+        "describe" => match (parsed.has("--status"), parsed.has("--replication")) {
             (true, true) => {
                 terse("Only one of --status or --replication should be specified with describe sub-command")
             }
             (false, false) => {
                 terse("One of --status or --replication must be specified with describe sub-command")
             }
-            (false, true) => Ok(replication(&admin()?.describe_quorum().await?, &given)?),
-            (true, false) if given.has("--human-readable") => {
+            (false, true) => Ok(replication(&admin()?.describe_quorum().await?, &parsed)?),
+            (true, false) if parsed.has("--human-readable") => {
                 terse("The option --human-readable is only supported along with --replication")
             }
-            (true, false) => Ok(status(&admin()?, &given).await?),
+            (true, false) => Ok(status(&admin()?, &parsed).await?),
         },
-        "add-controller" => add(&given, &properties, admin).await,
-        _ => remove(&given, admin).await,
+        "add-controller" => add(&parsed, &properties, admin).await,
+        _ => remove(&parsed, admin).await,
     }
 }
 
@@ -135,7 +135,7 @@ fn max_lag(leader: &QuorumReplica, voters: &[QuorumReplica]) -> (i64, i64) {
     (leader.log_end_offset - slowest.log_end_offset, lag_ms)
 }
 
-async fn status(admin: &Admin, given: &Given) -> Thrown<()> {
+async fn status(admin: &Admin, parsed: &Given) -> Thrown<()> {
     let cluster_id = admin.describe_cluster().await?.cluster_id;
     let quorum = admin.describe_quorum().await?;
     let (lag, lag_ms) = max_lag(leader(&quorum)?, &quorum.voters);
@@ -150,7 +150,7 @@ async fn status(admin: &Admin, given: &Given) -> Thrown<()> {
         ("CurrentVoters", list(&quorum.voters)),
         ("CurrentObservers", list(&quorum.observers)),
     ];
-    let mut listing = Listing::new(given.has(JSON_OPTION));
+    let mut listing = Listing::new(parsed.has(JSON_OPTION));
     let mut table = Table::default();
     fields.iter().for_each(|(name, field)| table.column(name, 0, [field]));
     let lines = fields.iter().map(|(name, field)| format!("{:24}{}\n", format!("{name}:"), field.0));
@@ -159,7 +159,7 @@ async fn status(admin: &Admin, given: &Given) -> Thrown<()> {
     Ok(())
 }
 
-fn replication(quorum: &Quorum, given: &Given) -> Thrown<()> {
+fn replication(quorum: &Quorum, parsed: &Given) -> Thrown<()> {
     let leader = leader(quorum)?;
     let followers = quorum.voters.iter().filter(|voter| voter.id != leader.id);
     let rows = || {
@@ -168,7 +168,7 @@ fn replication(quorum: &Quorum, given: &Given) -> Thrown<()> {
         [(leader, "Leader")].into_iter().chain(followers).chain(observers)
     };
     let now = Timestamp::now().as_millisecond();
-    let is_relative = given.has("--human-readable");
+    let is_relative = parsed.has("--human-readable");
     let time = |time: Option<i64>| {
         let time = time.unwrap_or(-1);
         let text = if is_relative && time >= 0 { format!("{} ms ago", now - time) } else { time.to_string() };
@@ -182,20 +182,20 @@ fn replication(quorum: &Quorum, given: &Given) -> Thrown<()> {
     table.column("LastFetchTimestamp", 0, rows().map(|(replica, _)| time(replica.last_fetch)));
     table.column("LastCaughtUpTimestamp", 0, rows().map(|(replica, _)| time(replica.last_caught_up)));
     table.column("Status", 0, rows().map(|(_, status)| status));
-    let mut listing = Listing::new(given.has(JSON_OPTION));
+    let mut listing = Listing::new(parsed.has(JSON_OPTION));
     listing.table("", &table, "\t");
     listing.end();
     Ok(())
 }
 
-async fn add(given: &Given, config: &Properties, admin: impl FnOnce() -> Thrown<Admin>) -> Result<(), Exit> {
-    if given.value("--command-config").is_none() {
+async fn add(parsed: &Given, config: &Properties, admin: impl FnOnce() -> Thrown<Admin>) -> Result<(), Exit> {
+    if parsed.value("--command-config").is_none() {
         return terse(
             "You must supply the configuration file of the controller you are adding when using add-controller.",
         );
     }
     let request = new_voter::request(config).map_err(Exit::Terse)?;
-    if given.has("--dry-run") {
+    if parsed.has("--dry-run") {
         screen::out(format!("DRY RUN of adding {}", new_voter::describe(&request)));
         return Ok(());
     }
@@ -205,17 +205,17 @@ async fn add(given: &Given, config: &Properties, admin: impl FnOnce() -> Thrown<
     Ok(())
 }
 
-async fn remove(given: &Given, admin: impl FnOnce() -> Thrown<Admin>) -> Result<(), Exit> {
-    let id = given.required_number("--controller-id")?;
-    let directory = given.required("--controller-directory-id")?;
+async fn remove(parsed: &Given, admin: impl FnOnce() -> Thrown<Admin>) -> Result<(), Exit> {
+    let id = parsed.required_number("--controller-id")?;
+    let directory = parsed.required("--controller-directory-id")?;
     if id < 0 {
         return terse(format!("Invalid negative --controller-id: {id}"));
     }
     let Some(directory_id) = parse_base64_id(directory) else {
         return terse(format!("Failed to parse --controller-directory-id: {directory} is not a valid UUID"));
     };
-    let unregisters = given.has("--unregister");
-    if given.has("--dry-run") {
+    let unregisters = parsed.has("--unregister");
+    if parsed.has("--dry-run") {
         screen::out(format!("DRY RUN of removing  KRaft controller {id} with directory id {directory}"));
         if unregisters {
             screen::out(format!("DRY RUN of unregistering KRaft controller {id}"));

@@ -37,11 +37,11 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
             return usage_error("Exactly one of --bootstrap-server and --zookeeper must be provided");
         }
     };
-    let mut words = vec![format!("--bootstrap-server={servers}"), "--election-type=preferred".to_owned()];
-    words.extend(options.value("admin.config")?.map(|file| format!("--admin.config={file}")));
-    words.push(match options.value("path-to-json-file")? {
+    let mut args = vec![format!("--bootstrap-server={servers}"), "--election-type=preferred".to_owned()];
+    args.extend(options.value("admin.config")?.map(|file| format!("--admin.config={file}")));
+    args.push(match options.value("path-to-json-file")? {
         Some(file) => format!("--path-to-json-file={file}"),
         None => "--all-topic-partitions".to_owned(),
     });
-    leader_election::run(&words).await.or_else(|exit| exit_with(exit.print(leader_election::USAGE)))
+    leader_election::run(&args).await.or_else(|exit| exit_with(exit.print(leader_election::USAGE)))
 }

@@ -197,8 +197,8 @@ mod tests {
     #[test]
     fn action_rejects_the_options_of_other_actions() {
         let check = |line: &str| {
-            let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            match Options::read(USAGE, &words).and_then(|options| check(&options)) {
+            let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            match Options::read(USAGE, &args).and_then(|options| check(&options)) {
                 Err(Exit::Usage(message)) => message,
                 other => other.unwrap().to_owned(),
             }

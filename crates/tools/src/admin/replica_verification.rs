@@ -105,8 +105,8 @@ impl Verification {
             Some(-2) => OffsetAt::Earliest,
             Some(time) => OffsetAt::Time(time),
         };
-        let places = replicas.keys().map(|partition| (partition.clone(), at));
-        let found = admin.list_offsets(places.collect::<Vec<_>>()).await.all()?;
+        let queries = replicas.keys().map(|partition| (partition.clone(), at));
+        let found = admin.list_offsets(queries.collect::<Vec<_>>()).await.all()?;
         let offsets = found.into_iter().filter_map(|(partition, found)| Some((partition, found.offset?)));
         Ok(Self {
             offsets: offsets.collect(),
@@ -130,10 +130,10 @@ impl Verification {
                 }
             }
         }
-        let asked = brokers.iter().map(async |(broker, from)| {
+        let requests = brokers.iter().map(async |(broker, from)| {
             (*broker, self.admin.read_replicas(*broker, from, self.fetch_size, self.max_wait).await)
         });
-        for (broker, answer) in join_all(asked).await {
+        for (broker, answer) in join_all(requests).await {
             // While a broker is away, its replicas are not compared.
             for (partition, records) in answer.into_iter().flatten() {
                 if let Ok(records) = records {
@@ -167,8 +167,8 @@ impl Verification {
         }
         if self.reported_at.elapsed() > self.report_interval {
             self.reported_at = Instant::now();
-            let (max, place) = lag;
-            let (partition, offset) = place.map_or_else(
+            let (max, position) = lag;
+            let (partition, offset) = position.map_or_else(
                 || ("null".to_owned(), -1),
                 |(partition, offset)| (partition.to_string(), offset),
             );

@@ -117,22 +117,22 @@ pub(crate) const COMMANDS: Commands = Commands {
 
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
-    let given = match COMMANDS.read(arguments) {
+    let parsed = match COMMANDS.read(arguments) {
         Err(_) if arguments.iter().any(|word| word == "-v" || word == "--version") => {
             return Err(Exit::Answer(crate::KAFKA_VERSION.to_owned()));
         }
-        given => given?,
+        parsed => parsed?,
     };
-    let servers = given.required("--bootstrap-server")?;
-    let properties = connect::properties(given.value("--command-config"))?;
+    let servers = parsed.required("--bootstrap-server")?;
+    let properties = connect::properties(parsed.value("--command-config"))?;
     let admin = connect::with_addresses(properties, Some(servers), None)?;
-    match given.command {
-        "list" => list(&given, &admin).await,
-        "describe" => describe(&given, &admin).await,
-        "describe-producers" => describe_producers(&given, &admin).await,
-        "abort" => abort(&given, &admin).await,
-        "find-hanging" => find_hanging(&given, &admin).await,
-        _ => terminate(given.required("--transactionalId")?, &admin).await,
+    match parsed.command {
+        "list" => list(&parsed, &admin).await,
+        "describe" => describe(&parsed, &admin).await,
+        "describe-producers" => describe_producers(&parsed, &admin).await,
+        "abort" => abort(&parsed, &admin).await,
+        "find-hanging" => find_hanging(&parsed, &admin).await,
+        _ => terminate(parsed.required("--transactionalId")?, &admin).await,
     }
 }
 
@@ -159,12 +159,12 @@ fn state(name: &str) -> &str {
 }
 
 /// Prints a table. Each column has a tab at its end.
-fn print(given: &Given, columns: Vec<(&str, Vec<Value>)>) {
+fn print(parsed: &Given, columns: Vec<(&str, Vec<Value>)>) {
     let mut table = Table::default();
     for (name, cells) in columns {
         table.column(name, 0, cells.into_iter().map(|value| Shown(shown(&value), value)));
     }
-    let mut listing = Listing::new(given.has(JSON_OPTION));
+    let mut listing = Listing::new(parsed.has(JSON_OPTION));
     listing.table("", &table, "\t");
     listing.end();
 }
@@ -194,11 +194,11 @@ async fn listed(admin: &Admin, request: &ListTransactionsRequest) -> Thrown<Vec<
     Ok(all)
 }
 
-async fn list(given: &Given, admin: &Admin) -> Result<(), Exit> {
-    let duration = given.number("--duration-filter")?.unwrap_or(-1);
+async fn list(parsed: &Given, admin: &Admin) -> Result<(), Exit> {
+    let duration = parsed.number("--duration-filter")?.unwrap_or(-1);
     let request = ListTransactionsRequest::default()
         .with_duration_filter(duration)
-        .with_transactional_id_pattern(given.value("--transactional-id-pattern").map(text));
+        .with_transactional_id_pattern(parsed.value("--transactional-id-pattern").map(text));
     let all = listed(admin, &request).await.map_err(failed("Failed to list transactions"))?;
     let column = |cell: fn(&TransactionListing) -> Value| all.iter().map(cell).collect();
     let columns = vec![
@@ -207,7 +207,7 @@ async fn list(given: &Given, admin: &Admin) -> Result<(), Exit> {
         ("ProducerId", column(|listed| listed.producer_id.into())),
         ("TransactionState", column(|listed| state(&listed.state).into())),
     ];
-    print(given, columns);
+    print(parsed, columns);
     Ok(())
 }
 
@@ -233,8 +233,8 @@ fn partitions(transaction: &TransactionState) -> impl Iterator<Item = TopicParti
     })
 }
 
-async fn describe(given: &Given, admin: &Admin) -> Result<(), Exit> {
-    let id = given.required("--transactional-id")?;
+async fn describe(parsed: &Given, admin: &Admin) -> Result<(), Exit> {
+    let id = parsed.required("--transactional-id")?;
     let what = format!("Failed to describe transaction state of transactional-id `{id}`");
     let (coordinator, found) = described(id, admin).await.map_err(failed(what))?;
     let start = Some(found.transaction_start_time_ms).filter(|start| *start >= 0);
@@ -251,7 +251,7 @@ async fn describe(given: &Given, admin: &Admin) -> Result<(), Exit> {
         ("TransactionDurationMs", start.map(|start| now - start).into()),
         ("TopicPartitions", names.into()),
     ];
-    print(given, fields.into_iter().map(|(name, value)| (name, vec![value])).collect());
+    print(parsed, fields.into_iter().map(|(name, value)| (name, vec![value])).collect());
     Ok(())
 }
 
@@ -273,12 +273,12 @@ async fn producers(
     Ok(found.active_producers)
 }
 
-fn partition(given: &Given) -> Result<TopicPartition, Exit> {
-    Ok(TopicPartition::new(given.required("--topic")?, given.required_number("--partition")?))
+fn partition(parsed: &Given) -> Result<TopicPartition, Exit> {
+    Ok(TopicPartition::new(parsed.required("--topic")?, parsed.required_number("--partition")?))
 }
 
-async fn describe_producers(given: &Given, admin: &Admin) -> Result<(), Exit> {
-    let (broker, partition) = (given.number("--broker-id")?, partition(given)?);
+async fn describe_producers(parsed: &Given, admin: &Admin) -> Result<(), Exit> {
+    let (broker, partition) = (parsed.number("--broker-id")?, partition(parsed)?);
     let whom = broker.map_or_else(|| "leader".to_owned(), |id| format!("broker {id}"));
     let what = format!("Failed to describe producers for partition {partition} on {whom}");
     let found = producers(&partition, broker, admin).await.map_err(failed(what))?;
@@ -293,7 +293,7 @@ async fn describe_producers(given: &Given, admin: &Admin) -> Result<(), Exit> {
         ("LastTimestamp", column(|producer| producer.last_timestamp.into())),
         ("CurrentTransactionStartOffset", column(start)),
     ];
-    print(given, columns);
+    print(parsed, columns);
     Ok(())
 }
 
@@ -302,10 +302,10 @@ fn began_at(producers: Vec<ProducerState>, start: i64) -> Option<ProducerState> 
     producers.into_iter().find(|producer| start >= 0 && producer.current_txn_start_offset == start)
 }
 
-async fn abort(given: &Given, admin: &Admin) -> Result<(), Exit> {
-    let partition = partition(given)?;
-    let start: Option<i64> = given.number("--start-offset")?;
-    let producer_id: Option<i64> = given.number("--producer-id")?;
+async fn abort(parsed: &Given, admin: &Admin) -> Result<(), Exit> {
+    let partition = partition(parsed)?;
+    let start: Option<i64> = parsed.number("--start-offset")?;
+    let producer_id: Option<i64> = parsed.number("--producer-id")?;
     let (producer_id, producer_epoch, coordinator_epoch): (i64, i16, i32) = match (start, producer_id) {
         (Some(start), _) => {
             let what = format!("Failed to validate producer state for partition {partition}");
@@ -319,10 +319,10 @@ async fn abort(given: &Given, admin: &Admin) -> Result<(), Exit> {
             (producer.producer_id.0, epoch, producer.coordinator_epoch)
         }
         (None, Some(producer_id)) => {
-            let Some(epoch) = given.number("--producer-epoch")? else {
+            let Some(epoch) = parsed.number("--producer-epoch")? else {
                 return terse("Missing required argument --producer-epoch");
             };
-            let Some(coordinator_epoch) = given.number("--coordinator-epoch")? else {
+            let Some(coordinator_epoch) = parsed.number("--coordinator-epoch")? else {
                 return terse("Missing required argument --coordinator-epoch");
             };
             (producer_id, epoch, coordinator_epoch)
@@ -364,18 +364,18 @@ struct Open {
     producer: ProducerState,
 }
 
-async fn find_hanging(given: &Given, admin: &Admin) -> Result<(), Exit> {
-    let (broker, topic) = (given.number::<i32>("--broker-id")?, given.value("--topic"));
+async fn find_hanging(parsed: &Given, admin: &Admin) -> Result<(), Exit> {
+    let (broker, topic) = (parsed.number::<i32>("--broker-id")?, parsed.value("--topic"));
     if topic.is_none() && broker.is_none() {
         return terse(
             "The `find-hanging` command requires either --topic or --broker-id to limit the scope of the search",
         );
     }
-    let partition: Option<i32> = given.number("--partition")?;
+    let partition: Option<i32> = parsed.number("--partition")?;
     if partition.is_some() && topic.is_none() {
         return terse("The --partition argument requires --topic to be provided");
     }
-    let limit_ms = i64::from(given.number::<i32>("--max-transaction-timeout")?.unwrap_or(15)) * 60_000;
+    let limit_ms = i64::from(parsed.number::<i32>("--max-transaction-timeout")?.unwrap_or(15)) * 60_000;
     let partitions = match (topic, partition) {
         (Some(topic), Some(partition)) => vec![TopicPartition::new(topic, partition)],
         _ => searched(topic, broker, admin).await?,
@@ -402,7 +402,7 @@ async fn find_hanging(given: &Given, admin: &Admin) -> Result<(), Exit> {
         ("LastTimestamp", column(&|open| open.producer.last_timestamp.into())),
         ("Duration(min)", column(&|open| ((now - open.producer.last_timestamp) / 60_000).into())),
     ];
-    print(given, columns);
+    print(parsed, columns);
     Ok(())
 }
 
@@ -419,8 +419,8 @@ async fn searched(
         let unknown = Exception::of_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None);
         return Err(failed("Failed to describe 1 topics")(unknown));
     }
-    let wanted = topics.iter().filter(|known| topic.is_none_or(|topic| topic == known.name));
-    let all = wanted.flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
+    let selected = topics.iter().filter(|known| topic.is_none_or(|topic| topic == known.name));
+    let all = selected.flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
     let here = all.filter(|(_, partition)| broker.is_none_or(|id| partition.replicas.contains(&id)));
     Ok(here.map(|(topic, partition)| TopicPartition::new(&topic.name, partition.index)).collect())
 }

@@ -57,11 +57,11 @@ fn label(option: &Opt) -> String {
     }
 }
 
-/// Whether `option` has the form `wanted`, or is a newer name for the option that does.
-fn means(option: &Opt, wanted: &str) -> bool {
+/// Whether `option` has the form `name`, or is a newer name for the option that does.
+fn means(option: &Opt, name: &str) -> bool {
     match option.origin {
-        Origin::NewerNameOf(old) if wanted.strip_prefix("--") == Some(old) => true,
-        _ => option.is(wanted),
+        Origin::NewerNameOf(old) if name.strip_prefix("--") == Some(old) => true,
+        _ => option.is(name),
     }
 }
 
@@ -128,24 +128,24 @@ impl Commands {
     /// Parses the arguments of a tool, and handles `--help`.
     pub(crate) fn read(self, arguments: &[String]) -> Result<Given, Exit> {
         let known = self.options.iter().filter(|option| option.is_parsed()).collect();
-        let mut given = Given { tool: self, command: "", known, values: Vec::new(), words: Vec::new() };
+        let mut parsed = Given { tool: self, command: "", known, values: Vec::new(), words: Vec::new() };
 
         let mut arguments = arguments.iter().peekable();
         while let Some(argument) = arguments.next() {
             // The first word without a dash is the subcommand.
-            if !argument.starts_with('-') && given.lacks_command() {
-                given.choose_command(argument)?;
+            if !argument.starts_with('-') && parsed.lacks_command() {
+                parsed.choose_command(argument)?;
                 continue;
             }
             if !argument.starts_with('-') && self.positional.is_some() {
-                given.words.push(argument.clone());
+                parsed.words.push(argument.clone());
                 continue;
             }
 
             let (form, value) = argument.split_once('=').map_or((&**argument, None), |(f, v)| (f, Some(v)));
-            let option = given.find(form, argument)?;
+            let option = parsed.find(form, argument)?;
             if option.name == Opt::HELP.name {
-                let command = self.command(given.command);
+                let command = self.command(parsed.command);
                 return Err(Exit::Answer(
                     command.map_or_else(|| self.help(), |command| self.command_help(command)),
                 ));
@@ -157,26 +157,26 @@ impl Commands {
                 None if has_value => arguments.next_if(|next| !is_option(next)).cloned(),
                 Some(value) if !has_value => {
                     let message = format!("argument {}: ignore implicit argument '{value}'", label(option));
-                    return Err(given.refuse(&message));
+                    return Err(parsed.refuse(&message));
                 }
                 value => value.map(str::to_owned),
             };
             if has_value && value.is_none() {
-                return Err(given.refuse(&format!("argument {}: expected one argument", label(option))));
+                return Err(parsed.refuse(&format!("argument {}: expected one argument", label(option))));
             }
-            given.values.push((option, value));
+            parsed.values.push((option, value));
 
             while option.arity == Arity::OneOrMore
                 && let Some(next) = arguments.next_if(|next| !next.starts_with('-'))
             {
-                given.values.push((option, Some(next.clone())));
+                parsed.values.push((option, Some(next.clone())));
             }
         }
 
-        if given.lacks_command() {
-            return Err(given.refuse("too few arguments"));
+        if parsed.lacks_command() {
+            return Err(parsed.refuse("too few arguments"));
         }
-        Ok(given)
+        Ok(parsed)
     }
 }
 
@@ -237,7 +237,7 @@ impl Given {
     /// Every value of an option.
     pub(crate) fn values(&self, option: &str) -> Vec<&str> {
         debug_assert!(self.known.iter().any(|known| known.is(option)), "the tool does not declare {option}");
-        let values = self.values.iter().filter(|(given, _)| means(given, option));
+        let values = self.values.iter().filter(|(known_option, _)| means(known_option, option));
         values.filter_map(|(_, value)| value.as_deref()).collect()
     }
 
@@ -248,7 +248,7 @@ impl Given {
 
     /// Whether an option was given.
     pub(crate) fn has(&self, option: &str) -> bool {
-        self.values.iter().any(|(given, _)| means(given, option))
+        self.values.iter().any(|(known_option, _)| means(known_option, option))
     }
 
     /// The value of an option that cannot be left out.
@@ -275,9 +275,9 @@ impl Given {
 
     /// Refuses the arguments unless exactly one of these options was given.
     pub(crate) fn one_of(&self, options: &[&str]) -> Result<(), Exit> {
-        let given: Vec<String> =
+        let present: Vec<String> =
             options.iter().filter(|option| self.has(option)).map(|option| self.label(option)).collect();
-        match &given[..] {
+        match &present[..] {
             [_] => Ok(()),
             [] => {
                 let all: Vec<String> = options.iter().map(|option| self.label(option)).collect();
@@ -318,8 +318,8 @@ mod tests {
     };
 
     fn read(line: &str) -> Result<Given, String> {
-        let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        COMMANDS.read(&words).map_err(last_line)
+        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+        COMMANDS.read(&args).map_err(last_line)
     }
 
     fn last_line(exit: Exit) -> String {
@@ -331,10 +331,10 @@ mod tests {
 
     #[test]
     fn subcommand_accepts_its_own_options_and_those_of_the_tool() {
-        let given = read("--config=a remove -i 7 --dry-run --config b").unwrap();
-        assert_eq!((given.command, given.value("--config")), ("remove", Some("b")));
-        assert_eq!(given.required_number::<i32>("--id").map_err(last_line), Ok(7));
-        assert!(given.has("--dry-run") && !read("list").unwrap().has("--config"));
+        let parsed = read("--config=a remove -i 7 --dry-run --config b").unwrap();
+        assert_eq!((parsed.command, parsed.value("--config")), ("remove", Some("b")));
+        assert_eq!(parsed.required_number::<i32>("--id").map_err(last_line), Ok(7));
+        assert!(parsed.has("--dry-run") && !read("list").unwrap().has("--config"));
     }
 
     #[test]
@@ -345,9 +345,9 @@ mod tests {
             read("add").unwrap_err(),
             "tool: error: invalid choice: 'add' (choose from 'list', 'remove')"
         );
-        let given = read("remove").unwrap();
+        let parsed = read("remove").unwrap();
         assert_eq!(
-            given.required("--id").map_err(last_line),
+            parsed.required("--id").map_err(last_line),
             Err("tool: error: argument --id/-i is required".into())
         );
         assert_eq!(read("remove --id").unwrap_err(), "tool: error: argument --id/-i: expected one argument");
@@ -369,9 +369,9 @@ mod tests {
             commands.read(&line.split(' ').map(str::to_owned).collect::<Vec<_>>()).map_err(last_line)
         };
         let perf = crate::clients::producer_perf::COMMANDS;
-        let given = read(perf, "--rec 5 --command-property a=1 b=2 --warm 3").unwrap();
-        assert_eq!((given.value("--record-size"), given.value("--warmup-records")), (Some("5"), Some("3")));
-        assert_eq!(given.values("--producer-props"), ["a=1", "b=2"]);
+        let parsed = read(perf, "--rec 5 --command-property a=1 b=2 --warm 3").unwrap();
+        assert_eq!((parsed.value("--record-size"), parsed.value("--warmup-records")), (Some("5"), Some("3")));
+        assert_eq!(parsed.values("--producer-props"), ["a=1", "b=2"]);
         let features = crate::admin::features::COMMANDS;
         assert!(read(features, "describe -h").unwrap_err().contains("--node-id"));
         assert!(read(features, "upgrade --node-id 1").unwrap_err().contains("unrecognized"));
@@ -379,8 +379,8 @@ mod tests {
 
     #[test]
     fn option_can_be_abbreviated_to_a_unique_prefix() {
-        let given = read("--conf a remove --dry").unwrap();
-        assert!(given.has("--dry-run") && given.has("--config"));
+        let parsed = read("--conf a remove --dry").unwrap();
+        assert!(parsed.has("--dry-run") && parsed.has("--config"));
         assert!(read("remove --he").unwrap_err().starts_with("Answer("));
     }
 }

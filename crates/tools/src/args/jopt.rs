@@ -236,7 +236,7 @@ impl Options {
     /// Whether the option was given.
     pub(crate) fn has(&self, name: &str) -> bool {
         let at = self.known(name).map(|(at, _)| at);
-        self.given.iter().any(|(given, _)| Some(*given) == at)
+        self.given.iter().any(|(index, _)| Some(*index) == at)
     }
 
     /// The names of all options that were given.
@@ -384,8 +384,8 @@ mod tests {
     };
 
     fn read(line: &str) -> Result<Options, String> {
-        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        Options::read(USAGE, &words).map_err(|exit| match exit {
+        let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        Options::read(USAGE, &args).map_err(|exit| match exit {
             Exit::Usage(text) | Exit::Answer(text) | Exit::Terse(text) => text,
             Exit::Thrown(exception) => exception.message(),
             Exit::Failed | Exit::Code(_) => String::new(),
@@ -432,9 +432,9 @@ mod tests {
 
     #[test]
     fn values_of_a_renamed_option_are_returned_for_its_old_name() {
-        let words =
+        let args =
             ["--reader-property", "a=1", "--property=b=2", "--command-config", "f"].map(str::to_owned);
-        let options = Options::read(crate::clients::console_producer::USAGE, &words).unwrap();
+        let options = Options::read(crate::clients::console_producer::USAGE, &args).unwrap();
         assert_eq!(options.values("property"), ["a=1", "b=2"]);
         assert_eq!(options.value("producer.config").unwrap(), Some("f"));
     }

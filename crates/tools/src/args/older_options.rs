@@ -11,20 +11,20 @@ struct Argument<'a> {
     /// The name of the option, without dashes.
     name: Option<&'a str>,
     rewrite: Option<Rewrite>,
-    words: &'a [String],
+    tokens: &'a [String],
 }
 
 /// Returns the arguments with the old options replaced by their current equivalents.
 pub(crate) fn rewrite(syntax: Syntax, arguments: &[String]) -> Vec<String> {
     let all = split(syntax, arguments);
     let mut rewritten = Vec::new();
-    for Argument { rewrite, words, .. } in &all {
+    for Argument { rewrite, tokens, .. } in &all {
         match *rewrite {
-            None => rewritten.extend_from_slice(words),
+            None => rewritten.extend_from_slice(tokens),
             Some(Rewrite::Option(new)) if all.iter().all(|argument| argument.name != Some(new)) => {
-                let value = words[0].find('=').map_or("", |at| &words[0][at..]);
+                let value = tokens[0].find('=').map_or("", |at| &tokens[0][at..]);
                 rewritten.push(format!("--{new}{value}"));
-                rewritten.extend_from_slice(&words[1..]);
+                rewritten.extend_from_slice(&tokens[1..]);
             }
             Some(Rewrite::Command(command)) => rewritten.push(command.to_owned()),
             Some(Rewrite::Option(_) | Rewrite::Nothing) => {}
@@ -50,8 +50,8 @@ fn split<'a>(syntax: Syntax, mut rest: &'a [String]) -> Vec<Argument<'a>> {
         let has_value = takes_any_word && option.is_some_and(|option| option.arity == Arity::One);
         let count = if word == "--" { rest.len() } else { 1 + usize::from(has_value && !word.contains('=')) };
 
-        let (words, after) = rest.split_at(count.min(rest.len()));
-        all.push(Argument { name, rewrite, words });
+        let (tokens, after) = rest.split_at(count.min(rest.len()));
+        all.push(Argument { name, rewrite, tokens });
         rest = after;
     }
     all
@@ -62,8 +62,8 @@ mod tests {
     use super::*;
 
     fn rewritten(tool: &str, line: &str) -> String {
-        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        rewrite(crate::syntax(tool).unwrap(), &words).join(" ")
+        let tokens: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        rewrite(crate::syntax(tool).unwrap(), &tokens).join(" ")
     }
 
     #[test]

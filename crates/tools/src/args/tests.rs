@@ -77,23 +77,23 @@ fn every_tool_has_examples_that_parse() {
 
         for example in examples {
             assert!(!example.contains(['\'', '"', '*', '[']), "{example} needs a shell to split it");
-            let words: Vec<String> = example.split(' ').map(str::to_owned).collect();
-            assert_eq!(words[0], tool);
+            let args: Vec<String> = example.split(' ').map(str::to_owned).collect();
+            assert_eq!(args[0], tool);
             let mut options = syntax.options().to_vec();
             match syntax {
-                Syntax::Options(usage) => drop(jopt::Options::read(usage, &words[1..]).expect(example)),
+                Syntax::Options(usage) => drop(jopt::Options::read(usage, &args[1..]).expect(example)),
                 Syntax::Commands(commands) => {
-                    let given = commands.read(&words[1..]).expect(example);
+                    let parsed = commands.read(&args[1..]).expect(example);
                     options
-                        .extend(commands.command(given.command).map_or(&[][..], |command| command.options));
+                        .extend(commands.command(parsed.command).map_or(&[][..], |command| command.options));
                 }
                 Syntax::Words => {}
             }
 
             // The parsers leave most required options to the tools.
-            let is_given = |option: &Opt| words.iter().any(|word| option.is(word));
+            let is_present = |option: &Opt| args.iter().any(|word| option.is(word));
             for option in options.iter().filter(|option| option.presence == Presence::Required) {
-                assert!(is_given(option), "{example}: --{} is missing", option.name);
+                assert!(is_present(option), "{example}: --{} is missing", option.name);
             }
         }
     }

@@ -171,10 +171,10 @@ impl Task {
             Reads::Matching(text, filter) => {
                 subscribe_matching(&self.client, &mut consumer, text, filter, self.with_internal).await?
             }
-            Reads::From(partition, place) => {
+            Reads::From(partition, start) => {
                 tokio::spawn(warn_if_unavailable(self.client.clone(), partition.clone()));
                 consumer.assign([partition.clone()]);
-                match place {
+                match start {
                     StartOffset::At(at) => consumer.seek_to(partition.clone(), *at)?,
                     StartOffset::Offset(offset) => consumer.seek(partition.clone(), *offset)?,
                 }
@@ -196,7 +196,7 @@ impl Task {
                 }
             };
             *count += 1;
-            output.note(&record);
+            output.record_start(&record);
             let formatted = self.formatter.write(&record, None, &mut output.bytes).await;
             if (formatted.is_err() || output.bytes.len() >= OUTPUT_SIZE) && !output.write(consumer) {
                 return 0;
@@ -256,18 +256,18 @@ pub(super) async fn subscribe_matching(
 }
 
 /// Says why no records arrive. The consumer keeps waiting, because the partition may still appear.
-async fn warn_if_unavailable(client: Client, wanted: TopicPartition) {
+async fn warn_if_unavailable(client: Client, expected: TopicPartition) {
     // A topic that is being created is unavailable for a moment.
     tokio::time::sleep(Duration::from_secs(2)).await;
-    let Ok(topics) = client.admin().describe_topics(&[&*wanted.topic]).await else { return };
+    let Ok(topics) = client.admin().describe_topics(&[&*expected.topic]).await else { return };
     for (_, topic) in topics {
         let mut partitions = topic.iter().flat_map(|topic| &topic.partitions);
-        let problem = match partitions.find(|partition| partition.index == wanted.partition) {
+        let problem = match partitions.find(|partition| partition.index == expected.partition) {
             None => "does not exist",
             Some(partition) if partition.leader.is_none() => "has no leader",
             Some(_) => continue,
         };
-        screen::warn(format!("Partition {wanted} {problem}. Waiting for it."));
+        screen::warn(format!("Partition {expected} {problem}. Waiting for it."));
     }
 }
 
@@ -280,7 +280,7 @@ struct Output {
 }
 
 impl Output {
-    fn note(&mut self, record: &Received) {
+    fn record_start(&mut self, record: &Received) {
         let last = self.starts.last();
         if !last.is_some_and(|(topic, index, _)| *index == record.partition && *topic == record.topic) {
             self.starts.push((record.topic.clone(), record.partition, record.offset));
@@ -349,7 +349,7 @@ impl Reads {
         let Some(partition) = options.number::<i32>("partition")? else {
             return Ok(Reads::Topic(topic.to_owned()));
         };
-        let place = match options.value("offset")?.filter(|_| options.has("offset")) {
+        let start = match options.value("offset")?.filter(|_| options.has("offset")) {
             None if options.has("from-beginning") => StartOffset::At(OffsetAt::Earliest),
             None => StartOffset::At(OffsetAt::Latest),
             Some(offset) => match offset.to_lowercase().as_str() {
@@ -363,7 +363,7 @@ impl Reads {
                 })?),
             },
         };
-        Ok(Reads::From(TopicPartition::new(topic, partition), place))
+        Ok(Reads::From(TopicPartition::new(topic, partition), start))
     }
 }
 
@@ -376,11 +376,11 @@ fn consumer_properties(options: &Options, file: Properties) -> Result<Properties
     let mut properties = file;
     properties.extend(extra);
     let reset = if options.has("from-beginning") { "earliest" } else { "latest" };
-    if let Some(given) =
-        properties.get("auto.offset.reset").filter(|given| reset == "earliest" && *given != reset)
+    if let Some(configured) =
+        properties.get("auto.offset.reset").filter(|configured| reset == "earliest" && *configured != reset)
     {
         screen::err(format!(
-            "Can't simultaneously specify --from-beginning and 'auto.offset.reset={given}', please remove one option"
+            "Can't simultaneously specify --from-beginning and 'auto.offset.reset={configured}', please remove one option"
         ));
         return Err(Exit::Failed);
     }

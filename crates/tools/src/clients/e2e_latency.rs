@@ -40,7 +40,7 @@ pub(crate) const USAGE: Usage = Usage {
 };
 
 /// The answer to too few or too many words.
-const WORDS: &str = "USAGE: java org.apache.kafka.tools.EndToEndLatency broker_list topic num_messages producer_acks \
+const POSITIONAL_USAGE: &str = "USAGE: java org.apache.kafka.tools.EndToEndLatency broker_list topic num_messages producer_acks \
                      message_size_bytes [optional] properties_file";
 /// With these, the producer learns that a record is written.
 const ACKS: [&str; 2] = ["1", "all"];
@@ -50,7 +50,7 @@ const RECORD_TIMEOUT: Duration = Duration::from_mins(1);
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let has_options = arguments.first().is_some_and(|word| word.starts_with('-'));
-    let task = if has_options { Task::of_options(arguments) } else { Task::of_words(arguments) }?;
+    let task = if has_options { Task::of_options(arguments) } else { Task::from_positional(arguments) }?;
     let Task { servers, topic, count, acks, file, sizes } = &task;
     let mut properties = connect::properties(file.as_deref())?;
     properties.insert("bootstrap.servers".to_owned(), servers.clone());
@@ -94,11 +94,11 @@ struct Sizes {
 
 impl Task {
     /// Reads the words of Apache Kafka 4.1, which have a fixed order.
-    fn of_words(arguments: &[String]) -> Result<Self, Exit> {
+    fn from_positional(arguments: &[String]) -> Result<Self, Exit> {
         let (servers, topic, count, acks, size, file) = match arguments {
             [servers, topic, count, acks, size] => (servers, topic, count, acks, size, None),
             [servers, topic, count, acks, size, file] => (servers, topic, count, acks, size, Some(file)),
-            _ => return Err(Exit::Terse(WORDS.to_owned())),
+            _ => return Err(Exit::Terse(POSITIONAL_USAGE.to_owned())),
         };
         let (count, sizes) = (number(count)?, Sizes { value: number(size)?, ..Sizes::default() });
         if !ACKS.contains(&acks.as_str()) {
@@ -271,8 +271,8 @@ mod tests {
             let line = format!(
                 "--bootstrap-server a:1 --topic t --num-records 1 --producer-acks 1 --record-size 5 {more}"
             );
-            let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            Task::of_options(&words).ok().map(|task| task.sizes)
+            let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            Task::of_options(&args).ok().map(|task| task.sizes)
         };
         let expected = Sizes { value: 5, headers: 2, ..Sizes::default() };
         assert_eq!(sizes("--num-headers 2 --record-header-size -1"), Some(expected));

@@ -79,22 +79,22 @@ const TRANSACTION_MS: u64 = 3_000;
 /// Runs the tool.
 pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let help = ["--help".to_owned()];
-    let given = COMMANDS.read(if arguments.is_empty() { &help } else { arguments })?;
-    let topic = given.required("--topic")?;
-    let count: u64 = given.required_number("--num-records")?;
-    let throughput: f64 = given.required_number("--throughput")?;
-    given.one_of(&["--record-size", "--payload-file", "--payload-monotonic"])?;
+    let parsed = COMMANDS.read(if arguments.is_empty() { &help } else { arguments })?;
+    let topic = parsed.required("--topic")?;
+    let count: u64 = parsed.required_number("--num-records")?;
+    let throughput: f64 = parsed.required_number("--throughput")?;
+    parsed.one_of(&["--record-size", "--payload-file", "--payload-monotonic"])?;
     if count == 0 {
-        return Err(given.refuse("--num-records should be greater than zero"));
+        return Err(parsed.refuse("--num-records should be greater than zero"));
     }
-    let warmup = warmup(&given, count)?;
-    let interval = Duration::from_millis(positive(&given, "--reporting-interval")?.unwrap_or(INTERVAL_MS));
-    let seed = given.number("--random-seed")?.unwrap_or_default();
-    let mut keys = Keys::new(&given, seed)?;
-    let mut payloads = Payloads::new(&given, first_random(seed))?;
-    let file = ConfigFile::read(given.value("--producer.config"))?;
-    let mut properties = properties(&given, file.properties.clone())?;
-    let mut transactions = Transactions::new(&given, &mut properties)?;
+    let warmup = warmup(&parsed, count)?;
+    let interval = Duration::from_millis(positive(&parsed, "--reporting-interval")?.unwrap_or(INTERVAL_MS));
+    let seed = parsed.number("--random-seed")?.unwrap_or_default();
+    let mut keys = Keys::new(&parsed, seed)?;
+    let mut payloads = Payloads::new(&parsed, first_random(seed))?;
+    let file = ConfigFile::read(parsed.value("--producer.config"))?;
+    let mut properties = properties(&parsed, file.properties.clone())?;
+    let mut transactions = Transactions::new(&parsed, &mut properties)?;
     let producer = file.connect(&properties, State::Transaction).await?.producer()?;
     if transactions.is_some() {
         producer.init_transactions().await?;
@@ -111,7 +111,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
         let (key, payload) = (keys.next(number), payloads.next(number));
         let sent_at = Instant::now();
         if let Some(transactions) = &mut transactions {
-            transactions.turn(&producer, sent_at).await?;
+            transactions.roll_if_due(&producer, sent_at).await?;
         }
         let mut record = Record::to(topic).value(payload);
         if let Some(key) = &key {
@@ -135,7 +135,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if let Some((steady, since)) = steady {
         screen::out(steady.total(since.elapsed()).replacen(" records", " steady state records", 1));
     }
-    if given.has("--print-metrics") {
+    if parsed.has("--print-metrics") {
         let message = "minikafka's kafka-producer-perf-test does not support --print-metrics, because its client \
              collects no metrics.";
         return Err(Exit::Terse(message.to_owned()));
@@ -144,10 +144,10 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
 }
 
 /// How many of the `count` records do not belong to the steady state.
-fn warmup(given: &Given, count: u64) -> Result<u64, Exit> {
-    let warmup = given.number::<i64>("--warmup-records")?.unwrap_or_default().max(0).unsigned_abs();
+fn warmup(parsed: &Given, count: u64) -> Result<u64, Exit> {
+    let warmup = parsed.number::<i64>("--warmup-records")?.unwrap_or_default().max(0).unsigned_abs();
     if warmup >= count {
-        return Err(given.refuse(
+        return Err(parsed.refuse(
             "The value for --warmup-records must be strictly fewer than the number of records in the test, --num-records.",
         ));
     }
@@ -155,18 +155,18 @@ fn warmup(given: &Given, count: u64) -> Result<u64, Exit> {
 }
 
 /// The number of an option that can be left out, but not be 0 or less.
-fn positive(given: &Given, option: &str) -> Result<Option<u64>, Exit> {
-    match given.number::<i64>(option)? {
-        Some(..=0) => Err(given.refuse(&format!("{option} should be greater than zero."))),
+fn positive(parsed: &Given, option: &str) -> Result<Option<u64>, Exit> {
+    match parsed.number::<i64>(option)? {
+        Some(..=0) => Err(parsed.refuse(&format!("{option} should be greater than zero."))),
         number => Ok(number.map(i64::unsigned_abs)),
     }
 }
 
-fn properties(given: &Given, mut properties: Properties) -> Result<Properties, Exit> {
-    let (file, pairs) = (given.value("--producer.config"), given.values("--producer-props"));
-    let servers = given.value("--bootstrap-server");
+fn properties(parsed: &Given, mut properties: Properties) -> Result<Properties, Exit> {
+    let (file, pairs) = (parsed.value("--producer.config"), parsed.values("--producer-props"));
+    let servers = parsed.value("--bootstrap-server");
     if file.is_none() && pairs.is_empty() && servers.is_none() {
-        return Err(given.refuse("Either --producer-props or --producer.config must be specified."));
+        return Err(parsed.refuse("Either --producer-props or --producer.config must be specified."));
     }
     for pair in pairs {
         let (key, value) = owned_pair(pair);
@@ -188,14 +188,14 @@ struct Transactions {
 
 impl Transactions {
     /// `None` if no argument and no property asks for transactions.
-    fn new(given: &Given, properties: &mut Properties) -> Result<Option<Self>, Exit> {
+    fn new(parsed: &Given, properties: &mut Properties) -> Result<Option<Self>, Exit> {
         let option = "--transaction-duration-ms";
-        let duration: Option<i64> = given.number(option)?;
+        let duration: Option<i64> = parsed.number(option)?;
         let duration = duration.map(u64::try_from).transpose().ok().filter(|duration| *duration != Some(0));
         let Some(duration) = duration else {
-            return Err(given.refuse("--transaction-duration-ms should be greater than zero"));
+            return Err(parsed.refuse("--transaction-duration-ms should be greater than zero"));
         };
-        if let Some(id) = given.value("--transactional-id") {
+        if let Some(id) = parsed.value("--transactional-id") {
             properties.insert(TRANSACTIONAL_ID.to_owned(), id.to_owned());
         }
         if duration.is_none() && !properties.contains_key(TRANSACTIONAL_ID) {
@@ -208,7 +208,7 @@ impl Transactions {
     }
 
     /// Begins the next transaction if the time of the last one is over.
-    async fn turn(&mut self, producer: &Producer, now: Instant) -> client::Result<()> {
+    async fn roll_if_due(&mut self, producer: &Producer, now: Instant) -> client::Result<()> {
         if self.began.is_some_and(|began| now - began < self.duration) {
             return Ok(());
         }
@@ -223,25 +223,25 @@ impl Transactions {
 /// The keys of the records: numbers below `range`, as text.
 enum Keys {
     None,
-    InTurn { range: u64 },
+    RoundRobin { range: u64 },
     Random { range: u64, random: u64 },
 }
 
 impl Keys {
-    fn new(given: &Given, seed: i64) -> Result<Self, Exit> {
-        let refuse = |message: &str| Err(given.refuse(message));
-        match (given.value("--key-distribution").unwrap_or("none"), positive(given, "--record-key-range")?) {
+    fn new(parsed: &Given, seed: i64) -> Result<Self, Exit> {
+        let reject = |message: &str| Err(parsed.refuse(message));
+        match (parsed.value("--key-distribution").unwrap_or("none"), positive(parsed, "--record-key-range")?) {
             ("none", None) => Ok(Keys::None),
-            ("range", Some(range)) => Ok(Keys::InTurn { range }),
+            ("range", Some(range)) => Ok(Keys::RoundRobin { range }),
             // With the numbers of the values, a key would always get the same line of a file.
             ("random", Some(range)) => Ok(Keys::Random { range, random: first_random(!seed) }),
             ("none", Some(_)) => {
-                refuse("--key-distribution must be 'range' or 'random' when --record-key-range is specified.")
+                reject("--key-distribution must be 'range' or 'random' when --record-key-range is specified.")
             }
             ("range" | "random", None) => {
-                refuse("--record-key-range is required when --key-distribution is 'range' or 'random'.")
+                reject("--record-key-range is required when --key-distribution is 'range' or 'random'.")
             }
-            (other, _) => refuse(&format!(
+            (other, _) => reject(&format!(
                 "argument --key-distribution: invalid choice: '{other}' (choose from {{none,range,random}})"
             )),
         }
@@ -250,7 +250,7 @@ impl Keys {
     fn next(&mut self, number: u64) -> Option<String> {
         match self {
             Keys::None => None,
-            Keys::InTurn { range } => Some((number % *range).to_string()),
+            Keys::RoundRobin { range } => Some((number % *range).to_string()),
             Keys::Random { range, random } => Some((next(random) % *range).to_string()),
         }
     }
@@ -281,18 +281,18 @@ fn next(random: &mut u64) -> u64 {
 }
 
 impl Payloads {
-    fn new(given: &Given, random: u64) -> Result<Self, Exit> {
-        if given.has("--payload-monotonic") {
+    fn new(parsed: &Given, random: u64) -> Result<Self, Exit> {
+        if parsed.has("--payload-monotonic") {
             return Ok(Payloads::Numbers(String::new()));
         }
-        let Some(path) = given.value("--payload-file") else {
-            let size: u32 = given.required_number("--record-size")?;
+        let Some(path) = parsed.value("--payload-file") else {
+            let size: u32 = parsed.required_number("--record-size")?;
             if size == 0 {
-                return Err(given.refuse("--record-size should be greater than zero"));
+                return Err(parsed.refuse("--record-size should be greater than zero"));
             }
             return Ok(Payloads::Random { bytes: vec![0; size as usize], random });
         };
-        Ok(Payloads::Listed { all: listed(path, given.value("--payload-delimiter"))?, random })
+        Ok(Payloads::Listed { all: listed(path, parsed.value("--payload-delimiter"))?, random })
     }
 
     fn next(&mut self, number: u64) -> &[u8] {
@@ -409,11 +409,11 @@ impl Latencies {
 
     /// The latency that this part of the records does not exceed.
     fn percentile(&self, part: f64) -> u32 {
-        let place = (part * self.count() as f64) as u64;
+        let rank = (part * self.count() as f64) as u64;
         let mut before = 0;
         let found = self.counts.iter().find(|(_, count)| {
             before += **count;
-            before > place
+            before > rank
         });
         found.map_or(0, |(latency, _)| *latency)
     }
@@ -445,8 +445,8 @@ mod tests {
     #[test]
     fn keys_stay_in_their_range_and_follow_the_seed() {
         let keys = |distribution: &str, seed| {
-            let words = ["--key-distribution", distribution, "--record-key-range", "3"].map(str::to_owned);
-            let mut keys = Keys::new(&COMMANDS.read(&words).unwrap(), seed).ok()?;
+            let args = ["--key-distribution", distribution, "--record-key-range", "3"].map(str::to_owned);
+            let mut keys = Keys::new(&COMMANDS.read(&args).unwrap(), seed).ok()?;
             (0..20).map(|number| keys.next(number)).collect::<Option<String>>()
         };
         assert_eq!(keys("range", 0).unwrap(), "01201201201201201201");

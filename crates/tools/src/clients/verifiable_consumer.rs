@@ -109,20 +109,20 @@ struct Task {
 
 impl Task {
     fn new(arguments: &[String]) -> Result<Self, Exit> {
-        let given = COMMANDS.read(arguments)?;
-        given.required("--topic")?;
-        given.required("--group-id")?;
-        let limit = given.value("--max-messages").map(|_| given.required_number::<i32>("--max-messages"));
-        given.required("--bootstrap-server")?;
-        let close_ms = given.number("--close-timeout")?.unwrap_or(CLOSE_MS);
-        let client = connect::connect(&properties(&given)?)?;
+        let parsed = COMMANDS.read(arguments)?;
+        parsed.required("--topic")?;
+        parsed.required("--group-id")?;
+        let limit = parsed.value("--max-messages").map(|_| parsed.required_number::<i32>("--max-messages"));
+        parsed.required("--bootstrap-server")?;
+        let close_ms = parsed.number("--close-timeout")?.unwrap_or(CLOSE_MS);
+        let client = connect::connect(&properties(&parsed)?)?;
         let mut consumer = client.consumer()?;
-        consumer.subscribe([given.required("--topic")?])?;
+        consumer.subscribe([parsed.required("--topic")?])?;
         Ok(Self {
             consumer,
             limit: limit.transpose()?.and_then(|limit| usize::try_from(limit).ok()),
-            commits_itself: given.has("--enable-autocommit"),
-            is_verbose: given.has("--verbose"),
+            commits_itself: parsed.has("--enable-autocommit"),
+            is_verbose: parsed.has("--verbose"),
             close_timeout: Duration::from_millis(close_ms.into()),
             count: 0,
             owned: BTreeSet::new(),
@@ -169,7 +169,7 @@ impl Task {
             let [first, ..] = records else { break };
             let last = &records[records.len() - 1];
             if self.is_verbose {
-                records.iter().for_each(tell);
+                records.iter().for_each(print_record);
             }
             parts.push(format!(
                 "{{\"topic\":{},\"partition\":{},\"count\":{},\"minOffset\":{},\"maxOffset\":{}}}",
@@ -187,31 +187,31 @@ impl Task {
     }
 }
 
-fn properties(given: &Given) -> Result<connect::Properties, Exit> {
-    let mut properties = connect::properties(given.value("--consumer.config"))?;
+fn properties(parsed: &Given) -> Result<connect::Properties, Exit> {
+    let mut properties = connect::properties(parsed.value("--consumer.config"))?;
     let mut set = |key: &str, value: &str| properties.insert(key.to_owned(), value.to_owned());
-    let protocol = given.value("--group-protocol").unwrap_or("classic").to_lowercase();
+    let protocol = parsed.value("--group-protocol").unwrap_or("classic").to_lowercase();
     if protocol == "consumer" {
         set("group.protocol", &protocol);
-        set("group.remote.assignor", given.value("--group-remote-assignor").unwrap_or_default());
+        set("group.remote.assignor", parsed.value("--group-remote-assignor").unwrap_or_default());
     } else {
         let range = "org.apache.kafka.clients.consumer.RangeAssignor";
-        set("partition.assignment.strategy", given.value("--assignment-strategy").unwrap_or(range));
+        set("partition.assignment.strategy", parsed.value("--assignment-strategy").unwrap_or(range));
     }
-    if let Some(id) = given.value("--group-instance-id") {
+    if let Some(id) = parsed.value("--group-instance-id") {
         set("group.instance.id", id);
     }
-    set("bootstrap.servers", given.required("--bootstrap-server")?);
-    set("group.id", given.required("--group-id")?);
-    set("enable.auto.commit", if given.has("--enable-autocommit") { "true" } else { "false" });
-    set("auto.offset.reset", given.value("--reset-policy").unwrap_or("earliest"));
-    if given.has("--session-timeout") {
-        set("session.timeout.ms", &given.required_number::<i32>("--session-timeout")?.to_string());
+    set("bootstrap.servers", parsed.required("--bootstrap-server")?);
+    set("group.id", parsed.required("--group-id")?);
+    set("enable.auto.commit", if parsed.has("--enable-autocommit") { "true" } else { "false" });
+    set("auto.offset.reset", parsed.value("--reset-policy").unwrap_or("earliest"));
+    if parsed.has("--session-timeout") {
+        set("session.timeout.ms", &parsed.required_number::<i32>("--session-timeout")?.to_string());
     }
     Ok(properties)
 }
 
-fn tell(record: &Received) {
+fn print_record(record: &Received) {
     let fields = [
         ("key", text_or_null(record.key.as_deref())),
         ("value", text_or_null(record.value.as_deref())),

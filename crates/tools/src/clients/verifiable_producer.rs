@@ -61,7 +61,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let task = Task::new(arguments).map_err(Exit::failing_help)?;
     let start = Instant::now();
     let (results, sent) = mpsc::channel(MAX_PENDING_RECORDS);
-    let telling = tokio::spawn(tell(sent));
+    let telling = tokio::spawn(print_results(sent));
     let mut count = 0;
     let code = tokio::select! {
         () = task.send(&results, &mut count) => 0,
@@ -110,27 +110,27 @@ struct Sent {
 
 impl Task {
     fn new(arguments: &[String]) -> Result<Self, Exit> {
-        let given = COMMANDS.read(arguments)?;
-        let topic = given.required("--topic")?.to_owned();
-        let acks = given.number::<i32>("--acks")?.unwrap_or(-1);
+        let parsed = COMMANDS.read(arguments)?;
+        let topic = parsed.required("--topic")?.to_owned();
+        let acks = parsed.number::<i32>("--acks")?.unwrap_or(-1);
         if !(-1..=1).contains(&acks) {
             return Err(
-                given.refuse(&format!("argument --acks: invalid choice: '{acks}' (choose from {{0,1,-1}})"))
+                parsed.refuse(&format!("argument --acks: invalid choice: '{acks}' (choose from {{0,1,-1}})"))
             );
         }
-        let servers = given.required("--bootstrap-server")?;
+        let servers = parsed.required("--bootstrap-server")?;
         let mut properties = connect::Properties::new();
         properties.insert("acks".to_owned(), acks.to_string());
         // Apache Kafka's tool repeats nothing, so it needs no producer id.
         properties.insert("retries".to_owned(), "0".to_owned());
-        properties.extend(connect::properties(given.value("--producer.config"))?);
+        properties.extend(connect::properties(parsed.value("--producer.config"))?);
         properties.insert("bootstrap.servers".to_owned(), servers.to_owned());
-        let limit = given.number::<i32>("--max-messages")?.unwrap_or(-1);
-        let created_at: i64 = given.number("--message-create-time")?.unwrap_or(-1);
+        let limit = parsed.number::<i32>("--max-messages")?.unwrap_or(-1);
+        let created_at: i64 = parsed.number("--message-create-time")?.unwrap_or(-1);
         Ok(Self {
-            throughput: given.number::<i32>("--throughput")?.unwrap_or(-1),
-            prefix: given.number("--value-prefix")?,
-            keys: given.number::<i32>("--repeating-keys")?.and_then(|keys| u64::try_from(keys).ok()),
+            throughput: parsed.number::<i32>("--throughput")?.unwrap_or(-1),
+            prefix: parsed.number("--value-prefix")?,
+            keys: parsed.number::<i32>("--repeating-keys")?.and_then(|keys| u64::try_from(keys).ok()),
             limit: u64::try_from(limit).ok(),
             created_at: Some(created_at).filter(|time| *time != -1),
             producer: connect::connect(&properties)?.producer()?,
@@ -144,7 +144,7 @@ impl Task {
         let (start, began_at) = (Instant::now(), Timestamp::now().as_millisecond());
         while self.limit.is_none_or(|limit| *count < limit) {
             // The receiver ends after the sender.
-            let Ok(place) = results.reserve().await else { return };
+            let Ok(permit) = results.reserve().await else { return };
             let key = self.keys.map(|keys| (*count % keys.max(1)).to_string());
             let value = self.prefix.map_or_else(|| count.to_string(), |prefix| format!("{prefix}.{count}"));
             let mut record = Record::to(&self.topic).value(&value);
@@ -156,7 +156,7 @@ impl Task {
             }
             let delivery = self.producer.send(record).await;
             *count += 1;
-            place.send(Sent { key, value, topic: self.topic.clone(), delivery });
+            permit.send(Sent { key, value, topic: self.topic.clone(), delivery });
             match u32::try_from(self.throughput) {
                 Ok(0) => std::future::pending().await,
                 Ok(throughput) => {
@@ -170,7 +170,7 @@ impl Task {
 }
 
 /// Tells what became of each record. Returns how many were written.
-async fn tell(mut sent: mpsc::Receiver<Sent>) -> u64 {
+async fn print_results(mut sent: mpsc::Receiver<Sent>) -> u64 {
     let mut acked = 0;
     while let Some(Sent { key, value, topic, delivery }) = sent.recv().await {
         let (key, value) = (text_or_null(key.as_deref().map(str::as_bytes)), text(&value));

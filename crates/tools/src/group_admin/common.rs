@@ -133,14 +133,14 @@ impl GroupTool {
 
     /// `--list`.
     pub(super) async fn list(&self, options: &Options, admin: &Admin) -> Thrown<()> {
-        let wanted = options.text("state")?;
+        let requested = options.text("state")?;
         let find = |name: &str| {
             let state = self.states.iter().copied().find(|state| state.eq_ignore_ascii_case(name.trim()));
-            let refuse =
-                || format!("Invalid state list '{wanted}'. Valid states are: {}", self.states.join(", "));
-            state.ok_or_else(|| Exception::illegal_argument(refuse()))
+            let invalid_list =
+                || format!("Invalid state list '{requested}'. Valid states are: {}", self.states.join(", "));
+            state.ok_or_else(|| Exception::illegal_argument(invalid_list()))
         };
-        let names = wanted.split(',').filter(|_| !wanted.is_empty());
+        let names = requested.split(',').filter(|_| !requested.is_empty());
         let states = names.map(find).collect::<Thrown<Vec<_>>>()?;
         let mut groups = self.all(admin).await?;
         let mut listing = Listing::new(options.has(JSON));

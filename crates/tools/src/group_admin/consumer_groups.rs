@@ -228,10 +228,10 @@ async fn list(options: &Options, admin: &Admin) -> Thrown<()> {
     let (with_type, with_state) = (options.has("type"), options.has("state"));
     let kinds = chosen(options, "type", "types", &group_type::OF_CONSUMERS)?;
     let states = chosen(options, "state", "state", TOOL.states)?;
-    let is_wanted = |wanted: &[&str], value: &str| wanted.is_empty() || wanted.contains(&value);
+    let is_selected = |filter: &[&str], value: &str| filter.is_empty() || filter.contains(&value);
     let mut groups = consumer_groups(admin).await?;
     groups.retain(|group| {
-        is_wanted(&kinds, group_type::name(&group.kind)) && is_wanted(&states, state_name(&group.state))
+        is_selected(&kinds, group_type::name(&group.kind)) && is_selected(&states, state_name(&group.state))
     });
     let mut listing = Listing::new(options.has(JSON));
     if !with_type && !with_state {

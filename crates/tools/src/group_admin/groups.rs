@@ -37,24 +37,24 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if !options.has("list") {
         return usage_error("Command must include exactly one action: --list.");
     }
-    let wanted = Wanted::read(&options)?;
+    let filter = GroupFilter::read(&options)?;
     options.exclude("consumer", &["group-type", "protocol", "share", "streams"])?;
     options.exclude("share", &["consumer", "group-type", "protocol", "streams"])?;
     options.exclude("streams", &["consumer", "group-type", "protocol", "share"])?;
     let admin = connect::to_brokers(&options)?;
-    list(&wanted, &admin, options.has(JSON)).await.map_err(|error| Exit::logged(error, "groups", CLASS))
+    list(&filter, &admin, options.has(JSON)).await.map_err(|error| Exit::logged(error, "groups", CLASS))
 }
 
 /// The groups that the options ask for.
 #[derive(Debug, Default)]
-struct Wanted {
+struct GroupFilter {
     kind: Option<&'static str>,
     protocol: Option<String>,
     /// Groups of consumers of both protocols, and groups that only have offsets.
     is_for_consumers: bool,
 }
 
-impl Wanted {
+impl GroupFilter {
     fn read(options: &Options) -> Thrown<Self> {
         let kind = match options.value("group-type")? {
             Some(kind) => {
@@ -73,15 +73,15 @@ impl Wanted {
     fn includes(&self, group: &GroupListing) -> bool {
         let kind = group_type::name(&group.kind);
         let has_consumers = matches!(group.protocol.as_str(), "" | "consumer") || kind == "Consumer";
-        self.kind.is_none_or(|wanted| wanted == kind)
-            && self.protocol.as_ref().is_none_or(|wanted| *wanted == group.protocol)
+        self.kind.is_none_or(|expected| expected == kind)
+            && self.protocol.as_ref().is_none_or(|expected| *expected == group.protocol)
             && (!self.is_for_consumers || has_consumers)
     }
 }
 
-async fn list(wanted: &Wanted, admin: &Admin, is_json: bool) -> Thrown<()> {
+async fn list(filter: &GroupFilter, admin: &Admin, is_json: bool) -> Thrown<()> {
     let mut groups = admin.list_groups().await?;
-    groups.retain(|group| wanted.includes(group));
+    groups.retain(|group| filter.includes(group));
     let mut table = Table::default();
     table.column("GROUP", 20, groups.iter().map(|group| &group.id));
     table.column("TYPE", 20, groups.iter().map(|group| group_type::name(&group.kind)));
@@ -104,12 +104,12 @@ mod tests {
             state: "Stable".to_owned(),
             kind: kind.to_owned(),
         };
-        let consumers = Wanted { is_for_consumers: true, ..Wanted::default() };
+        let consumers = GroupFilter { is_for_consumers: true, ..GroupFilter::default() };
         assert!(
             consumers.includes(&group("classic", "")) && consumers.includes(&group("consumer", "consumer"))
         );
         assert!(!consumers.includes(&group("classic", "connect")));
-        let shares = Wanted { kind: Some("Share"), ..Wanted::default() };
+        let shares = GroupFilter { kind: Some("Share"), ..GroupFilter::default() };
         assert!(shares.includes(&group("share", "share")) && !shares.includes(&group("classic", "consumer")));
     }
 }

@@ -125,19 +125,19 @@ fn check_reset(options: &Options) -> Result<(), Exit> {
     const SCOPES: &[&str] = &["all-topics", "from-file", "topic"];
     const RESET_TARGETS: &[&str] =
         &["from-file", "to-current", "to-datetime", "to-earliest", "to-latest", "to-offset"];
-    let refuse = |what: &str| usage_error(format!("Option [reset-offsets] {what}"));
+    let reject = |what: &str| usage_error(format!("Option [reset-offsets] {what}"));
     match (options.has("execute"), options.has("dry-run")) {
-        (true, true) => return refuse("only accepts one of [execute] and [dry-run]"),
-        (false, false) => return refuse("takes the option: [execute] or [dry-run]"),
-        _ if !options.has("group") => return refuse("takes the option: [group]"),
+        (true, true) => return reject("only accepts one of [execute] and [dry-run]"),
+        (false, false) => return reject("takes the option: [execute] or [dry-run]"),
+        _ if !options.has("group") => return reject("takes the option: [group]"),
         _ => {}
     }
     for names in [SCOPES, RESET_TARGETS] {
         // Apache Kafka's tool names the later one first.
-        let given: Vec<&str> = names.iter().rev().copied().filter(|name| options.has(name)).collect();
-        match given.split_first() {
+        let present: Vec<&str> = names.iter().rev().copied().filter(|name| options.has(name)).collect();
+        match present.split_first() {
             Some((first, others)) => options.exclude(first, others)?,
-            None => return refuse(&format!("takes one of these options: [{}]", names.join("], ["))),
+            None => return reject(&format!("takes one of these options: [{}]", names.join("], ["))),
         }
     }
     Ok(())

@@ -178,7 +178,7 @@ async fn move_group(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<
     let mut offsets: BTreeMap<TopicPartition, i64> = BTreeMap::new();
     if !input.is_empty() {
         screen::out(format!("Following input topics offsets will be reset to (for consumer group {group})"));
-        offsets = place(options, admin, &input).await?;
+        offsets = target_offsets(options, admin, &input).await?;
         for (partition, offset) in input.iter().filter_map(|partition| offsets.get_key_value(partition)) {
             let TopicPartition { topic, partition: index } = partition;
             screen::out(format!("Topic: {topic} Partition: {index} Offset: {offset}"));
@@ -226,7 +226,7 @@ async fn found(admin: &Admin, partitions: &[TopicPartition], at: OffsetAt) -> Th
 }
 
 /// Where the options take the input topics.
-async fn place(options: &Options, admin: &Admin, input: &[TopicPartition]) -> Thrown<Offsets> {
+async fn target_offsets(options: &Options, admin: &Admin, input: &[TopicPartition]) -> Thrown<Offsets> {
     let time = match (options.value("to-datetime")?, options.value("by-duration")?) {
         (Some(time), _) => Some(date_time(time)?),
         (None, Some(duration)) => Some(ago(Timestamp::now(), duration)?),
@@ -246,7 +246,7 @@ async fn place(options: &Options, admin: &Admin, input: &[TopicPartition]) -> Th
         }
         return Ok(offsets);
     }
-    let wanted: Offsets = if let Some(offset) = options.number::<i64>("to-offset")? {
+    let targets: Offsets = if let Some(offset) = options.number::<i64>("to-offset")? {
         input.iter().map(|partition| (partition.clone(), offset)).collect()
     } else if let Some(count) = options.number::<i64>("shift-by")? {
         let group = options.text("application-id")?;
@@ -266,11 +266,11 @@ async fn place(options: &Options, admin: &Admin, input: &[TopicPartition]) -> Th
     };
     let (starts, ends) =
         (found(admin, input, OffsetAt::Earliest).await?, found(admin, input, OffsetAt::Latest).await?);
-    let wanted = wanted.into_iter().filter_map(|(partition, offset)| {
+    let targets = targets.into_iter().filter_map(|(partition, offset)| {
         let (start, end) = (*starts.get(&partition)?, *ends.get(&partition)?);
         Some((partition, limited(offset, start, end)))
     });
-    Ok(wanted.collect())
+    Ok(targets.collect())
 }
 
 /// The nearest offset that the partition has.

@@ -54,16 +54,16 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
 }
 
 fn act(arguments: &[String]) -> Result<(), Exit> {
-    let given = COMMANDS.read(arguments)?;
-    let path = Path::new(given.required("--snapshot")?);
+    let parsed = COMMANDS.read(arguments)?;
+    let path = Path::new(parsed.required("--snapshot")?);
     let _lock = lock(path)?;
-    if given.words.is_empty() {
+    if parsed.words.is_empty() {
         screen::out("Loading...");
     }
     let image = load(path)?;
     let mut shell = Shell::new(&image);
-    if !given.words.is_empty() {
-        screen::out_text(&shell.run(&given.words, commands::Mode::Alone));
+    if !parsed.words.is_empty() {
+        screen::out_text(&shell.run(&parsed.words, commands::Mode::Alone));
         return Ok(());
     }
     screen::out("Starting...\n[ Kafka Metadata Shell ]");
@@ -74,12 +74,12 @@ fn act(arguments: &[String]) -> Result<(), Exit> {
             Ok(1..) => {}
             _ => return Ok(()),
         }
-        let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        if words.first().is_some_and(|word| word == "exit") {
+        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+        if args.first().is_some_and(|word| word == "exit") {
             return Ok(());
         }
         shell.note(line.trim_end());
-        screen::out_text(&shell.run(&words, commands::Mode::Interactive));
+        screen::out_text(&shell.run(&args, commands::Mode::Interactive));
     }
 }
 

@@ -10,7 +10,7 @@ use crate::java::exception::Exception;
 use crate::output::screen;
 
 /// What is said at the end. A process runs one tool, so there is one list.
-static NOTED: Mutex<Vec<String>> = Mutex::new(Vec::new());
+static PENDING: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 /// Notes what to do about an error that is printed.
 pub(crate) fn on(exception: &Exception) {
@@ -28,17 +28,17 @@ pub(crate) fn did_you_mean<'a>(wrong: &str, known: impl IntoIterator<Item = &'a 
 
 /// Notes a line to print at the end.
 pub(crate) fn note(text: impl Into<String>) {
-    let (text, mut noted) = (text.into(), NOTED.lock());
-    if !noted.contains(&text) {
-        noted.push(text);
+    let (text, mut pending) = (text.into(), PENDING.lock());
+    if !pending.contains(&text) {
+        pending.push(text);
     }
 }
 
 /// Prints what was noted.
 pub(crate) fn print() {
-    let noted = std::mem::take(&mut *NOTED.lock());
+    let pending = std::mem::take(&mut *PENDING.lock());
     if stderr().is_terminal() {
-        noted.into_iter().for_each(screen::err);
+        pending.into_iter().for_each(screen::err);
     }
 }
 

@@ -30,21 +30,21 @@ pub(crate) fn expect_json() {
 /// Prints why a tool fails. Apache Kafka's tools print that to standard output, where it would spoil JSON.
 pub(crate) fn failure(text: impl Display) {
     let text = text.to_string();
-    let noted = note(|said| {
+    let expects_json = record(|said| {
         said.failure.get_or_insert_with(|| text.trim().to_owned());
     });
-    if noted { err(text) } else { out(text) }
+    if expects_json { err(text) } else { out(text) }
 }
 
 /// Prints a warning to standard output, unless a program expects JSON there.
 pub(crate) fn remark(text: impl Display) {
-    if note(|_| {}) { remark_on_stderr(text) } else { out(text) }
+    if record(|_| {}) { remark_on_stderr(text) } else { out(text) }
 }
 
 /// Prints a warning or a progress report that would spoil the JSON on standard output.
 pub(crate) fn remark_on_stderr(line: impl Display) {
     let line = line.to_string();
-    note(|said| {
+    record(|said| {
         said.remark.get_or_insert_with(|| line.trim().to_owned());
     });
     let _ = stderr().write_all(format!("{line}\n").as_bytes());
@@ -62,19 +62,19 @@ pub(crate) fn end(code: u8) -> u8 {
 }
 
 /// Returns whether a program expects JSON.
-fn note(change: impl FnOnce(&mut Said)) -> bool {
+fn record(change: impl FnOnce(&mut Said)) -> bool {
     FOR_PROGRAM.lock().as_mut().map(change).is_some()
 }
 
 /// Prints a line to standard output.
 pub(crate) fn out(line: impl Display) {
-    note(|said| said.has_output = true);
+    record(|said| said.has_output = true);
     let _ = stdout().write_all(format!("{line}\n").as_bytes());
 }
 
 /// Prints a text without a line end to standard output.
 pub(crate) fn out_text(text: &str) {
-    note(|said| said.has_output = true);
+    record(|said| said.has_output = true);
     let _ = stdout().write_all(text.as_bytes()).and_then(|()| stdout().flush());
 }
 
@@ -86,7 +86,7 @@ pub(crate) fn write(bytes: &[u8]) -> io::Result<()> {
 /// Prints a line to standard error.
 pub(crate) fn err(line: impl Display) {
     let line = line.to_string();
-    note(|said| {
+    record(|said| {
         said.error.get_or_insert_with(|| line.trim().to_owned());
     });
     let _ = stderr().write_all(format!("{line}\n").as_bytes());

@@ -48,8 +48,8 @@ impl Session {
     /// Whether the session has expired or cannot be resumed, as on a server that has lost its data.
     pub(super) async fn is_lost(&self) -> bool {
         let mut state = self.client.state();
-        let settled = state.wait_for(|state| !matches!(state, State::Connecting));
-        tokio::time::timeout(RESUME_TIMEOUT, settled).await.is_err() || self.client.has_ended()
+        let left_connecting = state.wait_for(|state| !matches!(state, State::Connecting));
+        tokio::time::timeout(RESUME_TIMEOUT, left_connecting).await.is_err() || self.client.has_ended()
     }
 
     /// Ends the session, which deletes its ephemeral znodes.

@@ -36,7 +36,7 @@ pub struct Servers {
     all: Vec<Server>,
     chroot: String,
     /// Counts the attempts. It moves on before each, so one that is given up does not hide the other servers.
-    turn: AtomicUsize,
+    attempt: AtomicUsize,
     pub(super) session_timeout: Duration,
     /// Limits [`Servers::attempt_timeout`].
     max_attempt_timeout: Duration,
@@ -54,8 +54,8 @@ pub struct Servers {
 struct Server {
     /// `host:port`.
     name: String,
-    /// Counts the attempts since the last success, for the same reason as [`Servers::turn`].
-    turn: AtomicUsize,
+    /// Counts the attempts since the last success, for the same reason as [`Servers::attempt`].
+    attempt: AtomicUsize,
     /// The result of the last lookup, which stands in once for a lookup that is slow.
     last_addresses: Mutex<Vec<SocketAddr>>,
     warned: LogPause,
@@ -77,11 +77,11 @@ impl Servers {
         let connect = connect.trim().replace("tcp://", "");
         let (list, chroot) = connect.split_at(connect.find('/').unwrap_or(connect.len()));
         // The brokers of a cluster begin with different servers.
-        let turn = AtomicUsize::new(steady_ms().rem_euclid(1 << 16) as usize);
+        let attempt = AtomicUsize::new(steady_ms().rem_euclid(1 << 16) as usize);
         Arc::new(Self {
             all: list.split(',').map(str::trim).filter(|name| !name.is_empty()).map(Server::new).collect(),
             chroot: chroot.trim_end_matches('/').to_owned(),
-            turn,
+            attempt,
             session_timeout,
             max_attempt_timeout,
             last_zxid: AtomicI64::new(0),
@@ -121,8 +121,8 @@ impl Servers {
         let progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let Some(progress) = progress else { return true };
 
-        let is_kept = within(self.attempt_timeout(1), progress.is_kept(connection)).await;
-        match &is_kept {
+        let has_data = within(self.attempt_timeout(1), progress.is_kept(connection)).await;
+        match &has_data {
             Ok(false) if self.warned.is_over(Instant::now()) => tracing::error!(
                 "ZooKeeper at {} has older data: it lacks changes to {} that this node has seen. The metadata cannot \
                  change until that data is back, or until this node restarts and accepts the older data",
@@ -132,7 +132,7 @@ impl Servers {
             Ok(_) => {}
             Err(error) => server.warn(&server.name, error),
         }
-        is_kept.unwrap_or(false)
+        has_data.unwrap_or(false)
     }
 
     /// Resumes `session`, or opens a new one. Keeps trying until a server accepts or rejects this client.
@@ -165,14 +165,14 @@ impl Servers {
         }
 
         let request = self.request(session, last_zxid);
-        let first = self.turn.load(Ordering::Relaxed);
+        let first = self.attempt.load(Ordering::Relaxed);
         let mut failure = Error::NoHosts;
-        for turn in first..first + self.all.len() {
-            self.turn.store(turn + 1, Ordering::Relaxed);
-            let server = &self.all[turn % self.all.len()];
+        for attempt in first..first + self.all.len() {
+            self.attempt.store(attempt + 1, Ordering::Relaxed);
+            let server = &self.all[attempt % self.all.len()];
             let addresses = server.addresses(self.attempt_timeout(1)).await;
             match self.try_addresses(server, &addresses, &request).await {
-                Ok(refused) if refused.session.timeout.is_zero() => return Err(Error::SessionExpired),
+                Ok(expired) if expired.session.timeout.is_zero() => return Err(Error::SessionExpired),
                 Ok(mut connection) => {
                     if self.has_progress(server, &mut connection).await {
                         return Ok(connection);
@@ -191,16 +191,16 @@ impl Servers {
         addresses: &[SocketAddr],
         request: &Connect,
     ) -> Result<Connection, Error> {
-        let first = server.turn.load(Ordering::Relaxed);
+        let first = server.attempt.load(Ordering::Relaxed);
         let mut failure = Error::NoHosts;
-        for turn in first..first + addresses.len() {
-            server.turn.store(turn + 1, Ordering::Relaxed);
-            let address = addresses[turn % addresses.len()];
+        for attempt in first..first + addresses.len() {
+            server.attempt.store(attempt + 1, Ordering::Relaxed);
+            let address = addresses[attempt % addresses.len()];
             // Boxed, because TLS makes this future large.
             let opening = Box::pin(self.open(server, address, request));
             match within(self.attempt_timeout(addresses.len()), opening).await {
                 Ok(Ok(connection)) => {
-                    server.turn.store(0, Ordering::Relaxed);
+                    server.attempt.store(0, Ordering::Relaxed);
                     return Ok(connection);
                 }
                 Ok(Err(rejection)) => failure = rejection,
@@ -284,7 +284,7 @@ impl Server {
         let port = if port.is_empty() { DEFAULT_PORT } else { port };
         Self {
             name: format!("{host}:{port}"),
-            turn: AtomicUsize::new(0),
+            attempt: AtomicUsize::new(0),
             last_addresses: Mutex::default(),
             warned: LogPause::default(),
         }
@@ -358,8 +358,8 @@ mod tests {
         };
         let servers = Servers::new("zookeeper", Duration::from_secs(4), Security::default());
         let request = servers.request(None, 0);
-        let asking = servers.try_addresses(&servers.all[0], &addresses, &request);
-        let (found, _stream) = tokio::join!(asking, serving);
+        let connecting = servers.try_addresses(&servers.all[0], &addresses, &request);
+        let (found, _stream) = tokio::join!(connecting, serving);
         assert_eq!(found.unwrap().session.id, 0x0707_0707_0707_0707);
     }
 }

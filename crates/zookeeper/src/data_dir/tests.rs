@@ -84,8 +84,8 @@ fn torn_write_at_the_end_of_the_log_is_truncated_at_startup() {
     let log = dir.path().join("version-2/log.1");
     let whole = fs::read(&log).unwrap();
     let second = log_file::encode(&two_transactions(0)[1].0, &two_transactions(0)[1].1).len();
-    for kept in (whole.len() - second)..whole.len() {
-        fs::write(&log, &whole[..kept]).unwrap();
+    for intact_bytes in (whole.len() - second)..whole.len() {
+        fs::write(&log, &whole[..intact_bytes]).unwrap();
         let _ = fs::remove_file(dir.path().join("version-2/snapshot.1"));
         let database = opened(dir.path()).unwrap();
         let left = log_file::decode(&fs::read(&log).unwrap().into()).unwrap();
@@ -93,8 +93,8 @@ fn torn_write_at_the_end_of_the_log_is_truncated_at_startup() {
         assert!(database.tree.get("/n1").is_some() && database.tree.get("/n2").is_none());
     }
     // A log without any entry is as good as none, and its name is needed again.
-    for kept in 0..whole.len() - second {
-        fs::write(&log, &whole[..kept]).unwrap();
+    for intact_bytes in 0..whole.len() - second {
+        fs::write(&log, &whole[..intact_bytes]).unwrap();
         let _ = fs::remove_file(dir.path().join("version-2/snapshot.1"));
         assert_eq!(opened(dir.path()).unwrap(), Database::default());
         assert!(!log.exists());
@@ -105,12 +105,12 @@ fn torn_write_at_the_end_of_the_log_is_truncated_at_startup() {
 /// The log was copied before the server appended to it and wrote a snapshot.
 #[test]
 fn copied_data_directory_loads_even_if_its_snapshot_is_ahead_of_its_log() {
-    for kept in [0, log_file::START.len(), 40, 120] {
+    for intact_bytes in [0, log_file::START.len(), 40, 120] {
         let dir = TempDir::new().unwrap();
         let before = write_two(dir.path());
         assert_eq!(opened(dir.path()), Ok(before));
         let log = dir.path().join("version-2/log.1");
-        fs::write(&log, &fs::read(&log).unwrap()[..kept]).unwrap();
+        fs::write(&log, &fs::read(&log).unwrap()[..intact_bytes]).unwrap();
         fs::write(dir.path().join("version-2/snapshot.3.tmp"), b"ZKSN").unwrap();
         let after = write_two(dir.path());
         assert_eq!(after.last_zxid, 4);

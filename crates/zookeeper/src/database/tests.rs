@@ -113,9 +113,9 @@ proptest! {
                 Err(code) => {
                     prop_assert_eq!(expected, Err(code));
                     prop_assert_eq!(&before, &database);
-                    let refused = Transaction::Error(code as i32);
-                    database.apply(&header, &refused);
-                    log.extend(log_file::encode(&header, &refused));
+                    let rejected = Transaction::Error(code as i32);
+                    database.apply(&header, &rejected);
+                    log.extend(log_file::encode(&header, &rejected));
                 }
             }
             let nodes = database.tree.nodes().filter(|(path, _)| !path.starts_with("/zookeeper"));

@@ -31,16 +31,16 @@ impl Server {
         let mut record = Writer::new();
         match request {
             Request::Read(what, path, watch) => {
-                let answered = self.read_node(id, what, &path, &mut record);
+                let result = self.read_node(id, what, &path, &mut record);
                 // A client may wait for a node that is missing.
-                if watch && (answered.is_ok() || (answered, what) == (Err(Code::NoNode), Read::Exists)) {
+                if watch && (result.is_ok() || (result, what) == (Err(Code::NoNode), Read::Exists)) {
                     let kind = match what {
                         Read::Exists | Read::Data => WatchKind::Data,
                         Read::Children | Read::ChildrenAndStat => WatchKind::Children,
                     };
                     self.watches.add(id, &path, kind);
                 }
-                answered?;
+                result?;
             }
             Request::MultiRead(reads) => self.read_several(id, &reads, &mut record),
             Request::GetAcl(path) => self.get_acl(id, &path, &mut record)?,
@@ -77,10 +77,10 @@ impl Server {
         Ok(record)
     }
 
-    /// The node, if the client has one of the `wanted` permissions.
-    fn readable(&self, id: ConnectionId, path: &str, wanted: i32) -> Result<&Node, Code> {
+    /// The node, if the client has one of the `required` permissions.
+    fn readable(&self, id: ConnectionId, path: &str, required: i32) -> Result<&Node, Code> {
         let node = self.database.tree.get(path).ok_or(Code::NoNode)?;
-        self.caller(id).check(&node.acl, wanted)?;
+        self.caller(id).check(&node.acl, required)?;
         Ok(node)
     }
 

@@ -36,13 +36,13 @@ impl Control {
     ///
     /// The port cannot be bound again.
     pub async fn set_up(&self, is_up: bool) -> io::Result<()> {
-        self.order(if is_up { ControlCommand::Up } else { ControlCommand::Down }).await.map(drop)
+        self.send_command(if is_up { ControlCommand::Up } else { ControlCommand::Down }).await.map(drop)
     }
 
     /// Ends the sessions of a node as if their time-out had passed, also while the server is down.
     pub async fn end_sessions(&self, node: Node) {
         // A server that has ended has no sessions.
-        let _ = self.order(ControlCommand::EndSessions(node)).await;
+        let _ = self.send_command(ControlCommand::EndSessions(node)).await;
     }
 
     /// A snapshot file without sessions and ephemeral znodes.
@@ -51,7 +51,7 @@ impl Control {
     ///
     /// The server has ended.
     pub async fn save(&self) -> io::Result<Vec<u8>> {
-        self.order(ControlCommand::Save).await
+        self.send_command(ControlCommand::Save).await
     }
 
     /// Replaces all znodes with the persistent ones of a snapshot file, and ends all sessions. The zxid does not go back.
@@ -68,21 +68,21 @@ impl Control {
         let zxids = zxids.filter(|zxid| *zxid != i64::MAX);
         // There must be room for the transactions to come.
         database.last_zxid = zxids.max().filter(|zxid| *zxid < i64::MAX - (1 << 48)).ok_or_else(invalid)?;
-        self.order(ControlCommand::Restore(database.without_sessions())).await.map(drop)
+        self.send_command(ControlCommand::Restore(database.without_sessions())).await.map(drop)
     }
 
-    async fn order(&self, order: ControlCommand) -> io::Result<Vec<u8>> {
+    async fn send_command(&self, command: ControlCommand) -> io::Result<Vec<u8>> {
         let (done, result) = oneshot::channel();
         // If the server has ended, `done` is dropped with the order.
-        let _ = self.0.send((order, done)).await;
+        let _ = self.0.send((command, done)).await;
         result.await.unwrap_or_else(|_| Err(io::Error::other("the server has stopped")))
     }
 }
 
 impl Core {
-    pub(super) async fn obey(&mut self, order: ControlCommand, out: &mut Output) -> io::Result<Vec<u8>> {
+    pub(super) async fn obey(&mut self, command: ControlCommand, out: &mut Output) -> io::Result<Vec<u8>> {
         let now = self.clock.now();
-        match (order, &mut self.port) {
+        match (command, &mut self.port) {
             (ControlCommand::Down, Port::Open(accepting)) => {
                 accepting.abort();
                 // The socket is closed when its task has ended.

@@ -81,9 +81,9 @@ async fn four_letter_words_are_served_if_whitelisted() {
     let mut client = TcpStream::connect(service.address()).await.unwrap();
     client.write_all(b"isro").await.unwrap();
     client.shutdown().await.unwrap();
-    let mut answered = String::new();
-    client.read_to_string(&mut answered).await.unwrap();
-    assert_eq!(answered, "rw", "also for a client that has closed its side");
+    let mut reply = String::new();
+    client.read_to_string(&mut reply).await.unwrap();
+    assert_eq!(reply, "rw", "also for a client that has closed its side");
     service.stop().await;
     let service = started(&[("4lw.commands.whitelist", "srvr, ruok")]).await;
     assert_eq!(response(&service, b"ruok").await, b"imok");
@@ -107,12 +107,12 @@ async fn client_that_reads_no_responses_does_not_delay_other_clients() {
         get
     };
     // The server stops to read the requests at some time, so that not all can be written.
-    let asking = async {
+    let requests = async {
         loop {
             lazy.send(get()).await;
         }
     };
-    assert!(tokio::time::timeout(Duration::from_secs(1), asking).await.is_err());
+    assert!(tokio::time::timeout(Duration::from_secs(1), requests).await.is_err());
     other.send(get()).await;
     assert!(other.receive().await.len() > 100 << 10);
     service.stop().await;

@@ -92,14 +92,14 @@ fn restart(dir: &Path) -> (i64, bool) {
 /// The loss is recorded in `quorum-state`.
 #[test]
 fn log_opens_after_losing_its_last_synced_batches() {
-    for (kept, end) in [(None, 4), (Some(0), 4), (Some(BATCH_SIZE), 5)] {
+    for (intact_bytes, end) in [(None, 4), (Some(0), 4), (Some(BATCH_SIZE), 5)] {
         let (temporary, [.., last]) = three_segments();
-        match kept {
-            Some(kept) => fs::write(&last, &fs::read(&last).unwrap()[..kept]).unwrap(),
+        match intact_bytes {
+            Some(intact_bytes) => fs::write(&last, &fs::read(&last).unwrap()[..intact_bytes]).unwrap(),
             None => fs::remove_file(&last).unwrap(),
         }
         fs::write(last.with_file_name("leader-epoch-checkpoint"), "0\n2\n1 0\n2 5\n").unwrap();
-        assert_eq!(restart(temporary.path()), (end, true), "{kept:?}");
+        assert_eq!(restart(temporary.path()), (end, true), "{intact_bytes:?}");
     }
 }
 
@@ -114,9 +114,9 @@ fn log_opens_empty_after_losing_all_segments() {
 /// The log fails to open, and the error has the position at which to truncate the segment.
 #[test]
 fn incomplete_synced_batch_requires_manual_truncation() {
-    for (kept, end) in [(5, 4), (70, 4), (BATCH_SIZE + 26, 5)] {
+    for (intact_bytes, end) in [(5, 4), (70, 4), (BATCH_SIZE + 26, 5)] {
         let (temporary, [.., last]) = three_segments();
-        let copy = &fs::read(&last).unwrap()[..kept];
+        let copy = &fs::read(&last).unwrap()[..intact_bytes];
         fs::write(&last, copy).unwrap();
         let error = KraftLog::open(temporary.path(), config()).unwrap_err();
         let OpenError::Damaged(storage::OpenError::Damaged { path, position, .. }) = error else {
@@ -124,7 +124,7 @@ fn incomplete_synced_batch_requires_manual_truncation() {
         };
         assert_eq!(fs::read(&last).unwrap(), copy);
         File::options().write(true).open(path).unwrap().set_len(position).unwrap();
-        assert_eq!(restart(temporary.path()), (end, true), "{kept}");
+        assert_eq!(restart(temporary.path()), (end, true), "{intact_bytes}");
     }
 }
 

@@ -27,13 +27,13 @@ async fn new_session_is_rejected_unless_the_cluster_id_matches() {
     let sessions = sessions(format!("{}/kafka", server.address()));
     let tool = sessions.connect(&mut None).await;
     sessions.belong_to("ours".to_owned());
-    let refusal = async || sessions.open(None).await.map(drop).map_err(|error| error.to_string());
-    assert!(refusal().await.unwrap_err().starts_with("it has no cluster id"));
+    let try_open = async || sessions.open(None).await.map(drop).map_err(|error| error.to_string());
+    assert!(try_open().await.unwrap_err().starts_with("it has no cluster id"));
     create(&tool, "/cluster", b"").await.unwrap();
     create(&tool, ClusterIdZnode::PATH, &ClusterIdZnode("theirs".to_owned()).encode()).await.unwrap();
-    assert!(refusal().await.unwrap_err().starts_with("it has the cluster id theirs"));
+    assert!(try_open().await.unwrap_err().starts_with("it has the cluster id theirs"));
     tool.set_data(ClusterIdZnode::PATH, &ClusterIdZnode("ours".to_owned()).encode(), None).await.unwrap();
-    assert_eq!(refusal().await, Ok(()));
+    assert_eq!(try_open().await, Ok(()));
 }
 
 /// An old backup has the right cluster id, but lacks the newer topics.

@@ -103,19 +103,19 @@ impl ClassicGroup {
         settings: &Settings,
         out: &mut Vec<Effect>,
     ) {
-        let refused =
+        let rejection =
             |member_id: &Arc<str>, error| Effect::Join(token, JoinReply::error(member_id.clone(), error));
 
         // If the group is full, reject the request and remove the member. The join phase may have been
         // waiting only for this member, so check whether it can end now.
         if !self.has_room_for(&request.member_id, settings) {
             self.remove(&request.member_id, out);
-            out.push(refused(&"".into(), ErrorCode::GROUP_MAX_SIZE_REACHED));
+            out.push(rejection(&"".into(), ErrorCode::GROUP_MAX_SIZE_REACHED));
             self.maybe_complete_join(now, out);
             return;
         }
         if !self.supports(&request.protocol_type, &request.protocols) {
-            out.push(refused(&request.member_id, ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
+            out.push(rejection(&request.member_id, ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
             return;
         }
 
@@ -128,7 +128,7 @@ impl ClassicGroup {
         // Static members skip that step, so an instance id is an error here.
         if self.pending_joins.contains(&request.member_id) {
             if request.instance_id.is_some() {
-                out.push(refused(&request.member_id, ErrorCode::UNKNOWN_SERVER_ERROR));
+                out.push(rejection(&request.member_id, ErrorCode::UNKNOWN_SERVER_ERROR));
                 return;
             }
             let id = request.member_id.clone();
@@ -138,7 +138,7 @@ impl ClassicGroup {
 
         match self.check_member(&request.member_id, request.instance_id.as_deref()) {
             Ok(()) => self.rejoin(request, token, now, settings, out),
-            Err(error) => out.push(refused(&request.member_id, error)),
+            Err(error) => out.push(rejection(&request.member_id, error)),
         }
     }
 

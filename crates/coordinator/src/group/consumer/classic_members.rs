@@ -35,14 +35,14 @@ impl ConsumerGroup {
     ) -> Result<Change<JoinReply>, Refused> {
         let is_unknown = request.member_id.is_empty();
         let member_id = if is_unknown { &request.new_member_id } else { &request.member_id };
-        let refuse = |message: &str| Refused::new(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, message);
+        let reject = |message: &str| Refused::new(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, message);
 
         if !view.settings.may_upgrade && !view.settings.may_downgrade {
-            return Err(refuse("The group uses the consumer protocol, and protocol migration is disabled."));
+            return Err(reject("The group uses the consumer protocol, and protocol migration is disabled."));
         }
         self.check_capacity(member_id, request.instance_id.as_deref(), view)?;
         if !self.supports(&request.protocol_type, &request.protocols) {
-            return Err(refuse("The group does not support the protocols of the member."));
+            return Err(reject("The group does not support the protocols of the member."));
         }
 
         // A new dynamic member must first come back with its member id (KIP-394).
@@ -51,7 +51,7 @@ impl ConsumerGroup {
         }
 
         let subscription = request.protocols.first().and_then(|(_, metadata)| subscription(metadata));
-        let subscription = subscription.ok_or_else(|| refuse("The subscription cannot be read."))?;
+        let subscription = subscription.ok_or_else(|| reject("The subscription cannot be read."))?;
         let owned = owned(&subscription, view);
 
         if !is_unknown && request.instance_id.is_some() {
@@ -199,7 +199,7 @@ impl ConsumerGroup {
                     leaving.push(id);
                     ErrorCode::NONE
                 }
-                Err(refused) => refused.error,
+                Err(rejection) => rejection.error,
             };
             results.push(LeaveResult { member_id, instance_id, error });
         }

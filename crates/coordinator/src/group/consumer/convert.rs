@@ -63,19 +63,19 @@ impl ConsumerGroup {
         classic: &ClassicGroup,
         view: &View<'_>,
     ) -> Result<Upgrade, Refused> {
-        let refuse = |reason: &str| {
+        let reject = |reason: &str| {
             let message = format!("The classic group {id} cannot change to the consumer protocol: {reason}.");
             Err(Refused::new(ErrorCode::GROUP_ID_NOT_FOUND, message))
         };
 
         if !view.settings.may_upgrade {
-            return refuse("group.consumer.migration.policy does not allow it");
+            return reject("group.consumer.migration.policy does not allow it");
         }
         if !classic.is_consumer_type() {
-            return refuse("its members are not consumers");
+            return reject("its members are not consumers");
         }
         if classic.members.len() > view.settings.max_size {
-            return refuse("it has too many members");
+            return reject("it has too many members");
         }
 
         // Convert each member. If any member cannot be converted, the upgrade is refused.
@@ -87,10 +87,10 @@ impl ConsumerGroup {
                 None => member.protocols.first().map(|(_, metadata)| metadata.clone()).unwrap_or_default(),
             };
             let Some(subscription) = subscription(&offered) else {
-                return refuse("the subscription of a member cannot be read");
+                return reject("the subscription of a member cannot be read");
             };
             let Some(assigned) = assigned(&member.assignment, view) else {
-                return refuse("its assignor stores custom user data, which would be lost");
+                return reject("its assignor stores custom user data, which would be lost");
             };
 
             claims.push(Claim {
@@ -249,13 +249,13 @@ fn targets(members: &[(&Arc<str>, MemberMetadata, Partitions)], view: &View<'_>)
     let mut taken: HashSet<(Uuid, i32)> = HashSet::new();
     let mut targets: Vec<Partitions> = Vec::with_capacity(members.len());
     for (_, metadata, assigned) in members {
-        let kept = assigned.iter().filter(|&(id, partition)| {
-            let is_wanted = view.metadata.topics.by_id(id).is_some_and(|topic| {
+        let retained = assigned.iter().filter(|&(id, partition)| {
+            let is_subscribed = view.metadata.topics.by_id(id).is_some_and(|topic| {
                 topic.partition(partition).is_some() && metadata.topics.contains(topic.name.as_str())
             });
-            is_wanted && taken.insert((id, partition))
+            is_subscribed && taken.insert((id, partition))
         });
-        targets.push(kept.collect());
+        targets.push(retained.collect());
     }
     targets
 }

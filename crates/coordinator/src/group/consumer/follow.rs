@@ -194,8 +194,8 @@ impl ConsumerGroup {
         }
 
         // Resolve all patterns if one is unresolved, a topic was created, or the refresh interval has passed.
-        let kept = self.patterns.keys().filter(|pattern| Some(*pattern) != dropped);
-        let patterns: BTreeSet<Arc<str>> = kept.chain(new).cloned().collect();
+        let retained = self.patterns.keys().filter(|pattern| Some(*pattern) != dropped);
+        let patterns: BTreeSet<Arc<str>> = retained.chain(new).cloned().collect();
         let is_due = is_unknown
             || patterns.len() != self.matches.len()
             || last.map_or(0, |last| last.metadata_offset) < view.topics_created

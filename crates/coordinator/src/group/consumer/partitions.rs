@@ -53,10 +53,10 @@ impl Partitions {
         self.iter().all(|(topic, partition)| other.contains(topic, partition))
     }
 
-    /// Splits the set into the partitions that `wanted` accepts, and the others.
-    pub fn split(&self, wanted: impl Fn(Uuid, i32) -> bool) -> (Self, Self) {
+    /// Splits the set into the partitions that `predicate` accepts, and the others.
+    pub fn split(&self, predicate: impl Fn(Uuid, i32) -> bool) -> (Self, Self) {
         let (yes, no): (Vec<_>, Vec<_>) =
-            self.iter().partition(|(topic, partition)| wanted(*topic, *partition));
+            self.iter().partition(|(topic, partition)| predicate(*topic, *partition));
         (yes.into_iter().collect(), no.into_iter().collect())
     }
 

@@ -86,8 +86,8 @@ pub(super) fn next(
 
     // If a partition was just revoked and is now assigned to the same member again, treat it as newly
     // assigned in the target epoch.
-    let mut kept = current.clone();
-    kept.assigned_since.retain(|(topic, partition), _| current.assigned.contains(*topic, *partition));
+    let mut previous = current.clone();
+    previous.assigned_since.retain(|(topic, partition), _| current.assigned.contains(*topic, *partition));
     let next = Current {
         epoch: target.epoch,
         previous_epoch: current.epoch,
@@ -95,7 +95,7 @@ pub(super) fn next(
         assigned,
         ..Current::default()
     };
-    Ok(next.with_assignment_epochs(&kept, target.epoch))
+    Ok(next.with_assignment_epochs(&previous, target.epoch))
 }
 
 /// Revokes the partitions of the topics that the member has unsubscribed from. This happens at once, without

@@ -70,8 +70,8 @@ impl ConsumerGroup {
         }
 
         let counts = partition_counts(&candidates, &view.metadata.topics);
-        let wanted = preferred_assignor(self.members_with(updated).map(|(_, member)| member));
-        let assignor = wanted.unwrap_or(view.settings.assignor);
+        let preferred = preferred_assignor(self.members_with(updated).map(|(_, member)| member));
+        let assignor = preferred.unwrap_or(view.settings.assignor);
         let assigned = assignor::assign(assignor, subscribed, &mut candidates, &counts);
 
         // Write only the targets that have changed.

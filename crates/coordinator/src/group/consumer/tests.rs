@@ -68,13 +68,13 @@ fn partition_is_reassigned_only_after_its_revocation_is_confirmed() {
     let second = world.heartbeat(&join("m2", &["a"])).unwrap();
     assert_eq!((second.member_epoch, assigned_partitions(&second)), (2, Some(vec![])));
     let first = world.heartbeat(&heartbeat("m1", 1)).unwrap();
-    let kept = assigned_partitions(&first).unwrap();
-    assert_eq!((first.member_epoch, kept.len()), (1, 1));
+    let retained = assigned_partitions(&first).unwrap();
+    assert_eq!((first.member_epoch, retained.len()), (1, 1));
     // The first member has not confirmed the revocation yet.
     assert_eq!(assigned_partitions(&world.heartbeat(&heartbeat("m2", 2)).unwrap()), None);
-    let done = heartbeat("m1", 1).with_topic_partitions(owned("a", &kept));
+    let done = heartbeat("m1", 1).with_topic_partitions(owned("a", &retained));
     assert_eq!(world.heartbeat(&done).unwrap().member_epoch, 2);
-    assert_eq!(assigned_partitions(&world.heartbeat(&heartbeat("m2", 2)).unwrap()), Some(vec![1 - kept[0]]));
+    assert_eq!(assigned_partitions(&world.heartbeat(&heartbeat("m2", 2)).unwrap()), Some(vec![1 - retained[0]]));
     assert_eq!(world.group().state(), view::State::Stable);
 }
 
@@ -185,17 +185,17 @@ fn static_member_keeps_its_partitions_under_a_new_member_id() {
     let join_as = |id: &str| join(id, &["a"]).with_instance_id(Some("i".into()));
     world.heartbeat(&join_as("m1")).unwrap();
     world.heartbeat(&join("m2", &["a"])).unwrap();
-    let kept = assigned_partitions(
+    let retained = assigned_partitions(
         &world.heartbeat(&heartbeat("m1", 1).with_instance_id(Some("i".into()))).unwrap(),
     )
     .unwrap();
-    let done = heartbeat("m1", 1).with_instance_id(Some("i".into())).with_topic_partitions(owned("a", &kept));
+    let done = heartbeat("m1", 1).with_instance_id(Some("i".into())).with_topic_partitions(owned("a", &retained));
     world.heartbeat(&done).unwrap();
     assert_eq!(world.heartbeat(&join_as("m3")).unwrap_err().error, ErrorCode::UNRELEASED_INSTANCE_ID);
     let away = world.heartbeat(&heartbeat("m1", -2).with_instance_id(Some("i".into()))).unwrap();
     assert_eq!((away.member_epoch, kinds(&world)), (-2, vec![8]));
     let back = world.heartbeat(&join_as("m3")).unwrap();
-    assert_eq!((back.member_epoch, assigned_partitions(&back)), (2, Some(kept)));
+    assert_eq!((back.member_epoch, assigned_partitions(&back)), (2, Some(retained)));
     assert_eq!(world.group().epoch, 2);
     let old = heartbeat("m1", 2).with_instance_id(Some("i".into()));
     assert_eq!(world.heartbeat(&old).unwrap_err().error, ErrorCode::FENCED_INSTANCE_ID);

@@ -102,12 +102,12 @@ impl ConsumerGroup {
     pub(crate) fn describe(&self, default: Assignor, topics: &TopicsImage) -> DescribedGroup {
         let members =
             self.members.iter().map(|(id, member)| member.describe(id, self.targets.get(id), topics));
-        let wanted = super::target::preferred_assignor(self.members.values().map(|member| &member.metadata));
+        let preferred = super::target::preferred_assignor(self.members.values().map(|member| &member.metadata));
         DescribedGroup::default()
             .with_group_state(self.state().name().into())
             .with_group_epoch(self.epoch)
             .with_assignment_epoch(self.assignment_epoch)
-            .with_assignor_name(wanted.unwrap_or(default).name().into())
+            .with_assignor_name(preferred.unwrap_or(default).name().into())
             .with_members(members.collect())
     }
 }

@@ -259,9 +259,9 @@ async fn offsets_of_topics_deleted_during_a_load_are_removed() {
 async fn records_are_compressed_as_configured() {
     let config = GroupConfig { offsets_codec: Codec::Zstd, ..GroupConfig::default() };
     let (coordinator, log) = coordinator_with(config);
-    let note = "x".repeat(4096);
+    let metadata = "x".repeat(4096);
     let one =
-        |partition| crate::group::PartitionCommit { partition, metadata: &note, ..commit(5).offsets[0] };
+        |partition| crate::group::PartitionCommit { partition, metadata: &metadata, ..commit(5).offsets[0] };
     let many = CommitRequest { offsets: (0..500).map(one).collect(), ..commit(5) };
     coordinator.commit("g", many).await.unwrap();
     let partition = coordinator.partition_for("g");

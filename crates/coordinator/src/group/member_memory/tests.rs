@@ -56,7 +56,7 @@ fn history(seed: u64, kind: usize, least: usize, modest: usize) {
     let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let memory = MemberMemory::new(LIMIT);
     let member = |names| Member { names, charge: memory.nothing(), bytes: 0 };
-    let (mut greedy, mut others, mut refusals) = (Vec::<Member>::new(), Vec::<Member>::new(), 0);
+    let (mut greedy, mut others, mut rejections) = (Vec::<Member>::new(), Vec::<Member>::new(), 0);
     for step in 1..1_500 {
         // One group can have many connections.
         let is_new = |at: usize| at < kind || (kind == 0 && at == 1);
@@ -79,7 +79,7 @@ fn history(seed: u64, kind: usize, least: usize, modest: usize) {
                 let mut new = member(std::array::from_fn(|at| if is_new(at) { step } else { 0 }));
                 match new.raise(random.size(least, 1 << 20)) {
                     true => greedy.push(new),
-                    false => refusals += 1,
+                    false => rejections += 1,
                 }
             }
         }
@@ -89,7 +89,7 @@ fn history(seed: u64, kind: usize, least: usize, modest: usize) {
     }
     let taken: usize = greedy.iter().map(|member| member.bytes).sum();
     assert!(
-        refusals > 0 && taken > LIMIT / 2,
+        rejections > 0 && taken > LIMIT / 2,
         "seed {seed}, kind {kind}: one user has got only {taken} bytes"
     );
     drop((greedy, others));

@@ -291,20 +291,20 @@ impl Shard {
     /// its latest offsets. A fetch never waits for the writes of other groups.
     pub(in crate::group) fn fetch(
         &mut self,
-        asked: FetchRequest<'_>,
+        fetch_request: FetchRequest<'_>,
         token: Token,
         now: Now,
     ) -> (Fetched, Wait) {
         // The offsets in memory include writes that are not committed yet. If the group has such writes, undo
         // them in a copy of its offsets.
-        let last = self.uncommitted.last_of(asked.group_id);
-        let latest = self.offsets.group(asked.group_id);
-        let committed = last.map(|_| self.uncommitted.rolled_back(asked.group_id, latest));
-        let visible = |offsets: Option<&GroupOffsets>| self.visible_offsets(asked, offsets);
+        let last = self.uncommitted.last_of(fetch_request.group_id);
+        let latest = self.offsets.group(fetch_request.group_id);
+        let committed = last.map(|_| self.uncommitted.rolled_back(fetch_request.group_id, latest));
+        let visible = |offsets: Option<&GroupOffsets>| self.visible_offsets(fetch_request, offsets);
 
         // If the fetch waits, prepare both results: the latest offsets in case the pending writes commit in
         // time, and the previous offsets in case they do not.
-        let awaited = last.filter(|written| asked.is_stable && written.deadline_ms > now.ticks_ms);
+        let awaited = last.filter(|written| fetch_request.is_stable && written.deadline_ms > now.ticks_ms);
         let fetched = match (&committed, awaited) {
             (None, _) => Fetched { in_time: visible(latest), late: None },
             (Some(committed), None) => Fetched { in_time: visible(Some(committed)), late: None },
@@ -329,8 +329,8 @@ impl Shard {
 
     /// Selects the requested offsets. Offsets of deleted topics are left out, even if their tombstones are
     /// not committed yet.
-    fn visible_offsets(&self, asked: FetchRequest<'_>, offsets: Option<&GroupOffsets>) -> FetchedTopics {
-        let FetchRequest { group_id, topics, is_stable } = asked;
+    fn visible_offsets(&self, fetch_request: FetchRequest<'_>, offsets: Option<&GroupOffsets>) -> FetchedTopics {
+        let FetchRequest { group_id, topics, is_stable } = fetch_request;
         let topics_now = self.cluster.known.read();
         let fetch_one = |topic: &str, partition: i32, committed: Option<&CommittedOffset>| {
             if is_stable && self.offsets.has_pending(group_id, topic, partition) {
@@ -346,22 +346,22 @@ impl Shard {
         let Some(topics) = topics else {
             let all = offsets.into_iter().flatten().map(|(topic, partitions)| {
                 let status = topics_now.status(topic);
-                let kept = partitions.iter().filter(|(_, committed)| !status.is_stale(committed));
+                let live = partitions.iter().filter(|(_, committed)| !status.is_stale(committed));
                 let fetched =
-                    kept.map(|(partition, committed)| fetch_one(topic, *partition, Some(committed)));
+                    live.map(|(partition, committed)| fetch_one(topic, *partition, Some(committed)));
                 (topic.clone(), fetched.collect::<Vec<_>>())
             });
             return all.filter(|(_, fetched)| !fetched.is_empty()).collect();
         };
 
-        let asked = topics.iter().map(|(topic, partitions)| {
+        let requested = topics.iter().map(|(topic, partitions)| {
             let known = offsets.and_then(|offsets| offsets.get(*topic));
             let status = topics_now.status(topic);
-            let kept = |partition| known?.get(partition).filter(|committed| !status.is_stale(committed));
-            let fetched = partitions.iter().map(|partition| fetch_one(topic, *partition, kept(partition)));
+            let live_offset = |partition| known?.get(partition).filter(|committed| !status.is_stale(committed));
+            let fetched = partitions.iter().map(|partition| fetch_one(topic, *partition, live_offset(partition)));
             (Arc::from(*topic), fetched.collect())
         });
-        asked.collect()
+        requested.collect()
     }
 
     /// Deletes committed offsets, and returns one error code per partition. If the whole request fails, the

@@ -217,8 +217,8 @@ impl Shard {
         match group.classic_join(&request, &context.view()) {
             Ok(change) => self.respond_after_commit(&id, Ok(change.map(ShardResponse::Join)), token, cx),
             // As in Apache Kafka, an error response has no member id.
-            Err(refused) => {
-                cx.responses.push((token, ShardResponse::Join(JoinReply::error("".into(), refused.error))))
+            Err(rejection) => {
+                cx.responses.push((token, ShardResponse::Join(JoinReply::error("".into(), rejection.error))))
             }
         }
     }
@@ -243,7 +243,7 @@ impl Shard {
         let interim =
             JoinRequest { new_member_id: format!("{}-0", request.new_member_id).into(), ..request.clone() };
         let Some(entry) = self.consumers.get(id) else { return Ok(()) };
-        let joined = entry.group.classic_join(&interim, view).map_err(|refused| refused.error)?;
+        let joined = entry.group.classic_join(&interim, view).map_err(|rejection| rejection.error)?;
         self.write_consumer_change(id, joined, cx)?;
 
         let change =
@@ -275,7 +275,7 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) {
         let done = change
-            .map_err(|refused| refused.error)
+            .map_err(|rejection| rejection.error)
             .and_then(|change| self.write_consumer_change(id, change, cx));
 
         let end_offset = self.consumers.end_offset(id).unwrap_or(0);
@@ -305,7 +305,7 @@ impl Shard {
         let beat = entry
             .group
             .classic_heartbeat(member_id, instance_id, generation)
-            .map_err(|refused| refused.error);
+            .map_err(|rejection| rejection.error);
         beat.and_then(|change| self.write_consumer_change(&id, change, cx)).unwrap_or_else(|error| error)
     }
 

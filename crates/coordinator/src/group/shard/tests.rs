@@ -246,8 +246,8 @@ fn offset_commit_without_a_member_id_creates_an_empty_classic_group() {
     let listed = world.shard.list();
     assert_eq!((&*listed[0].protocol_type, listed[0].state, listed[0].group_type), ("", "Empty", "classic"));
     let member = CommitRequest { generation: 3, member_id: "m", ..commit_of("t", 6) };
-    let refused = world.run(|shard, cx| shard.commit("other", member, Token(50), cx));
-    assert_eq!(refused, Err(ErrorCode::ILLEGAL_GENERATION));
+    let rejected = world.run(|shard, cx| shard.commit("other", member, Token(50), cx));
+    assert_eq!(rejected, Err(ErrorCode::ILLEGAL_GENERATION));
 }
 
 #[test]
@@ -272,8 +272,8 @@ fn a_failed_append_changes_nothing() {
     assert_eq!(world.commit("g", "t", 5), Err(ErrorCode::NOT_ENOUGH_REPLICAS));
     let token = world.token();
     world.run(|shard, cx| shard.join("g", join_of("", "m"), token, cx));
-    let refused = JoinReply::error("".into(), ErrorCode::COORDINATOR_NOT_AVAILABLE);
-    assert_eq!(world.responses[&token], ShardResponse::Join(refused));
+    let rejected = JoinReply::error("".into(), ErrorCode::COORDINATOR_NOT_AVAILABLE);
+    assert_eq!(world.responses[&token], ShardResponse::Join(rejected));
     assert!(world.shard.list().is_empty() && world.shard.next_timer_ms().is_none());
 }
 
@@ -310,8 +310,8 @@ fn new_coordinator_does_not_hold_back_a_sync_group_error() {
     world.reload_with_last_record_uncommitted();
 
     world.run(|shard, cx| shard.sync("g", sync_of("m", 9), Token(51), cx));
-    let refused = SyncReply::error(ErrorCode::ILLEGAL_GENERATION);
-    assert_eq!(world.responses[&Token(51)], ShardResponse::Sync(refused));
+    let rejected = SyncReply::error(ErrorCode::ILLEGAL_GENERATION);
+    assert_eq!(world.responses[&Token(51)], ShardResponse::Sync(rejected));
 }
 
 #[test]
@@ -343,11 +343,11 @@ fn offsets_of_subscribed_topics_cannot_be_deleted() {
     let mut world = with_member();
     let commit = CommitRequest { generation: 1, member_id: "m", ..commit_of("u", 5) };
     world.run(|shard, cx| shard.commit("g", commit, Token(50), cx)).unwrap();
-    let asked = [("t", 0), ("u", 0), ("v", 0)];
-    let (codes, _) = world.run(|shard, cx| shard.delete_offsets("g", &asked, Token(51), cx)).unwrap();
+    let partitions = [("t", 0), ("u", 0), ("v", 0)];
+    let (codes, _) = world.run(|shard, cx| shard.delete_offsets("g", &partitions, Token(51), cx)).unwrap();
     assert_eq!(codes, [ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode::NONE, ErrorCode::NONE]);
     assert_eq!(world.offset("g", "u"), -1);
-    let unknown = world.run(|shard, cx| shard.delete_offsets("none", &asked, Token(52), cx));
+    let unknown = world.run(|shard, cx| shard.delete_offsets("none", &partitions, Token(52), cx));
     assert_eq!(unknown, Err(ErrorCode::GROUP_ID_NOT_FOUND));
 }
 
@@ -506,9 +506,9 @@ impl Clients {
                 self.world.run(|shard, cx| shard.tombstone_offsets(group, &gone, cx)).map(|()| Wait::No)
             }
             _ => {
-                let asked = [(topic, 0)];
+                let partitions = [(topic, 0)];
                 self.world
-                    .run(|shard, cx| shard.delete_offsets(group, &asked, token, cx))
+                    .run(|shard, cx| shard.delete_offsets(group, &partitions, token, cx))
                     .map(|(_, wait)| wait)
             }
         };

@@ -160,9 +160,9 @@ mod tests {
                     prop_assert_eq!(is_idle, !assignable.iter().any(|(id, _)| own(id)));
                 }
                 for (id, partition) in assignable.iter() {
-                    let is_wanted = subscriptions.iter().flatten().any(|number| topic(*number) == id);
+                    let is_subscribed = subscriptions.iter().flatten().any(|number| topic(*number) == id);
                     let is_read = assigned.iter().any(|partitions| partitions.contains(id, partition));
-                    prop_assert_eq!(is_wanted, is_read);
+                    prop_assert_eq!(is_subscribed, is_read);
                 }
             }
         }

@@ -175,9 +175,9 @@ impl ShareGroup {
     /// The topics that the other members subscribe to, sorted by name.
     fn topics_without<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a str> {
         let topics = self.topics.iter();
-        let kept =
+        let remaining =
             topics.filter(|(topic, members)| **members > 1 || !member.metadata.topics.contains(*topic));
-        kept.map(|(topic, _)| &**topic)
+        remaining.map(|(topic, _)| &**topic)
     }
 
     /// Whether the assigned partitions differ from the initialized partitions of the subscribed topics.

@@ -118,19 +118,19 @@ fn partitions_are_assigned_only_after_their_state_is_initialized() {
 #[test]
 fn share_state_initialization_is_retried_after_a_failure_or_timeout() {
     let mut world = World::new(1);
-    let asked = world.beat("a", 0).unwrap().0.initialize;
-    world.begun(&asked, false);
-    assert_eq!(world.beat("a", 2).unwrap().0.initialize, asked, "it has failed");
+    let to_initialize = world.beat("a", 0).unwrap().0.initialize;
+    world.begun(&to_initialize, false);
+    assert_eq!(world.beat("a", 2).unwrap().0.initialize, to_initialize, "it has failed");
     assert!(world.beat("a", 2).unwrap().0.initialize.is_empty());
     world.now_ms += 10_000;
-    assert_eq!(world.beat("a", 2).unwrap().0.initialize, asked, "it has not answered");
+    assert_eq!(world.beat("a", 2).unwrap().0.initialize, to_initialize, "it has not answered");
 }
 
 #[test]
 fn partitions_are_reassigned_when_a_member_leaves() {
     let mut world = World::new(4);
-    let asked = world.beat("a", 0).unwrap().0.initialize;
-    world.begun(&asked, true);
+    let to_initialize = world.beat("a", 0).unwrap().0.initialize;
+    world.begun(&to_initialize, true);
     let (joined, _) = world.beat("b", 0).unwrap();
     assert_eq!(partitions(&joined).unwrap().len(), 2);
     let epoch = joined.response.member_epoch;
@@ -150,8 +150,8 @@ fn partitions_are_reassigned_when_a_member_leaves() {
 #[test]
 fn replaying_the_log_restores_the_group() {
     let mut world = World::new(3);
-    let asked = world.beat("a", 0).unwrap().0.initialize;
-    world.begun(&asked, true);
+    let to_initialize = world.beat("a", 0).unwrap().0.initialize;
+    world.begun(&to_initialize, true);
     world.beat("b", 0).unwrap();
     world.beat("a", 2).unwrap();
     world.event(|group, view| Ok(group.expired("b", view).unwrap())).unwrap();
@@ -163,7 +163,7 @@ fn replaying_the_log_restores_the_group() {
     assert_eq!(loaded, world.group);
 
     let (gone, _) = world.event(|group, view| Ok(group.delete_states(None, view))).unwrap();
-    assert_eq!(gone, asked);
+    assert_eq!(gone, to_initialize);
     assert!(world.group.states().initialized().is_empty());
     let tombstones = world.group.tombstones();
     let last = tombstones.into_iter().map(|record| world.group.apply(record)).last();

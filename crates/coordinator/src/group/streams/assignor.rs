@@ -216,13 +216,13 @@ impl<'a> Assignment<'a> {
     /// Gives a standby task to the process with the least load that does not have the task.
     fn give_standby_to_least(&mut self, task: &TaskId, heap: &mut Heap<f64, usize>) -> bool {
         let mut passed = Vec::new();
-        let mut is_given = false;
+        let mut is_assigned = false;
         while let Some((_, process)) = heap.pop() {
             passed.push(process);
             if !self.processes[process].has(task) {
                 let (member, count) = self.processes[process].give_to_least(task);
                 self.record_assignment(member, task.clone(), Role::Standby, count);
-                is_given = true;
+                is_assigned = true;
                 break;
             }
         }
@@ -230,7 +230,7 @@ impl<'a> Assignment<'a> {
         for process in passed.into_iter().rev() {
             heap.push(self.processes[process].load(), process);
         }
-        is_given
+        is_assigned
     }
 
     /// The least loaded member that has a copy of the task's state. With `is_new`, members are skipped if

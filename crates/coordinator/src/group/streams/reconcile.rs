@@ -54,27 +54,27 @@ impl StreamsGroup {
         previous_epoch: i32,
     ) -> Current {
         // Sort the tasks into those to keep, those to revoke, and the new ones that are free.
-        let mut kept = Tasks::default();
+        let mut retained = Tasks::default();
         let mut revoking = Tasks::default();
         let mut new = Tasks::default();
         let mut has_unreleased = false;
         for role in Role::ALL {
             let has = from.assigned.of(role);
-            let wanted = target.tasks.of(role);
+            let target_tasks = target.tasks.of(role);
             for task in has {
                 // If a standby or warm-up task is to become active on this member, do not revoke it. It keeps
                 // its current role until it is promoted.
                 let is_promoted = target.tasks.of(Role::Active).contains(task);
-                let into = if wanted.contains(task) || is_promoted { &mut kept } else { &mut revoking };
+                let into = if target_tasks.contains(task) || is_promoted { &mut retained } else { &mut revoking };
                 into.of_mut(role).insert(task.clone());
             }
-            for task in wanted.difference(has) {
+            for task in target_tasks.difference(has) {
                 if self.is_taken(role, task, sender) {
                     has_unreleased = true;
                 } else if role == Role::Standby && from.assigned.of(Role::Active).contains(task) {
                     // When an active task is demoted, assign it as a standby in the same response that
                     // revokes it as an active task.
-                    kept.of_mut(role).insert(task.clone());
+                    retained.of_mut(role).insert(task.clone());
                 } else {
                     new.of_mut(role).insert(task.clone());
                 }
@@ -85,17 +85,17 @@ impl StreamsGroup {
         // left to revoke.
         let must_revoke = !revoking.is_empty() && owned.is_none_or(|owned| owned.intersects(&revoking));
         let mut next = if must_revoke {
-            Current { progress: Reconciliation::Unrevoked, assigned: kept, revoking, ..from.clone() }
+            Current { progress: Reconciliation::Unrevoked, assigned: retained, revoking, ..from.clone() }
         } else {
             for role in Role::ALL {
-                kept.of_mut(role).retain(|task| !new.of(Role::Active).contains(task));
-                kept.of_mut(role).extend(new.of(role).iter().cloned());
+                retained.of_mut(role).retain(|task| !new.of(Role::Active).contains(task));
+                retained.of_mut(role).extend(new.of(role).iter().cloned());
             }
             let progress = if has_unreleased { Reconciliation::Unreleased } else { Reconciliation::Stable };
             Current {
                 progress,
                 epoch: target.epoch,
-                assigned: kept,
+                assigned: retained,
                 revoking: Tasks::default(),
                 ..from.clone()
             }

@@ -121,7 +121,7 @@ impl World {
     }
 
     /// Sends heartbeats from all members until the group is stable.
-    fn settle(&mut self, members: &[&'static str]) {
+    fn stabilize(&mut self, members: &[&'static str]) {
         for _ in 0..5 {
             for member in members {
                 let epoch = self.group.members[*member].current.epoch;
@@ -208,10 +208,10 @@ fn tasks_are_rebalanced_when_members_join_and_leave() {
     assert_eq!(world.count("a", Role::Active), 6);
     let joined = world.beat("b", 0).unwrap();
     assert_eq!(joined.response.active_tasks, Some(Vec::new()), "`a` has them all");
-    world.settle(&["a", "b"]);
+    world.stabilize(&["a", "b"]);
     assert_eq!((world.count("a", Role::Active), world.count("b", Role::Active)), (3, 3));
     world.beat("c", 0).unwrap();
-    world.settle(&["b", "c", "a"]);
+    world.stabilize(&["b", "c", "a"]);
     assert_eq!(world.beat("d", 0).unwrap_err().error, ErrorCode::GROUP_MAX_SIZE_REACHED);
     assert_eq!(world.beat("a", 99).unwrap_err().error, ErrorCode::FENCED_MEMBER_EPOCH);
     assert!(world.beat("a", 0).unwrap().response.active_tasks.is_some(), "it joins again");
@@ -222,7 +222,7 @@ fn tasks_are_rebalanced_when_members_join_and_leave() {
     let change = world.group.expired("c").unwrap();
     world.apply(change.records);
     world.owned.remove("c");
-    world.settle(&["a"]);
+    world.stabilize(&["a"]);
     assert_eq!(world.count("a", Role::Active), 6);
     assert!(world.group.expired("c").is_none());
 }
@@ -234,10 +234,10 @@ fn standby_tasks_are_placed_in_other_processes() {
         let process_id = Some(process.to_owned());
         world.send(member, StreamsGroupHeartbeatRequest { process_id, ..Default::default() }).unwrap();
     }
-    world.settle(&["a", "b", "c"]);
+    world.stabilize(&["a", "b", "c"]);
     assert!(["a", "b", "c"].iter().all(|member| world.count(member, Role::Standby) == 0));
     world.settings.standby_replicas = 1;
-    world.settle(&["a", "b", "c"]);
+    world.stabilize(&["a", "b", "c"]);
     let copies: usize = ["a", "b", "c"].iter().map(|member| world.count(member, Role::Standby)).sum();
     assert_eq!(copies, 2, "only the counts have a state");
     for task in world.group.members["c"].current.assigned.of(Role::Standby) {
@@ -251,7 +251,7 @@ fn member_can_commit_with_an_old_epoch_for_tasks_it_already_owned() {
     let mut world = World::ready(2);
     world.beat("a", 0).unwrap();
     world.beat("b", 0).unwrap();
-    world.settle(&["a", "b"]);
+    world.stabilize(&["a", "b"]);
     let epoch = world.group.members["a"].current.epoch;
     let has = |partition| {
         world.group.members["a"].current.assigned.of(Role::Active).contains(&("0".into(), partition))
@@ -333,8 +333,8 @@ fn topologies_above_the_size_limits_are_rejected() {
         };
         let topology = Some(Topology { epoch: 0, subtopologies: (0..parts).map(part).collect() });
         let request = StreamsGroupHeartbeatRequest { topology, ..Default::default() };
-        let refused = World::ready(partitions).send("a", request).err().map(|refused| refused.error);
-        assert_eq!(refused, Some(ErrorCode::STREAMS_INVALID_TOPOLOGY));
+        let rejected = World::ready(partitions).send("a", request).err().map(|rejected| rejected.error);
+        assert_eq!(rejected, Some(ErrorCode::STREAMS_INVALID_TOPOLOGY));
     }
 }
 
@@ -348,10 +348,10 @@ fn endpoint_information_is_sent_only_to_members_with_an_outdated_endpoint_epoch(
         ..Default::default()
     };
     let first = world.send("a", request).unwrap().response;
-    let told = first.partitions_by_user_endpoint.unwrap();
-    assert_eq!((told.len(), &told[0].user_endpoint), (1, &endpoint));
+    let endpoints = first.partitions_by_user_endpoint.unwrap();
+    assert_eq!((endpoints.len(), &endpoints[0].user_endpoint), (1, &endpoint));
     let topics: Vec<_> =
-        told[0].active_partitions.iter().map(|p| (p.topic.as_str(), p.partitions.len())).collect();
+        endpoints[0].active_partitions.iter().map(|p| (p.topic.as_str(), p.partitions.len())).collect();
     assert_eq!(topics, [("words", 2), (REPARTITION, 2)]);
     let again = StreamsGroupHeartbeatRequest {
         member_epoch: first.member_epoch,
@@ -370,7 +370,7 @@ fn static_member_keeps_its_tasks_under_a_new_member_id() {
         let process_id = Some("process-a".to_owned());
         let request =
             StreamsGroupHeartbeatRequest { instance_id, member_epoch, process_id, ..Default::default() };
-        world.send(member, request).map(|beat| beat.response.member_epoch).map_err(|refused| refused.error)
+        world.send(member, request).map(|beat| beat.response.member_epoch).map_err(|rejected| rejected.error)
     };
     let epoch = send(&mut world, "a", 0).unwrap();
     world.beat("b", 0).unwrap();
@@ -383,7 +383,7 @@ fn static_member_keeps_its_tasks_under_a_new_member_id() {
     assert_eq!(world.count("b", Role::Active), 2, "the other two wait");
     send(&mut world, "c", 0).unwrap();
     assert_eq!(send(&mut world, "a", epoch), Err(ErrorCode::FENCED_INSTANCE_ID));
-    world.settle(&["b", "c"]);
+    world.stabilize(&["b", "c"]);
     assert_eq!((world.count("b", Role::Active), world.count("c", Role::Active)), (2, 2));
 }
 
@@ -393,7 +393,7 @@ fn replaying_the_log_restores_the_group() {
     world.settings.standby_replicas = 1;
     world.beat("a", 0).unwrap();
     world.beat("b", 0).unwrap();
-    world.settle(&["a", "b"]);
+    world.stabilize(&["a", "b"]);
     let mut loaded = StreamsGroup::new("g".into());
     for record in &world.log {
         assert_eq!(loaded.apply(record.clone()), Applied::Exists);
@@ -404,7 +404,7 @@ fn replaying_the_log_restores_the_group() {
     assert_eq!(loaded.state(), "Stable", "before the first heartbeat");
     world.group = loaded;
     let records = world.log.len();
-    world.settle(&["a", "b"]);
+    world.stabilize(&["a", "b"]);
     assert_eq!(world.log.len(), records, "nothing moves");
     let last = world.group.tombstones().into_iter().map(|record| world.group.apply(record)).last();
     assert_eq!(last, Some(Applied::IsGone));
@@ -427,7 +427,7 @@ fn new_group_assigns_no_tasks_during_the_initial_rebalance_delay() {
     world.now_ms = 3_000;
     let next = world.beat("a", 1).unwrap();
     assert!(next.response.member_epoch > 1 && codes(&next).is_empty());
-    world.settle(&["a", "b"]);
+    world.stabilize(&["a", "b"]);
     assert_eq!(tasks(&world, "a"), tasks(&world, "b"), "nobody had to give up a task");
     // A later member does not wait.
     assert!(codes(&world.beat("c", 0).unwrap()).is_empty());

@@ -210,9 +210,9 @@ impl<'a> Planner<'a> {
         }
 
         // The queue holds (round, subtopology index).
-        let mut turns: BTreeSet<(usize, usize)> = (0..parts.len()).map(|at| (0, at)).collect();
+        let mut queue: BTreeSet<(usize, usize)> = (0..parts.len()).map(|at| (0, at)).collect();
         let mut is_done = vec![false; parts.len()];
-        while let Some((round, at)) = turns.pop_first() {
+        while let Some((round, at)) = queue.pop_first() {
             if is_done[at] {
                 continue;
             }
@@ -229,7 +229,7 @@ impl<'a> Planner<'a> {
                 // Queue the subtopologies that read this topic. Those later in the list are visited in this
                 // round, and the others in the next round.
                 let waiting = readers.remove(sink).into_iter().flatten();
-                turns.extend(waiting.map(|reader| (round + usize::from(reader <= at), reader)));
+                queue.extend(waiting.map(|reader| (round + usize::from(reader <= at), reader)));
             }
         }
     }
@@ -267,16 +267,16 @@ impl<'a> Planner<'a> {
         // either, it is the highest count among the repartition topics.
         let count = |topic: &str| (topic.to_owned(), self.partitions(topic).unwrap_or(0));
         let fixed = internal.iter().filter(|topic| topic.partitions != 0);
-        let given: BTreeMap<String, i32> = if external.is_empty() {
+        let known_counts: BTreeMap<String, i32> = if external.is_empty() {
             fixed.clone().map(|topic| count(&topic.name)).collect()
         } else {
             external.iter().map(|topic| count(topic)).collect()
         };
 
         let largest = internal.iter().filter_map(|topic| self.partitions(&topic.name)).max();
-        let Some(partitions) = given.values().next().copied().or(largest) else { return Ok(()) };
-        if given.values().any(|other| *other != partitions) {
-            let all: Vec<String> = given.iter().map(|(topic, count)| format!("{topic}={count}")).collect();
+        let Some(partitions) = known_counts.values().next().copied().or(largest) else { return Ok(()) };
+        if known_counts.values().any(|other| *other != partitions) {
+            let all: Vec<String> = known_counts.iter().map(|(topic, count)| format!("{topic}={count}")).collect();
             let all = all.join(", ");
             return Err(incorrectly_partitioned(format!(
                 "Following topics do not have the same number of partitions: [{{{all}}}]"

@@ -166,11 +166,11 @@ impl Configured {
         }
 
         for (subtopology, partition) in tasks.iter() {
-            let refuse = |message: String| Err(Refused::new(ErrorCode::INVALID_REQUEST, message));
+            let reject = |message: String| Err(Refused::new(ErrorCode::INVALID_REQUEST, message));
             match self.subtopologies.get(subtopology) {
-                None => return refuse(format!("Subtopology {subtopology} does not exist in the topology.")),
+                None => return reject(format!("Subtopology {subtopology} does not exist in the topology.")),
                 Some(part) if !(0..part.tasks).contains(partition) => {
-                    return refuse(format!(
+                    return reject(format!(
                         "Task {partition} for subtopology {subtopology} is invalid. Number of tasks for this subtopology: {}",
                         part.tasks
                     ));

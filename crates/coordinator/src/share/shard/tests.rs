@@ -99,7 +99,7 @@ impl World {
     }
 
     /// The response to a request. `None` if it is not there yet.
-    fn ask(&mut self, key: &ShareKey, request: &StateRequest) -> Option<Result<PartitionState, ErrorCode>> {
+    fn send(&mut self, key: &ShareKey, request: &StateRequest) -> Option<Result<PartitionState, ErrorCode>> {
         self.tokens += 1;
         let token = Token(self.tokens);
         self.call(|shard, cx| shard.answer(key, request, token, cx))
@@ -108,7 +108,7 @@ impl World {
     }
 
     fn state(&mut self, key: &ShareKey) -> PartitionState {
-        self.ask(key, &StateRequest::Summary).unwrap().unwrap()
+        self.send(key, &StateRequest::Summary).unwrap().unwrap()
     }
 
     /// Another broker reads the log.
@@ -130,13 +130,13 @@ impl World {
 #[test]
 fn state_is_restored_from_snapshots_and_updates() {
     let (mut world, key) = (World::new(), key(0));
-    assert_eq!(world.ask(&key, &write(0, 0, &[])), Some(Err(ErrorCode::INVALID_REQUEST)));
-    world.ask(&key, &BEGIN).unwrap().unwrap();
+    assert_eq!(world.send(&key, &write(0, 0, &[])), Some(Err(ErrorCode::INVALID_REQUEST)));
+    world.send(&key, &BEGIN).unwrap().unwrap();
     for count in 1..=6 {
         let (first, last) = (10 * i64::from(count), 10 * i64::from(count) + 4);
-        world.ask(&key, &write(2, -1, &[batch(first, last, 2, 1)])).unwrap().unwrap();
+        world.send(&key, &write(2, -1, &[batch(first, last, 2, 1)])).unwrap().unwrap();
     }
-    world.ask(&key, &write(2, 32, &[batch(40, 41, 0, 2)])).unwrap().unwrap();
+    world.send(&key, &write(2, 32, &[batch(40, 41, 0, 2)])).unwrap().unwrap();
     let state = world.state(&key);
     assert_eq!((state.start_offset, state.leader_epoch, state.batches[0]), (35, 2, batch(40, 41, 0, 2)));
     assert_eq!(state.batches[1], batch(42, 44, 2, 1));
@@ -144,7 +144,7 @@ fn state_is_restored_from_snapshots_and_updates() {
     assert_eq!(snapshots, 2);
     world.fail_over();
     assert_eq!(world.state(&key), state);
-    world.ask(&key, &StateRequest::Delete).unwrap().unwrap();
+    world.send(&key, &StateRequest::Delete).unwrap().unwrap();
     assert_eq!(world.state(&key).start_offset, -1);
 }
 
@@ -152,9 +152,9 @@ fn state_is_restored_from_snapshots_and_updates() {
 fn delivery_complete_count_stays_correct_after_reordered_writes_and_a_failover() {
     let (mut world, key) = (World::new(), key(0));
     let begun = StateRequest::Initialize { state_epoch: 1, start_offset: -1 };
-    world.ask(&key, &begun).unwrap().unwrap();
+    world.send(&key, &begun).unwrap().unwrap();
     assert_eq!(world.state(&key).finished, -1);
-    let told = |start_offset, finished, batches: &[StateBatch]| StateRequest::Write {
+    let write_request = |start_offset, finished, batches: &[StateBatch]| StateRequest::Write {
         epochs: (1, 0),
         start_offset,
         finished,
@@ -164,19 +164,19 @@ fn delivery_complete_count_stays_correct_after_reordered_writes_and_a_failover()
         let state = world.state(&key);
         (state.start_offset, state.finished)
     };
-    world.ask(&key, &told(10, 0, &[])).unwrap().unwrap();
+    world.send(&key, &write_request(10, 0, &[])).unwrap().unwrap();
     assert_eq!(seen(&mut world), (10, 0));
     // The leader knows of a marker at 25, for which there is no batch.
-    world.ask(&key, &told(10, 6, &[batch(20, 24, 2, 1)])).unwrap().unwrap();
+    world.send(&key, &write_request(10, 6, &[batch(20, 24, 2, 1)])).unwrap().unwrap();
     assert_eq!(seen(&mut world), (10, 6));
     // The start offset moves past records that were already counted.
-    world.ask(&key, &told(10, 16, &[batch(10, 19, 2, 1)])).unwrap().unwrap();
+    world.send(&key, &write_request(10, 16, &[batch(10, 19, 2, 1)])).unwrap().unwrap();
     assert_eq!(seen(&mut world), (25, 1));
     // A request that arrives out of order changes nothing.
-    world.ask(&key, &told(10, 6, &[])).unwrap().unwrap();
+    world.send(&key, &write_request(10, 6, &[])).unwrap().unwrap();
     assert_eq!(seen(&mut world), (25, 1));
     // A leader before Kafka 4.2 does not send the count.
-    world.ask(&key, &told(26, -1, &[batch(30, 31, 4, 1)])).unwrap().unwrap();
+    world.send(&key, &write_request(26, -1, &[batch(30, 31, 4, 1)])).unwrap().unwrap();
     assert_eq!(seen(&mut world), (26, 2));
     world.fail_over();
     assert_eq!(seen(&mut world), (26, 2));
@@ -185,32 +185,32 @@ fn delivery_complete_count_stays_correct_after_reordered_writes_and_a_failover()
 #[test]
 fn stale_leader_and_state_epochs_are_fenced() {
     let (mut world, key) = (World::new(), key(0));
-    world.ask(&key, &BEGIN).unwrap().unwrap();
+    world.send(&key, &BEGIN).unwrap().unwrap();
     let read = |leader_epoch| StateRequest::Read { leader_epoch };
-    world.ask(&key, &read(5)).unwrap().unwrap();
-    assert_eq!(world.ask(&key, &read(4)), Some(Err(ErrorCode::FENCED_LEADER_EPOCH)));
-    assert_eq!(world.ask(&key, &write(4, 0, &[])), Some(Err(ErrorCode::FENCED_LEADER_EPOCH)));
+    world.send(&key, &read(5)).unwrap().unwrap();
+    assert_eq!(world.send(&key, &read(4)), Some(Err(ErrorCode::FENCED_LEADER_EPOCH)));
+    assert_eq!(world.send(&key, &write(4, 0, &[])), Some(Err(ErrorCode::FENCED_LEADER_EPOCH)));
     let next = StateRequest::Initialize { state_epoch: 2, start_offset: 9 };
-    world.ask(&key, &next).unwrap().unwrap();
-    assert_eq!(world.ask(&key, &write(5, 0, &[])), Some(Err(ErrorCode::FENCED_STATE_EPOCH)));
-    assert_eq!(world.ask(&key, &BEGIN), Some(Err(ErrorCode::FENCED_STATE_EPOCH)));
-    assert_eq!(world.ask(&key, &read(5)).unwrap().unwrap().start_offset, 9);
+    world.send(&key, &next).unwrap().unwrap();
+    assert_eq!(world.send(&key, &write(5, 0, &[])), Some(Err(ErrorCode::FENCED_STATE_EPOCH)));
+    assert_eq!(world.send(&key, &BEGIN), Some(Err(ErrorCode::FENCED_STATE_EPOCH)));
+    assert_eq!(world.send(&key, &read(5)).unwrap().unwrap().start_offset, 9);
 }
 
 #[test]
 fn repeated_initialization_without_a_start_offset_changes_nothing() {
     let (mut world, key) = (World::new(), key(0));
     let begin = |state_epoch| StateRequest::Initialize { state_epoch, start_offset: -1 };
-    world.ask(&key, &begin(1)).unwrap().unwrap();
-    world.ask(&key, &write(0, 2, &[batch(3, 3, 2, 1)])).unwrap().unwrap();
+    world.send(&key, &begin(1)).unwrap().unwrap();
+    world.send(&key, &write(0, 2, &[batch(3, 3, 2, 1)])).unwrap().unwrap();
     let state = world.state(&key);
     assert_eq!(state.start_offset, 2);
     for state_epoch in [1, 2] {
-        world.ask(&key, &begin(state_epoch)).unwrap().unwrap();
+        world.send(&key, &begin(state_epoch)).unwrap().unwrap();
         assert_eq!(world.state(&key), state);
     }
-    world.ask(&key, &StateRequest::Delete).unwrap().unwrap();
-    world.ask(&key, &begin(3)).unwrap().unwrap();
+    world.send(&key, &StateRequest::Delete).unwrap().unwrap();
+    world.send(&key, &begin(3)).unwrap().unwrap();
     assert_eq!((world.state(&key).state_epoch, world.state(&key).start_offset), (3, -1));
 }
 
@@ -218,10 +218,10 @@ fn repeated_initialization_without_a_start_offset_changes_nothing() {
 fn responses_wait_for_the_high_watermark() {
     let (mut world, key) = (World::new(), key(0));
     world.log.held_at.set(Some(0));
-    assert_eq!(world.ask(&key, &BEGIN), None);
-    assert_eq!(world.ask(&key, &StateRequest::Read { leader_epoch: 0 }), None);
+    assert_eq!(world.send(&key, &BEGIN), None);
+    assert_eq!(world.send(&key, &StateRequest::Read { leader_epoch: 0 }), None);
     assert_eq!(world.call(|shard, cx| shard.settle(1, cx)).len(), 2);
-    assert_eq!(world.ask(&key, &write(0, 1, &[])), None);
+    assert_eq!(world.send(&key, &write(0, 1, &[])), None);
     world.now_ms += 5_000;
     let late = world.call(|shard, cx| shard.settle(1, cx));
     assert_eq!(late[0].1, StateResponse(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
@@ -230,10 +230,10 @@ fn responses_wait_for_the_high_watermark() {
 #[test]
 fn log_is_pruned_without_losing_state() {
     let mut world = World::new();
-    world.ask(&key(1), &BEGIN).unwrap().unwrap();
-    world.ask(&key(0), &BEGIN).unwrap().unwrap();
+    world.send(&key(1), &BEGIN).unwrap().unwrap();
+    world.send(&key(0), &BEGIN).unwrap().unwrap();
     for offset in 0..30_000 {
-        world.ask(&key(0), &write(0, offset, &[batch(offset, offset, 2, 1)])).unwrap().unwrap();
+        world.send(&key(0), &write(0, offset, &[batch(offset, offset, 2, 1)])).unwrap().unwrap();
     }
     assert!(world.log.end() - world.log.begins_at.get() <= SPARE_RECORDS + 10);
     let states = [key(0), key(1)].map(|key| world.state(&key));
@@ -244,14 +244,14 @@ fn log_is_pruned_without_losing_state() {
 #[test]
 fn snapshot_is_not_pruned_until_its_replacement_is_committed() {
     let mut world = World::new();
-    world.ask(&key(1), &BEGIN).unwrap().unwrap();
-    world.ask(&key(0), &BEGIN).unwrap().unwrap();
+    world.send(&key(1), &BEGIN).unwrap().unwrap();
+    world.send(&key(0), &BEGIN).unwrap().unwrap();
     while world.log.end() < SPARE_RECORDS {
-        world.ask(&key(0), &write(0, 0, &[])).unwrap().unwrap();
+        world.send(&key(0), &write(0, 0, &[])).unwrap().unwrap();
     }
     world.log.held_at.set(Some(SPARE_RECORDS));
     for _ in 0..10 {
-        assert_eq!(world.ask(&key(0), &write(0, 0, &[])), None);
+        assert_eq!(world.send(&key(0), &write(0, 0, &[])), None);
     }
     // Another leader did not get these records.
     world.log.records.borrow_mut().truncate(SPARE_RECORDS as usize);
@@ -276,17 +276,17 @@ fn loads_states_written_by_apache_kafka() {
             offset += 1;
         }
     }
-    let kept: Vec<_> = shard.entries.into_iter().collect();
-    let [(key, kept)] = &kept[..] else { panic!("{kept:?}") };
+    let entries: Vec<_> = shard.entries.into_iter().collect();
+    let [(key, entry)] = &entries[..] else { panic!("{entries:?}") };
     assert_eq!(key.coordinator_key(), "g-share:EzeCT5tKRzCwhIGGmBQ7Xg:0");
-    assert_eq!((kept.state.start_offset, kept.state.state_epoch), (11, 1));
-    assert_eq!(kept.state.batches, []);
+    assert_eq!((entry.state.start_offset, entry.state.state_epoch), (11, 1));
+    assert_eq!(entry.state.batches, []);
 }
 
 #[test]
 fn a_new_coordinator_drops_the_states_of_deleted_topics() {
     let mut world = World::new();
-    world.ask(&key(0), &BEGIN).unwrap().unwrap();
+    world.send(&key(0), &BEGIN).unwrap().unwrap();
     world.fail_over();
     world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());
     assert_eq!(world.shard.entries.len(), 1, "no topic is deleted");
@@ -303,7 +303,7 @@ fn topic_deletion_does_not_scan_the_share_states_of_other_topics() {
     world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());
     let other = ShareKey { topic: Uuid::from_u128(4711), ..key(0) };
     for key in [&key(0), &key(1), &other] {
-        world.ask(key, &BEGIN).unwrap().unwrap();
+        world.send(key, &BEGIN).unwrap().unwrap();
     }
     // All topics are deleted, so every state that the shard visits is removed.
     delete_all_topics(&mut world.shard);

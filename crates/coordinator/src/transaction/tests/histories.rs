@@ -44,7 +44,7 @@ enum Sent {
 
 /// An order, and the partitions that have not answered yet.
 struct Delivery {
-    order: Order,
+    markers: Order,
     left: Vec<i32>,
 }
 
@@ -125,22 +125,22 @@ impl History {
             Step::HoldLog => self.world.log.held_at.set(Some(self.world.log.high_watermark())),
             Step::Marker { delivery, partition } => self.marker(delivery, partition),
             Step::LateMarker(number) if !self.arrived.is_empty() => {
-                let (order, partition) = self.arrived[number % self.arrived.len()].clone();
+                let (markers, partition) = self.arrived[number % self.arrived.len()].clone();
                 // Without an epoch per transaction (v1), a late marker is known to be unsafe.
-                if order.version >= TransactionVersion::V2 {
-                    self.end(&order, partition);
+                if markers.version >= TransactionVersion::V2 {
+                    self.end(&markers, partition);
                 }
             }
             Step::LateMarker(_) => {}
             Step::FailOver { lost } => {
-                let kept = (self.world.log.end() - lost).max(self.world.log.high_watermark());
-                self.world.fail_over(kept);
+                let surviving_end = (self.world.log.end() - lost).max(self.world.log.high_watermark());
+                self.world.fail_over(surviving_end);
             }
             Step::Sleep(ms) => self.world.sleep(ms),
         }
-        while let Ok(order) = self.world.orders.try_recv() {
-            let left = order.partitions.values().flatten().copied().collect();
-            self.deliveries.push(Delivery { order, left });
+        while let Ok(markers) = self.world.orders.try_recv() {
+            let left = markers.partitions.values().flatten().copied().collect();
+            self.deliveries.push(Delivery { markers, left });
         }
         self.finish();
     }
@@ -151,7 +151,7 @@ impl History {
         if let Some((token, sent)) = client.sent {
             if let Some(answer) = self.world.responses.remove(&token) {
                 client.sent = None;
-                self.answered(number, sent, answer);
+                self.handle_response(number, sent, answer);
             }
             return;
         }
@@ -180,7 +180,7 @@ impl History {
         client.sent = Some((token, sent));
     }
 
-    fn answered(&mut self, number: usize, sent: Sent, answer: Answer) {
+    fn handle_response(&mut self, number: usize, sent: Sent, answer: Answer) {
         let client = &mut self.clients[number];
         let answer = match answer {
             Answer::Done(producer) => Ok(producer),
@@ -243,32 +243,32 @@ impl History {
 
     fn marker(&mut self, delivery: usize, partition: usize) {
         let count = self.deliveries.len().max(1);
-        let Some(Delivery { order, left }) = self.deliveries.get_mut(delivery % count) else { return };
+        let Some(Delivery { markers, left }) = self.deliveries.get_mut(delivery % count) else { return };
         if left.is_empty() {
             return;
         }
         let partition = left.remove(partition % left.len());
-        let order = order.clone();
-        self.end(&order, partition);
-        self.arrived.push((order, partition));
+        let markers = markers.clone();
+        self.end(&markers, partition);
+        self.arrived.push((markers, partition));
     }
 
     /// A partition gets a marker, and checks it as the log does.
-    fn end(&mut self, order: &Order, partition: i32) {
+    fn end(&mut self, markers: &Order, partition: i32) {
         let log = &mut self.partitions[partition as usize];
-        let coordinator = log.coordinators.entry(order.producer.id).or_insert(order.coordinator_epoch);
-        if *coordinator > order.coordinator_epoch {
+        let coordinator = log.coordinators.entry(markers.producer.id).or_insert(markers.coordinator_epoch);
+        if *coordinator > markers.coordinator_epoch {
             return;
         }
-        let (epoch, open) = log.producers.entry(order.producer.id).or_insert((order.producer.epoch, None));
-        let is_of_next = order.version >= TransactionVersion::V2 && *epoch == order.producer.epoch;
-        if *epoch > order.producer.epoch || (is_of_next && open.is_some()) {
+        let (epoch, open) = log.producers.entry(markers.producer.id).or_insert((markers.producer.epoch, None));
+        let is_of_next = markers.version >= TransactionVersion::V2 && *epoch == markers.producer.epoch;
+        if *epoch > markers.producer.epoch || (is_of_next && open.is_some()) {
             return;
         }
-        *coordinator = order.coordinator_epoch;
-        *epoch = order.producer.epoch;
+        *coordinator = markers.coordinator_epoch;
+        *epoch = markers.producer.epoch;
         if let Some(open) = open.take() {
-            self.transactions[open].1.insert(partition, order.outcome);
+            self.transactions[open].1.insert(partition, markers.outcome);
         }
     }
 
@@ -276,7 +276,7 @@ impl History {
     fn finish(&mut self) {
         let world = &mut self.world;
         self.deliveries.retain(|delivery| {
-            !delivery.left.is_empty() || world.run(|shard, cx| shard.finish(&delivery.order, cx)).is_err()
+            !delivery.left.is_empty() || world.run(|shard, cx| shard.finish(&delivery.markers, cx)).is_err()
         });
     }
 
@@ -292,15 +292,15 @@ impl History {
     }
 
     fn check(&self) {
-        for (number, (told, ended)) in self.transactions.iter().enumerate() {
+        for (number, (reported, ended)) in self.transactions.iter().enumerate() {
             let mut outcomes = ended.values();
             let first = outcomes.next();
             assert!(
                 outcomes.all(|outcome| Some(outcome) == first),
                 "transaction {number} is torn: {ended:?}"
             );
-            if let (Some(told), Some(first)) = (told, first) {
-                assert_eq!(told, first, "transaction {number} ended in another way than the client was told");
+            if let (Some(reported), Some(first)) = (reported, first) {
+                assert_eq!(reported, first, "transaction {number} ended in another way than the client was told");
             }
         }
     }

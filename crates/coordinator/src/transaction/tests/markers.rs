@@ -8,7 +8,7 @@ use crate::transaction::markers::{Markers, Route};
 fn two_markers_of_one_producer_are_sent_in_separate_requests() {
     let mut markers = Markers::default();
     for (number, id, epoch) in [(0, 7, 1), (1, 7, 2), (2, 8, 1)] {
-        let order = Order {
+        let pending_markers = Order {
             id: "id".into(),
             producer: Producer { id, epoch },
             outcome: Outcome::Commit,
@@ -17,7 +17,7 @@ fn two_markers_of_one_producer_are_sent_in_separate_requests() {
             number,
             partitions: set(&[("t", 0)]),
         };
-        markers.add(order, &|_, _| Route::Leader(1));
+        markers.add(pending_markers, &|_, _| Route::Leader(1));
     }
     for expected in [vec![(7, 1), (8, 1)], vec![(7, 2)]] {
         let pieces = markers.take(1);

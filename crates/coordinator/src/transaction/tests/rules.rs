@@ -96,8 +96,8 @@ fn commit_with_transactions_v1_does_not_bump_the_producer_epoch() {
     assert_eq!(world.end("a", producer, 0, Abort), Err(ErrorCode::INVALID_TXN_STATE));
     assert_eq!(world.add("a", producer, 0, 1), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
     assert_eq!(world.init("a", None), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
-    let orders = world.write_markers();
-    assert_eq!((orders[0].producer, orders[0].outcome), (producer, Commit));
+    let written = world.write_markers();
+    assert_eq!((written[0].producer, written[0].outcome), (producer, Commit));
     assert_eq!(world.state("a"), State::CompleteCommit);
     assert_eq!(world.end("a", producer, 0, Commit), Ok(producer), "a repeated request");
     assert_eq!(world.end("a", producer, 0, Abort), Err(ErrorCode::INVALID_TXN_STATE));
@@ -163,8 +163,8 @@ fn a_new_producer_fences_the_old_one() {
         world.add("a", old, version, 1).unwrap();
         assert_eq!(world.init("a", None), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
         assert_eq!(world.end("a", old, 0, Commit), Err(ErrorCode::PRODUCER_FENCED));
-        let orders = world.write_markers();
-        assert_eq!((orders[0].producer.epoch, orders[0].outcome), (1, Abort));
+        let written = world.write_markers();
+        assert_eq!((written[0].producer.epoch, written[0].outcome), (1, Abort));
         assert_eq!(world.init("a", None), Ok(Producer { epoch: 2, ..old }));
         assert_eq!(world.init("a", Some(old)), Err(ErrorCode::PRODUCER_FENCED));
         assert_eq!(world.add("a", old, version, 1), Err(ErrorCode::PRODUCER_FENCED));
@@ -198,8 +198,8 @@ fn producer_is_given_a_new_id_when_its_epochs_are_exhausted() {
     assert_eq!(world.add("a", next, 2, 1), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
     // The next coordinator knows the new id from the record.
     world.fail_over(world.log.end());
-    let orders = world.write_markers();
-    assert_eq!(orders.last().unwrap().producer, Producer { epoch: i16::MAX, ..last });
+    let written = world.write_markers();
+    assert_eq!(written.last().unwrap().producer, Producer { epoch: i16::MAX, ..last });
     assert_eq!(world.end("a", last, 2, Commit), Ok(next), "a repeated request");
     world.add("a", next, 2, 1).unwrap();
     assert_eq!(world.add("a", last, 2, 1), Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
@@ -345,11 +345,11 @@ fn a_failed_write_changes_nothing() {
     assert_eq!(world.end("a", producer, 2, Commit), Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
     world.log.fails.set(None);
     assert_eq!(world.end("a", producer, 2, Commit).unwrap().epoch, 1);
-    let order = world.orders.try_recv().unwrap();
+    let markers = world.orders.try_recv().unwrap();
     world.log.fails.set(Some(ErrorCode::NOT_ENOUGH_REPLICAS));
-    assert!(world.run(|shard, cx| shard.finish(&order, cx)).is_err(), "the sender tries again");
+    assert!(world.run(|shard, cx| shard.finish(&markers, cx)).is_err(), "the sender tries again");
     world.log.fails.set(None);
-    assert_eq!(world.run(|shard, cx| shard.finish(&order, cx)), Ok(()));
+    assert_eq!(world.run(|shard, cx| shard.finish(&markers, cx)), Ok(()));
     assert_eq!(world.state("a"), State::CompleteCommit);
-    assert_eq!(world.run(|shard, cx| shard.finish(&order, cx)), Ok(()), "an outdated order");
+    assert_eq!(world.run(|shard, cx| shard.finish(&markers, cx)), Ok(()), "an outdated order");
 }

@@ -39,7 +39,7 @@ async fn pending_markers_are_not_dropped_while_a_slow_append_blocks_the_coordina
         is_slow: AtomicBool::new(false),
         barrier: Barrier::new(2),
     });
-    let (coordinator, mut orders) = TransactionCoordinator::new(CONFIG, log.clone());
+    let (coordinator, mut pending) = TransactionCoordinator::new(CONFIG, log.clone());
     let load = coordinator.begin_load(0, 0).unwrap();
     coordinator.finish_load(load, 0);
     let init = |fresh_id| Init { timeout_ms: 60_000, expected: None, fresh_id: Some(fresh_id) };
@@ -49,13 +49,13 @@ async fn pending_markers_are_not_dropped_while_a_slow_append_blocks_the_coordina
     assert_eq!(coordinator.add("id", by, &set(&[("t", 0)])).await, ErrorCode::NONE);
     let end = End { producer, outcome: Outcome::Commit, version, fresh_id: None };
     assert!(matches!(coordinator.end("id", end).await, Answer::Done(_)));
-    let mut order = orders.recv().await.unwrap();
+    let mut markers = pending.recv().await.unwrap();
 
     log.is_slow.store(true, Ordering::SeqCst);
     let other = coordinator.clone();
     let writer = std::thread::spawn(move || drop(other.init("other", init(2))));
     log.barrier.wait();
-    let (is_needed, is_finished) = (coordinator.renew(&mut order), coordinator.finish(&order));
+    let (is_needed, is_finished) = (coordinator.renew(&mut markers), coordinator.finish(&markers));
     log.is_slow.store(false, Ordering::SeqCst);
     log.barrier.wait();
     writer.join().unwrap();
@@ -63,7 +63,7 @@ async fn pending_markers_are_not_dropped_while_a_slow_append_blocks_the_coordina
 
     coordinator.resign(0, Some(1));
     assert!(
-        !coordinator.renew(&mut order) && coordinator.finish(&order).is_ok(),
+        !coordinator.renew(&mut markers) && coordinator.finish(&markers).is_ok(),
         "the next coordinator goes on"
     );
 }
@@ -71,17 +71,17 @@ async fn pending_markers_are_not_dropped_while_a_slow_append_blocks_the_coordina
 #[tokio::test(flavor = "multi_thread")]
 async fn resent_markers_carry_the_current_coordinator_epoch() {
     let log = SlowLog { end: AtomicI64::new(0), is_slow: AtomicBool::new(false), barrier: Barrier::new(2) };
-    let (coordinator, mut orders) = TransactionCoordinator::new(CONFIG, Arc::new(log));
+    let (coordinator, mut pending) = TransactionCoordinator::new(CONFIG, Arc::new(log));
     let load = coordinator.begin_load(0, 0).unwrap();
     coordinator.finish_load(load, 0);
     let init = Init { timeout_ms: 60_000, expected: None, fresh_id: Some(1) };
     let Answer::Done(producer) = coordinator.init("id", init).await else { panic!("it was refused") };
     let end = End { producer, outcome: Outcome::Abort, version: TransactionVersion::V2, fresh_id: None };
     assert!(matches!(coordinator.end("id", end).await, Answer::Done(_)));
-    let mut order = orders.recv().await.unwrap();
+    let mut markers = pending.recv().await.unwrap();
 
     // This broker was too slow to see epoch 1, in which another one has written the markers.
     assert!(coordinator.begin_load(0, 2).is_none());
-    assert!(coordinator.renew(&mut order));
-    assert_eq!(order.coordinator_epoch, 2);
+    assert!(coordinator.renew(&mut markers));
+    assert_eq!(markers.coordinator_epoch, 2);
 }

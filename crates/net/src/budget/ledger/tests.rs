@@ -45,11 +45,11 @@ impl World {
         (self.random >> 33) as usize % end
     }
 
-    fn ask(&mut self, at: usize, size: usize) -> bool {
+    fn reserve(&mut self, at: usize, size: usize) -> bool {
         let connection = &mut self.connections[at];
-        let is_given = self.ledger.ask(&mut connection.holding, size, &connection.woken.clone().into());
-        connection.wants = (!is_given).then_some(size);
-        is_given
+        let is_granted = self.ledger.ask(&mut connection.holding, size, &connection.woken.clone().into());
+        connection.wants = (!is_granted).then_some(size);
+        is_granted
     }
 
     fn close(&mut self, at: usize) {
@@ -64,10 +64,10 @@ impl World {
             (self.below(self.connections.len()), self.below(sizes.len()), self.below(greed));
         let connection = &mut self.connections[at];
         match connection.wants {
-            Some(size) if connection.woken.0.swap(false, Ordering::Relaxed) => _ = self.ask(at, size),
+            Some(size) if connection.woken.0.swap(false, Ordering::Relaxed) => _ = self.reserve(at, size),
             Some(_) if luck == 0 => self.close(at),
             None if connection.holding.bytes == 0 && !connection.holding.is_beyond => {
-                _ = self.ask(at, sizes[size])
+                _ = self.reserve(at, sizes[size])
             }
             None if luck == 0 => self.ledger.set(&mut connection.holding, 0),
             _ => {}
@@ -112,7 +112,7 @@ fn random_operations_never_exceed_the_limits_or_lose_a_wakeup() {
                 let connection = &mut world.connections[at];
                 match connection.wants {
                     Some(size) if connection.woken.0.swap(false, Ordering::Relaxed) => {
-                        _ = world.ask(at, size)
+                        _ = world.reserve(at, size)
                     }
                     None if connection.holding.differs_from(0) => {
                         world.ledger.set(&mut connection.holding, 0)
@@ -163,7 +163,7 @@ fn memory_pressure_applies_to_the_largest_requests_of_a_client_first() {
     assert_eq!(pressures([6 << 20, 1 << 20, 10_000, 10_000]), [some, none, none, none]);
     assert_eq!(pressures([8 << 20, 4 << 20, 10_000, 10_000]), [much, none, some, none]);
     // The first request goes beyond the limit, and the second one waits.
-    assert_eq!([2, 3].map(|at| world.ask(at, 100 << 20)), [true, false]);
+    assert_eq!([2, 3].map(|at| world.reserve(at, 100 << 20)), [true, false]);
     assert_eq!(world.ledger.pressure(&world.connections[0].holding), Pressure::High);
 }
 
@@ -171,9 +171,9 @@ fn memory_pressure_applies_to_the_largest_requests_of_a_client_first() {
 fn unread_responses_block_only_their_own_client() {
     let mut world = World::new(0, 200, 1);
     let admitted = (0..200).take_while(|at| {
-        let is_given = world.ask(*at, 100);
-        world.ledger.set(&mut world.connections[*at].holding, if is_given { 500_000 } else { 0 });
-        is_given
+        let is_granted = world.reserve(*at, 100);
+        world.ledger.set(&mut world.connections[*at].holding, if is_granted { 500_000 } else { 0 });
+        is_granted
     });
     assert!(admitted.count() < 50);
     assert!(world.serves(1, 100_000) && !world.serves(0, 100));
@@ -182,9 +182,9 @@ fn unread_responses_block_only_their_own_client() {
 #[test]
 fn clients_take_turns_sending_requests_larger_than_the_memory_limit() {
     let mut world = World::new(0, 5, 2);
-    let given = [0, 2, 4, 1].map(|at| world.ask(at, 100 << 20));
-    assert_eq!(given, [true, false, false, false]);
+    let granted = [0, 2, 4, 1].map(|at| world.reserve(at, 100 << 20));
+    assert_eq!(granted, [true, false, false, false]);
     assert_eq!(world.ledger.pressure(&world.connections[0].holding), Pressure::Much);
     world.close(0);
-    assert_eq!([2, 4, 1].map(|at| world.ask(at, 100 << 20)), [false, false, true]);
+    assert_eq!([2, 4, 1].map(|at| world.reserve(at, 100 << 20)), [false, false, true]);
 }

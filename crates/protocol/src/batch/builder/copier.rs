@@ -28,7 +28,7 @@ pub struct BatchCopier {
 /// The copy of one record.
 struct RecordCopy<'c, F> {
     copier: &'c mut BatchCopier,
-    place: F,
+    offset_and_timestamp: F,
 }
 
 impl BatchCopier {
@@ -37,13 +37,13 @@ impl BatchCopier {
         Self { builder, compressor: None, flushed_bytes: 0, limit }
     }
 
-    /// Copies the next record. `place` gets its offset delta and timestamp delta, and returns the copy's offset and timestamp.
+    /// Copies the next record. `offset_and_timestamp` gets its offset delta and timestamp delta, and returns the copy's offset and timestamp.
     pub fn copy(
         &mut self,
         records: &mut RecordStream<'_, '_>,
-        place: impl Fn(i32, i64) -> (i64, i64),
+        offset_and_timestamp: impl Fn(i32, i64) -> (i64, i64),
     ) -> Result<RecordSkim, RecordStreamError> {
-        records.next_into(&mut RecordCopy { copier: self, place })
+        records.next_into(&mut RecordCopy { copier: self, offset_and_timestamp })
     }
 
     /// Completes the batch. If it exceeds the limit, the error is the size that it had reached when the copier gave up.
@@ -98,14 +98,14 @@ impl<F: Fn(i32, i64) -> (i64, i64)> RecordSink for RecordCopy<'_, F> {
             return self.large(record);
         }
 
-        let (offset, timestamp) = (self.place)(record.offset_delta, record.timestamp_delta);
+        let (offset, timestamp) = (self.offset_and_timestamp)(record.offset_delta, record.timestamp_delta);
         self.copier.builder.push_copy_at(offset, timestamp, record);
         self.copier.flush_if_full();
     }
 
     fn begin(&mut self, timestamp_delta: i64, offset_delta: i32, rest_bytes: usize) {
         let builder = &mut self.copier.builder;
-        let (offset, timestamp) = (self.place)(offset_delta, timestamp_delta);
+        let (offset, timestamp) = (self.offset_and_timestamp)(offset_delta, timestamp_delta);
         let offset_delta = (offset - builder.base_offset) as i32;
         let timestamp_delta = builder.track_record(offset_delta, timestamp);
 
@@ -178,13 +178,13 @@ mod tests {
 
     fn copy(batch: &[u8], codec: Codec, limit: usize) -> Result<BytesMut, usize> {
         let header = RawBatch { position: 0, bytes: batch }.header().unwrap();
-        let place = |offset, time| (7 + i64::from(offset), header.timestamp_of_delta(time));
+        let offset_and_timestamp = |offset, time| (7 + i64::from(offset), header.timestamp_of_delta(time));
         let mut copier = BatchCopier::new(BatchBuilder::new(7).codec(codec, None), limit);
         with_decompressor(|decompressor| {
             let mut pieces = decompressor.pieces(header.codec().unwrap(), &batch[HEADER_SIZE..], usize::MAX);
             let mut records = RecordStream::new(&mut pieces);
             for _ in 0..header.records_count {
-                copier.copy(&mut records, place).unwrap();
+                copier.copy(&mut records, offset_and_timestamp).unwrap();
                 assert!(copier.builder.size() < BUFFER_BYTES + 100);
             }
         });

@@ -134,8 +134,8 @@ impl Encoder<'_> {
             Definition::Fixed { size } => {
                 self.budget.spend(*size)?;
                 let bytes = self.bytes(&named.properties, value, *size).filter(|bytes| bytes.len() == *size);
-                let wanted = || self.type_name(&format!("{size} bytes"), &named.properties);
-                output.extend(bytes.ok_or_else(|| expected(&wanted(), value))?);
+                let expected_type = || self.type_name(&format!("{size} bytes"), &named.properties);
+                output.extend(bytes.ok_or_else(|| expected(&expected_type(), value))?);
             }
         }
         Ok(())
@@ -144,16 +144,16 @@ impl Encoder<'_> {
     fn record(
         self,
         fields: &IndexMap<String, Field>,
-        given: &Object,
+        object: &Object,
         output: &mut Vec<u8>,
     ) -> Result<(), Mismatch> {
-        self.budget.spend(given.len())?;
-        if let Some(unknown) = given.keys().find(|name| !fields.contains_key(*name)) {
+        self.budget.spend(object.len())?;
+        if let Some(unknown) = object.keys().find(|name| !fields.contains_key(*name)) {
             return Err(Mismatch::from("the schema has no such field".to_owned()).within(unknown));
         }
 
         fields.iter().try_for_each(|(name, field)| {
-            let encoded = match (given.get(name), &field.default) {
+            let encoded = match (object.get(name), &field.default) {
                 (Some(value), _) => self.value(&field.of, value, output),
                 (None, Some(default)) => {
                     Self { notation: Notation::Default, ..self }.value(&field.of, default, output)

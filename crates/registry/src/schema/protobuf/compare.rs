@@ -121,13 +121,13 @@ fn oneofs(reader: &MessageDescriptor, writer: &MessageDescriptor) -> Result<(), 
     let names = |message: &MessageDescriptor| -> HashSet<_> {
         message.fields().filter_map(|field| oneof_of(&field)).collect()
     };
-    let (kept, old) = (names(reader), names(writer));
+    let (new, old) = (names(reader), names(writer));
 
     let mut newcomers: BTreeMap<String, usize> = BTreeMap::new();
     for field in writer.fields() {
         let now = reader.get_field(field.number()).as_ref().and_then(oneof_of);
         let reason = match (oneof_of(&field), now) {
-            (Some(before), now) if kept.contains(&before) && now.as_ref() != Some(&before) => {
+            (Some(before), now) if new.contains(&before) && now.as_ref() != Some(&before) => {
                 format!("the reader does not have this field in the oneof {before}")
             }
             (None, Some(now)) => {

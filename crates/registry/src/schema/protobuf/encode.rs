@@ -70,15 +70,15 @@ fn prepare(message: &MessageDescriptor, json: &mut Json) -> Result<(), Mismatch>
     if let (DECIMAL, Json::Number(literal)) = (message.full_name(), &*json) {
         *json = decimal(literal).ok_or_else(|| "the decimal has too many digits".to_owned())?;
     }
-    let (Json::Object(given), false) = (json, has_special_form(message)) else { return Ok(()) };
+    let (Json::Object(object), false) = (json, has_special_form(message)) else { return Ok(()) };
 
-    let is_given = |name: &str| given.get(name).is_some_and(|value| *value != Json::Null);
+    let is_present = |name: &str| object.get(name).is_some_and(|value| *value != Json::Null);
     let mut required = message.fields().filter(|field| field.cardinality() == Cardinality::Required);
-    if let Some(missing) = required.find(|field| !is_given(field.name()) && !is_given(field.json_name())) {
+    if let Some(missing) = required.find(|field| !is_present(field.name()) && !is_present(field.json_name())) {
         return Err(Mismatch::from("the required field is missing".to_owned()).within(missing.name()));
     }
 
-    for (name, value) in given.iter_mut() {
+    for (name, value) in object.iter_mut() {
         let Some(field) = message.get_field_by_json_name(name).or_else(|| message.get_field_by_name(name))
         else {
             continue;

@@ -236,8 +236,8 @@ mod tests {
     use super::*;
 
     fn added(line: &str) -> Chosen {
-        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        to_add(&Options::read(crate::admin::acls::USAGE, &words).unwrap()).unwrap()
+        let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        to_add(&Options::read(crate::admin::acls::USAGE, &args).unwrap()).unwrap()
     }
 
     #[test]

@@ -52,7 +52,7 @@ pub(super) struct Entities {
     pub(super) names: Vec<String>,
 }
 
-fn refuse<T>(message: impl Into<String>) -> Result<T, Exit> {
+fn reject<T>(message: impl Into<String>) -> Result<T, Exit> {
     Err(Exception::illegal_argument(message).into())
 }
 
@@ -68,10 +68,10 @@ impl Entities {
         options.exclude("zookeeper", &["bootstrap-server", "bootstrap-controller"])?;
         match (options.has("bootstrap-server"), options.has("bootstrap-controller")) {
             (false, false) if !options.has("zookeeper") => {
-                return refuse("Either --bootstrap-server or --bootstrap-controller must be specified.");
+                return reject("Either --bootstrap-server or --bootstrap-controller must be specified.");
             }
             (true, true) => {
-                return refuse("Only one of --bootstrap-server or --bootstrap-controller can be specified");
+                return reject("Only one of --bootstrap-server or --bootstrap-controller can be specified");
             }
             _ => {}
         }
@@ -89,7 +89,7 @@ impl Entities {
         for name in options.values("entity-type") {
             let Some((kind, ..)) = KINDS.iter().find(|(_, plural, ..)| *plural == name) else {
                 let all: Vec<&str> = KINDS.iter().map(|(_, plural, ..)| *plural).collect();
-                return refuse(format!(
+                return reject(format!(
                     "Invalid entity type {name}, the entity type must be one of {} with a --bootstrap-server or \
                      --bootstrap-controller argument",
                     all.join(", ")
@@ -98,9 +98,9 @@ impl Entities {
             kinds.push(*kind);
         }
         let mut names: Vec<String> = Vec::new();
-        let mut given = options.values("entity-name").into_iter();
+        let mut entity_names = options.values("entity-name").into_iter();
         for option in options.order(&["entity-name", "entity-default"]) {
-            let name = if option == "entity-name" { given.next() } else { None };
+            let name = if option == "entity-name" { entity_names.next() } else { None };
             names.push(name.unwrap_or_default().to_owned());
         }
         let is_general = !kinds.is_empty() || !names.is_empty();
@@ -118,23 +118,23 @@ impl Entities {
             options.has(one) || default.is_some_and(|default| options.has(default))
         });
         if is_general && is_short {
-            return refuse(
+            return reject(
                 "--entity-{type,name,default} should not be used in conjunction with specific entity flags",
             );
         }
         match kinds[..] {
-            [] => refuse("At least one entity type must be specified"),
+            [] => reject("At least one entity type must be specified"),
             [first, second] if first == second => {
-                refuse(format!("Duplicate entity type(s) specified: {}", first.plural()))
+                reject(format!("Duplicate entity type(s) specified: {}", first.plural()))
             }
             [_] | [Kind::User, Kind::Client] | [Kind::Client, Kind::User] => Ok(Self { kinds, names }),
-            _ => refuse("Only 'users' and 'clients' entity types may be specified together"),
+            _ => reject("Only 'users' and 'clients' entity types may be specified together"),
         }
     }
 
     fn check_names(&self) -> Thrown<()> {
         let kind = self.kinds[0];
-        let refuse = |what: &str, name: &str| {
+        let reject_name = |what: &str, name: &str| {
             let message =
                 format!("The entity name for {} must be a valid {what}, but it is: {name}", kind.plural());
             Err(Exception::illegal_argument(message))
@@ -142,10 +142,10 @@ impl Entities {
         for name in self.names.iter().filter(|name| !name.is_empty()) {
             match kind {
                 Kind::Broker | Kind::BrokerLogger if name.parse::<i32>().is_err() => {
-                    return refuse("integer broker id", name);
+                    return reject_name("integer broker id", name);
                 }
                 Kind::Ip if (name.as_str(), 0).to_socket_addrs().is_err() => {
-                    return refuse("IP or resolvable host", name);
+                    return reject_name("IP or resolvable host", name);
                 }
                 _ => {}
             }
@@ -161,29 +161,29 @@ impl Entities {
     fn check_describe(&self, options: &Options) -> Result<(), Exit> {
         let kind = self.kinds[0].plural();
         if options.has("entity-default") && !self.has_default() {
-            return refuse(format!("--entity-default must not be specified with --describe of {kind}"));
+            return reject(format!("--entity-default must not be specified with --describe of {kind}"));
         }
         if self.kinds[0] == Kind::BrokerLogger && self.names.iter().all(String::is_empty) {
-            return refuse(format!("An entity name must be specified with --describe of {kind}"));
+            return reject(format!("An entity name must be specified with --describe of {kind}"));
         }
         Ok(())
     }
 
     fn check_alter(&self, options: &Options) -> Result<(), Exit> {
         if self.names.is_empty() && self.has_default() {
-            return refuse(
+            return reject(
                 "An entity-name or default entity must be specified with --alter of users, clients, brokers or ips",
             );
         }
         if self.names.iter().all(String::is_empty) && !self.has_default() {
             let kind = self.kinds[0].plural();
-            return refuse(format!("An entity name must be specified with --alter of {kind}"));
+            return reject(format!("An entity name must be specified with --alter of {kind}"));
         }
         if options.has("add-config") && options.has("add-config-file") {
-            return refuse("Only one of --add-config or --add-config-file must be specified");
+            return reject("Only one of --add-config or --add-config-file must be specified");
         }
         if !["add-config", "add-config-file", "delete-config"].iter().any(|change| options.has(change)) {
-            return refuse(
+            return reject(
                 "At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter",
             );
         }

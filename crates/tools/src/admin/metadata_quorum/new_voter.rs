@@ -61,11 +61,11 @@ fn listeners(config: &Properties) -> Result<Vec<Listener>, String> {
     if !config.contains_key(NAMES) {
         return Err(invalid("controller.listener.names was not found"));
     }
-    let find = |wanted: String| {
+    let find = |listener_name: String| {
         let all = entries(config, "advertised.listeners").chain(entries(config, "listeners"));
-        let found = all.filter_map(split_listener).find(|(name, ..)| *name == wanted);
+        let found = all.filter_map(split_listener).find(|(name, ..)| *name == listener_name);
         let (name, host, port) = found
-            .ok_or_else(|| format!("Cannot find information about controller listener name: {wanted}"))?;
+            .ok_or_else(|| format!("Cannot find information about controller listener name: {listener_name}"))?;
         let host = if host.is_empty() { "localhost".to_owned() } else { host };
         Ok(Listener::default()
             .with_name(StrBytes::from_string(name))

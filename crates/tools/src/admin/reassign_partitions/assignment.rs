@@ -57,16 +57,16 @@ impl Assignment {
 
     /// Refuses what cannot be meant.
     pub(super) fn check(&self) -> Thrown<()> {
-        let refuse = |message: String| Err(Exception::command_failed(message));
+        let reject = |message: String| Err(Exception::command_failed(message));
         if self.replicas.is_empty() {
-            return refuse("Partition reassignment list cannot be empty".to_owned());
+            return reject("Partition reassignment list cannot be empty".to_owned());
         }
         if self.replicas.iter().any(|(_, replicas)| replicas.is_empty()) {
-            return refuse("Partition replica list cannot be empty".to_owned());
+            return reject("Partition replica list cannot be empty".to_owned());
         }
         let repeated = repeated(self.replicas.iter().map(|(partition, _)| partition));
         if !repeated.is_empty() {
-            return refuse(format!("Partition reassignment contains duplicate topic partitions: {repeated}"));
+            return reject(format!("Partition reassignment contains duplicate topic partitions: {repeated}"));
         }
         let repeated = self.replicas.iter().filter_map(|(partition, replicas)| {
             let repeated = self::repeated(replicas);
@@ -75,7 +75,7 @@ impl Assignment {
         let repeated: Vec<String> = repeated.collect();
         if !repeated.is_empty() {
             let partitions = repeated.join(". ");
-            return refuse(format!(
+            return reject(format!(
                 "Partition replica lists may not contain duplicate entries: {partitions}"
             ));
         }

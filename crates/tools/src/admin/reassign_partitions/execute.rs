@@ -75,9 +75,9 @@ pub(super) async fn execute(admin: &Admin, assignment: &Assignment, how: &Execut
         let brokers = assignment.dirs.keys().map(|replica| replica.broker).collect();
         throttles::limit_dirs(admin, brokers, rate).await?;
     }
-    let wanted =
+    let targets =
         assignment.replicas.iter().map(|(partition, replicas)| (partition.clone(), Some(replicas.clone())));
-    alter(admin, &wanted.collect(), "Error reassigning partition(s):").await?;
+    alter(admin, &targets.collect(), "Error reassigning partition(s):").await?;
     let (ending, partitions) = named(current.keys());
     screen::out(format!("Successfully started partition reassignment{ending} for {partitions}"));
     moves::start(admin, assignment.dirs.clone(), how.timeout).await
@@ -96,10 +96,10 @@ pub(super) async fn cancel(admin: &Admin, assignment: &Assignment, timeout: Dura
         alter(admin, &moving.into_keys().map(|partition| (partition, None)).collect(), &failed).await?;
         screen::out(format!("Successfully cancelled partition reassignment{ending} for: {partitions}"));
     }
-    let places = moves::places(admin, assignment.dirs.keys()).await?.into_iter();
-    let moving = places.filter(|(_, place)| place.future.is_some());
+    let replica_dirs = moves::places(admin, assignment.dirs.keys()).await?.into_iter();
+    let moving = replica_dirs.filter(|(_, dirs)| dirs.future.is_some());
     let back: BTreeMap<_, _> =
-        moving.filter_map(|(replica, place)| Some((replica.clone(), place.current?))).collect();
+        moving.filter_map(|(replica, dirs)| Some((replica.clone(), dirs.current?))).collect();
     if back.is_empty() {
         screen::out_text("None of the specified partition moves are active.");
         return Ok(());
@@ -115,10 +115,10 @@ fn named<'a>(partitions: impl Iterator<Item = &'a TopicPartition>) -> (&'static 
 
 async fn alter(
     admin: &Admin,
-    wanted: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
+    targets: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
     failed: &str,
 ) -> Thrown<()> {
-    let results: BTreeMap<TopicPartition, _> = admin.alter_reassignments(wanted).await?.into_iter().collect();
+    let results: BTreeMap<TopicPartition, _> = admin.alter_reassignments(targets).await?.into_iter().collect();
     let errors = results.into_iter().filter_map(|(partition, result)| Some((partition, result.err()?)));
     let errors =
         errors.map(|(partition, error)| format!("\n{partition}: {}", Exception::from(error).message()));
@@ -128,8 +128,8 @@ async fn alter(
 
 async fn check_brokers(admin: &Admin, assignment: &Assignment) -> Thrown<()> {
     let live: BTreeSet<i32> = admin.describe_cluster().await?.nodes.iter().map(|node| node.id).collect();
-    let mut wanted = assignment.replicas.iter().flat_map(|(_, replicas)| replicas);
-    match wanted.find(|id| !live.contains(id)) {
+    let mut broker_ids = assignment.replicas.iter().flat_map(|(_, replicas)| replicas);
+    match broker_ids.find(|id| !live.contains(id)) {
         Some(unknown) => Err(Exception::command_failed(format!("Unknown broker id {unknown}"))),
         None => Ok(()),
     }
@@ -151,7 +151,7 @@ pub(super) async fn current_replicas(
         current
             .extend(topic.partitions.into_iter().map(|p| (TopicPartition::new(&*name, p.index), p.replicas)));
     }
-    current.retain(|partition, _| assignment.replicas.iter().any(|(wanted, _)| wanted == partition));
+    current.retain(|partition, _| assignment.replicas.iter().any(|(requested, _)| requested == partition));
     Ok(current)
 }
 

@@ -30,27 +30,27 @@ impl ReplicaDirs {
     }
 
     /// Says how far the move of a replica to a directory is.
-    pub(super) fn describe(&self, replica: &Replica, wanted: &str) -> String {
+    pub(super) fn describe(&self, replica: &Replica, target_dir: &str) -> String {
         let Replica { broker, partition } = replica;
         match (&self.current, &self.future) {
             (None, _) => format!(
                 "Partition {partition} is not found in any live log dir on broker {broker}. There is likely an offline log \
                  directory on the broker."
             ),
-            (_, Some(future)) if future == wanted => {
+            (_, Some(future)) if future == target_dir => {
                 format!("Reassignment of replica {replica} is still in progress.")
             }
             (_, Some(future)) => {
                 format!(
-                    "Partition {partition} on broker {broker} is being moved to log dir {future} instead of {wanted}."
+                    "Partition {partition} on broker {broker} is being moved to log dir {future} instead of {target_dir}."
                 )
             }
-            (Some(current), None) if current == wanted => {
+            (Some(current), None) if current == target_dir => {
                 format!("Reassignment of replica {replica} completed successfully.")
             }
             (Some(current), None) => {
                 format!(
-                    "Partition {partition} on broker {broker} is not being moved from log dir {current} to {wanted}."
+                    "Partition {partition} on broker {broker} is not being moved from log dir {current} to {target_dir}."
                 )
             }
         }
@@ -62,22 +62,22 @@ pub(super) async fn places<'a>(
     admin: &Admin,
     replicas: impl Iterator<Item = &'a Replica>,
 ) -> Thrown<BTreeMap<&'a Replica, ReplicaDirs>> {
-    let mut places: BTreeMap<&Replica, ReplicaDirs> =
+    let mut by_replica: BTreeMap<&Replica, ReplicaDirs> =
         replicas.map(|replica| (replica, ReplicaDirs::default())).collect();
-    let brokers: BTreeSet<i32> = places.keys().map(|replica| replica.broker).collect();
+    let brokers: BTreeSet<i32> = by_replica.keys().map(|replica| replica.broker).collect();
     for broker in brokers {
         let dirs = admin.describe_log_dirs(broker).await?;
         for dir in dirs.into_iter().filter_map(|(_, dir)| dir.ok()) {
             for found in dir.replicas {
-                let Some(place) = places.get_mut(&Replica { broker, partition: found.partition }) else {
+                let Some(replica_dirs) = by_replica.get_mut(&Replica { broker, partition: found.partition }) else {
                     continue;
                 };
-                let part = if found.is_future { &mut place.future } else { &mut place.current };
+                let part = if found.is_future { &mut replica_dirs.future } else { &mut replica_dirs.current };
                 *part = Some(dir.path.clone());
             }
         }
     }
-    Ok(places)
+    Ok(by_replica)
 }
 
 /// The directories of the replicas on brokers that have several, so that a rollback restores them. A broker that is down or
@@ -163,9 +163,9 @@ mod tests {
     fn log_dir_move_status_depends_on_the_current_and_future_directory() {
         let replica = Replica { broker: 1, partition: ("orders", 0).into() };
         let state = |current: Option<&str>, future: Option<&str>| {
-            let place =
+            let dirs =
                 ReplicaDirs { current: current.map(str::to_owned), future: future.map(str::to_owned) };
-            place.describe(&replica, "/new")
+            dirs.describe(&replica, "/new")
         };
         assert_eq!(state(Some("/new"), None), "Reassignment of replica orders-0-1 completed successfully.");
         assert_eq!(

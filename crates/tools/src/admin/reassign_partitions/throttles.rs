@@ -61,7 +61,7 @@ struct Traffic {
 fn traffic(
     moving: &BTreeMap<TopicPartition, Reassignment>,
     current: &BTreeMap<TopicPartition, Vec<i32>>,
-    wanted: &[(TopicPartition, Vec<i32>)],
+    targets: &[(TopicPartition, Vec<i32>)],
 ) -> BTreeMap<TopicPartition, Traffic> {
     let in_progress = moving.iter().map(|(partition, change)| {
         let to: BTreeSet<i32> = change.adding.iter().copied().collect();
@@ -69,7 +69,7 @@ fn traffic(
         (partition.clone(), Traffic { from, to })
     });
     let mut traffic: BTreeMap<TopicPartition, Traffic> = in_progress.collect();
-    for (partition, replicas) in wanted {
+    for (partition, replicas) in targets {
         let from = match traffic.remove(partition) {
             Some(Traffic { from, .. }) => from,
             None => current.get(partition).into_iter().flatten().copied().collect(),
@@ -85,10 +85,10 @@ pub(super) async fn limit_moves(
     admin: &Admin,
     moving: &BTreeMap<TopicPartition, Reassignment>,
     current: &BTreeMap<TopicPartition, Vec<i32>>,
-    wanted: &[(TopicPartition, Vec<i32>)],
+    targets: &[(TopicPartition, Vec<i32>)],
     rate: i64,
 ) -> Thrown<()> {
-    let traffic = traffic(moving, current, wanted);
+    let traffic = traffic(moving, current, targets);
     let mut topics: BTreeMap<&str, [BTreeSet<String>; 2]> = BTreeMap::new();
     for (TopicPartition { topic, partition }, Traffic { from, to }) in &traffic {
         let ends = topics.entry(topic).or_default();

@@ -16,28 +16,28 @@ pub(super) async fn verify(admin: &Admin, assignment: &Assignment, keeps_throttl
     let moving = admin.list_reassignments(None).await?;
     let current = current_replicas(admin, assignment).await?;
     screen::out("Status of partition reassignment:");
-    let wanted: BTreeMap<&TopicPartition, &Vec<i32>> =
+    let targets: BTreeMap<&TopicPartition, &Vec<i32>> =
         assignment.replicas.iter().map(|(p, ids)| (p, ids)).collect();
-    for (partition, wanted) in wanted {
+    for (partition, target) in targets {
         let current = current.get(partition).map(Vec::as_slice).unwrap_or_default();
-        screen::out(state(partition, wanted, Some(current).filter(|_| !moving.contains_key(partition))));
+        screen::out(state(partition, target, Some(current).filter(|_| !moving.contains_key(partition))));
     }
-    let places = moves::places(admin, assignment.dirs.keys()).await?;
-    let states = places.iter().map(|(replica, place)| place.describe(replica, &assignment.dirs[*replica]));
+    let replica_dirs = moves::places(admin, assignment.dirs.keys()).await?;
+    let states = replica_dirs.iter().map(|(replica, dirs)| dirs.describe(replica, &assignment.dirs[*replica]));
     screen::out(states.collect::<Vec<_>>().join("\n"));
-    let is_moving = !moving.is_empty() || places.values().any(|place| !place.is_settled());
+    let is_moving = !moving.is_empty() || replica_dirs.values().any(|dirs| !dirs.is_settled());
     if is_moving || keeps_throttles { Ok(()) } else { throttles::clear(admin, assignment).await }
 }
 
 /// The state of a partition. `None`: its replicas are on the move.
-fn state(partition: &TopicPartition, wanted: &[i32], current: Option<&[i32]>) -> String {
+fn state(partition: &TopicPartition, target: &[i32], current: Option<&[i32]>) -> String {
     match current {
         None => format!("Reassignment of partition {partition} is still in progress."),
-        Some(current) if current == wanted => format!("Reassignment of partition {partition} is completed."),
+        Some(current) if current == target => format!("Reassignment of partition {partition} is completed."),
         Some(current) => format!(
             "There is no active reassignment of partition {partition}, but replica set is {} rather than {}.",
             id_list(current),
-            id_list(wanted)
+            id_list(target)
         ),
     }
 }

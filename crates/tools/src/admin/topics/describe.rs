@@ -143,7 +143,7 @@ pub(super) async fn print(options: &Options, admin: &Admin, topics: &[Described]
         admin.list_reassignments(Some(&partitions)),
     );
     let shown = Shown {
-        wanted: Wanted::from_options(options),
+        selection: Selection::from_options(options),
         live: cluster?.nodes.iter().map(|node| node.id).collect(),
         moves: known_moves(moves)?,
         with_elr: true,
@@ -161,7 +161,7 @@ pub(super) async fn print_stored(options: &Options, znodes: &Znodes, names: &[St
     const OF_TOPIC: i8 = 1;
     let live = znodes.brokers().await?.into_keys().collect();
     let mut shown =
-        Shown { wanted: Wanted::from_options(options), live, moves: BTreeMap::new(), with_elr: false };
+        Shown { selection: Selection::from_options(options), live, moves: BTreeMap::new(), with_elr: false };
     let (mut topics, mut configs) = (Vec::new(), Vec::new());
     for name in names {
         let Some(topic) = znodes.read(&TopicZnode::path(name), TopicZnode::decode).await? else { continue };
@@ -213,7 +213,7 @@ fn known_moves(
 
 /// The parts of the description that the options ask for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Wanted {
+enum Selection {
     All,
     /// Only the first line of each topic that has a configuration of its own.
     Overrides,
@@ -226,15 +226,15 @@ enum Wanted {
     },
 }
 
-impl Wanted {
+impl Selection {
     fn from_options(options: &Options) -> Self {
         if options.has("topics-with-overrides") {
-            return Wanted::Overrides;
+            return Selection::Overrides;
         }
         if !super::REPORTS.iter().any(|report| options.has(report)) {
-            return Wanted::All;
+            return Selection::All;
         }
-        Wanted::Partitions {
+        Selection::Partitions {
             under_replicated: options.has("under-replicated-partitions"),
             unavailable: options.has("unavailable-partitions"),
             under_min_isr: options.has("under-min-isr-partitions"),
@@ -245,7 +245,7 @@ impl Wanted {
 
 /// What is shown, and what the lines depend on besides the topic itself.
 struct Shown {
-    wanted: Wanted,
+    selection: Selection,
     live: Vec<i32>,
     moves: BTreeMap<TopicPartition, Reassignment>,
     /// Scripts for Apache Kafka 2 expect that a line ends with the ISR.
@@ -309,7 +309,7 @@ impl Shown {
 
     /// Whether the options ask for the topic itself, and not only for some partitions.
     fn has_topic_line(&self, config: &[ConfigEntry]) -> bool {
-        self.wanted == Wanted::All || self.wanted == Wanted::Overrides && config.iter().any(is_set)
+        self.selection == Selection::All || self.selection == Selection::Overrides && config.iter().any(is_set)
     }
 
     /// The partitions that the options ask for, with their moves.
@@ -321,19 +321,19 @@ impl Shown {
         let min_isr = config.iter().find(|entry| entry.name == MIN_ISR);
         let min_isr = min_isr.and_then(|entry| entry.value.as_deref()?.parse().ok()).unwrap_or(1);
         let all = topic.partitions.iter().map(|partition| (partition, self.moved(topic, partition)));
-        all.filter(move |(partition, moved)| self.is_wanted(partition, *moved, min_isr))
+        all.filter(move |(partition, moved)| self.is_selected(partition, *moved, min_isr))
     }
 
     fn moved(&self, topic: &Described, partition: &Partition) -> Option<&Reassignment> {
         self.moves.get(&TopicPartition::new(topic.name.clone(), partition.index))
     }
 
-    fn is_wanted(&self, partition: &Partition, moved: Option<&Reassignment>, min_isr: usize) -> bool {
+    fn is_selected(&self, partition: &Partition, moved: Option<&Reassignment>, min_isr: usize) -> bool {
         let in_sync = partition.isr.len();
-        match self.wanted {
-            Wanted::All => true,
-            Wanted::Overrides => false,
-            Wanted::Partitions { under_replicated, unavailable, under_min_isr, at_min_isr } => {
+        match self.selection {
+            Selection::All => true,
+            Selection::Overrides => false,
+            Selection::Partitions { under_replicated, unavailable, under_min_isr, at_min_isr } => {
                 (under_replicated && replication_factor(partition, moved) > in_sync)
                     || (unavailable && partition.leader.is_none_or(|leader| !self.live.contains(&leader)))
                     || (under_min_isr && (partition.leader.is_none() || in_sync < min_isr))

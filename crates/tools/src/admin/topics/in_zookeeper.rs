@@ -20,7 +20,7 @@ const CLUSTER_METADATA: &str = "__cluster_metadata";
 /// More partitions do not fit into a znode.
 const MOST_PARTITIONS: usize = 100_000;
 
-fn refuse<T>(class: &str, message: impl Into<String>) -> Thrown<T> {
+fn reject<T>(class: &str, message: impl Into<String>) -> Thrown<T> {
     Err(Exception::new(format!("org.apache.kafka.common.errors.{class}"), message))
 }
 
@@ -58,20 +58,20 @@ async fn create(options: &Options, znodes: &Znodes, others: &[String]) -> Thrown
     }
     let exists = || match options.has("if-not-exists") {
         true => Ok(()),
-        false => refuse("TopicExistsException", format!("Topic '{name}' already exists.")),
+        false => reject("TopicExistsException", format!("Topic '{name}' already exists.")),
     };
     if others.iter().any(|other| other == name) {
         return exists();
     }
     if name == CLUSTER_METADATA {
-        return refuse(
+        return reject(
             "InvalidRequestException",
             format!("Creation of internal topic {name} is prohibited."),
         );
     }
-    validate_topic_name(name).or_else(|error| refuse("InvalidTopicException", error.to_string()))?;
+    validate_topic_name(name).or_else(|error| reject("InvalidTopicException", error.to_string()))?;
     if let Some(other) = others.iter().find(|other| other.replace('.', "_") == name.replace('.', "_")) {
-        return refuse(
+        return reject(
             "InvalidTopicException",
             format!("Topic '{name}' collides with existing topics: {other}"),
         );
@@ -81,12 +81,12 @@ async fn create(options: &Options, znodes: &Znodes, others: &[String]) -> Thrown
     let mut replicas = assignment(options)?;
     // A broker may come later, but none can have such an id.
     if let Some(id) = replicas.iter().flatten().find(|id| **id < 0) {
-        return refuse("InvalidReplicaAssignmentException", format!("{id} is not the id of a broker."));
+        return reject("InvalidReplicaAssignmentException", format!("{id} is not the id of a broker."));
     }
     if replicas.is_empty() {
         let factor = options.number::<i32>("replication-factor")?.unwrap_or_default();
         let brokers = with_racks(&znodes.brokers().await?, options)?;
-        replicas = place(&brokers, &[], partition_count(options)?, factor)?;
+        replicas = place_replicas(&brokers, &[], partition_count(options)?, factor)?;
     }
     let mut id = [0; 16];
     getrandom::fill(&mut id).map_err(|error| Exception::runtime(error.to_string()))?;
@@ -95,7 +95,7 @@ async fn create(options: &Options, znodes: &Znodes, others: &[String]) -> Thrown
     let topic_id: Uuid = uuid::Builder::from_random_bytes(id).into_uuid();
     let topic = TopicZnode {
         topic_id: Some(topic_id),
-        partitions: (0..).zip(replicas.into_iter().map(settled)).collect(),
+        partitions: (0..).zip(replicas.into_iter().map(stable_assignment)).collect(),
     };
     let (topic, config) = (topic.encode(), ConfigZnode(keys.into_iter().collect()).encode());
     if !znodes
@@ -108,16 +108,16 @@ async fn create(options: &Options, znodes: &Znodes, others: &[String]) -> Thrown
     Ok(())
 }
 
-fn settled(replicas: Vec<i32>) -> Assignment {
+fn stable_assignment(replicas: Vec<i32>) -> Assignment {
     Assignment { replicas, ..Assignment::default() }
 }
 
 fn partition_count(options: &Options) -> Thrown<usize> {
     let count = options.number::<i32>("partitions")?.and_then(|count| usize::try_from(count).ok());
     match count.unwrap_or_default() {
-        0 => refuse("InvalidPartitionsException", "Number of partitions must be larger than 0."),
+        0 => reject("InvalidPartitionsException", "Number of partitions must be larger than 0."),
         count @ ..=MOST_PARTITIONS => Ok(count),
-        _ => refuse(
+        _ => reject(
             "InvalidPartitionsException",
             format!("Number of partitions must be at most {MOST_PARTITIONS}."),
         ),
@@ -137,7 +137,7 @@ fn with_racks(brokers: &BTreeMap<i32, BrokerZnode>, options: &Options) -> Thrown
     Ok(all)
 }
 
-fn place(brokers: &[BrokerRack], existing: &[&[i32]], count: usize, factor: i32) -> Thrown<Vec<Vec<i32>>> {
+fn place_replicas(brokers: &[BrokerRack], existing: &[&[i32]], count: usize, factor: i32) -> Thrown<Vec<Vec<i32>>> {
     let factor = usize::try_from(factor).unwrap_or_default();
     let start = getrandom::u32().unwrap_or_default() as usize;
     let message = match placement::place(brokers, existing, count, factor, start) {
@@ -145,7 +145,7 @@ fn place(brokers: &[BrokerRack], existing: &[&[i32]], count: usize, factor: i32)
         None if factor == 0 => "Replication factor must be larger than 0.".to_owned(),
         None => format!("Replication factor: {factor} larger than available brokers: {}.", brokers.len()),
     };
-    refuse("InvalidReplicationFactorException", message)
+    reject("InvalidReplicationFactorException", message)
 }
 
 async fn alter(options: &Options, znodes: &Znodes, name: &str) -> Thrown<()> {
@@ -167,48 +167,48 @@ async fn alter(options: &Options, znodes: &Znodes, name: &str) -> Thrown<()> {
             "The number of partitions for the internal topic {name} cannot be changed."
         )));
     }
-    let (count, given) = (partition_count(options)?, assignment(options)?);
+    let (count, manual_assignment) = (partition_count(options)?, assignment(options)?);
     let brokers = with_racks(&znodes.brokers().await?, options)?;
     let grow = |topic: Option<TopicZnode>| {
         let Some(topic) = topic else {
-            return refuse("UnknownTopicOrPartitionException", format!("Topic {name} no longer exists."));
+            return reject("UnknownTopicOrPartitionException", format!("Topic {name} no longer exists."));
         };
-        grown(topic, count, &given, &brokers).map(|topic| Some(topic.encode()))
+        grown(topic, count, &manual_assignment, &brokers).map(|topic| Some(topic.encode()))
     };
     znodes.change(&TopicZnode::path(name), TopicZnode::decode, None, grow).await?;
     screen::out("Adding partitions succeeded!");
     Ok(())
 }
 
-/// The topic with `count` partitions. `given` has the replicas of all of them, or nothing.
+/// The topic with `count` partitions. `manual_assignment` has the replicas of all of them, or nothing.
 fn grown(
     mut topic: TopicZnode,
     count: usize,
-    given: &[Vec<i32>],
+    manual_assignment: &[Vec<i32>],
     brokers: &[BrokerRack],
 ) -> Thrown<TopicZnode> {
     let old = topic.partitions.len();
     if count <= old {
         let message = format!("The topic has {old} partitions, {count} would not be an increase.");
-        return refuse("InvalidPartitionsException", message);
+        return reject("InvalidPartitionsException", message);
     }
     let first = topic.partitions.values().next().cloned().unwrap_or_default();
     let factor = first.replicas.len().saturating_sub(first.adding.len());
     let is_broker = |id: &i32| brokers.iter().any(|(known, _)| known == id);
-    let new = if given.is_empty() {
+    let new = if manual_assignment.is_empty() {
         let existing: Vec<&[i32]> =
             topic.partitions.values().map(|partition| &partition.replicas[..]).collect();
-        place(brokers, &existing, count - old, i32::try_from(factor).unwrap_or(i32::MAX))?
-    } else if given.len() == count
-        && given[old..].iter().all(|ids| ids.len() == factor && ids.iter().all(is_broker))
+        place_replicas(brokers, &existing, count - old, i32::try_from(factor).unwrap_or(i32::MAX))?
+    } else if manual_assignment.len() == count
+        && manual_assignment[old..].iter().all(|ids| ids.len() == factor && ids.iter().all(is_broker))
     {
-        given[old..].to_vec()
+        manual_assignment[old..].to_vec()
     } else {
         let message =
             format!("The assignment must have {count} partitions, each new one on {factor} live brokers.");
-        return refuse("InvalidReplicaAssignmentException", message);
+        return reject("InvalidReplicaAssignmentException", message);
     };
-    topic.partitions.extend((0..).skip(old).zip(new.into_iter().map(settled)));
+    topic.partitions.extend((0..).skip(old).zip(new.into_iter().map(stable_assignment)));
     Ok(topic)
 }
 
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn replication_factor_needs_as_many_brokers() {
-        assert_eq!(place(&[(1, None)], &[], 2, 1).unwrap(), [[1], [1]]);
-        assert!(place(&[], &[], 1, 1).unwrap_err().message().ends_with("larger than available brokers: 0."));
+        assert_eq!(place_replicas(&[(1, None)], &[], 2, 1).unwrap(), [[1], [1]]);
+        assert!(place_replicas(&[], &[], 1, 1).unwrap_err().message().ends_with("larger than available brokers: 0."));
     }
 }

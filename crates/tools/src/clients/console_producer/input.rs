@@ -223,8 +223,8 @@ mod tests {
         Piece::Line(text.as_ref().to_vec())
     }
 
-    fn says(piece: &Piece, words: &str) -> bool {
-        matches!(piece, Piece::Warning(text) | Piece::Unreadable(text) if text.contains(words))
+    fn says(piece: &Piece, expected: &str) -> bool {
+        matches!(piece, Piece::Warning(text) | Piece::Unreadable(text) if text.contains(expected))
     }
 
     #[test]

@@ -146,21 +146,21 @@ impl Settings<'_> {
         let may_register = self.flag("auto.register").or(self.flag("auto.register.schemas")) != Some(false);
 
         let text = self.text()?;
-        let given = match &text {
+        let supplied = match &text {
             Some(text) => Some(schemas.parse(text.clone()).await?),
             None => None,
         };
-        let subject = self.subject(given.as_ref().and_then(|codec| codec.record_name(&options)));
+        let subject = self.subject(supplied.as_ref().and_then(|codec| codec.record_name(&options)));
 
-        let uses_latest = self.flag("use.latest.version") == Some(true) && (!may_register || given.is_none());
+        let uses_latest = self.flag("use.latest.version") == Some(true) && (!may_register || supplied.is_none());
         let id = match self.get("schema.id") {
             Some(id) => Some(id.trim().parse().map_err(|_| format!("the id {id} is not a number"))?),
             None if uses_latest => Some(schemas.latest(&subject.clone()?).await?),
             None => None,
         };
-        let (codec, subject) = match (id, given) {
+        let (codec, subject) = match (id, supplied) {
             (Some(id), _) => (schemas.for_writing(id).await?, String::new()),
-            (None, Some(given)) => (given, subject?),
+            (None, Some(supplied)) => (supplied, subject?),
             (None, None) => {
                 return Err(format!(
                     "set it with --property, or {0}.schema.file or {0}.schema.id",

@@ -346,7 +346,7 @@ impl Reset<'_> {
         Ok(partitions)
     }
 
-    async fn ask(
+    async fn list_offsets_at(
         &self,
         partitions: &[TopicPartition],
         at: OffsetAt,
@@ -357,13 +357,13 @@ impl Reset<'_> {
             let message = format!("The partitions \"{}\" have no leader", names.join(","));
             return Err(Exception::of_code(ErrorCode::LEADER_NOT_AVAILABLE, Some(&message)).unwrapped());
         }
-        let places = partitions.iter().map(|partition| (partition.clone(), at));
-        Ok(self.admin.list_offsets(places).await.all()?.into_iter().collect())
+        let queries = partitions.iter().map(|partition| (partition.clone(), at));
+        Ok(self.admin.list_offsets(queries).await.all()?.into_iter().collect())
     }
 
     /// The offsets of a place. A partition gets its end if there is no such place.
     async fn found(&self, partitions: Vec<TopicPartition>, at: OffsetAt) -> Thrown<Offsets> {
-        let found = self.ask(&partitions, at).await?;
+        let found = self.list_offsets_at(&partitions, at).await?;
         let offset = |found: &BTreeMap<TopicPartition, FoundOffset>, p: &TopicPartition| found.get(p)?.offset;
         let missing: Vec<TopicPartition> =
             partitions.iter().filter(|partition| offset(&found, partition).is_none()).cloned().collect();
@@ -373,7 +373,7 @@ impl Reset<'_> {
             ));
         }
         let ends =
-            if missing.is_empty() { BTreeMap::new() } else { self.ask(&missing, OffsetAt::Latest).await? };
+            if missing.is_empty() { BTreeMap::new() } else { self.list_offsets_at(&missing, OffsetAt::Latest).await? };
         let offsets = partitions.into_iter().map(|partition| {
             let offset = offset(&found, &partition).or_else(|| offset(&ends, &partition)).unwrap_or_default();
             (partition, offset)
@@ -385,8 +385,8 @@ impl Reset<'_> {
     async fn limited(&self, offsets: Offsets) -> Thrown<Offsets> {
         let partitions: Vec<TopicPartition> =
             offsets.iter().map(|(partition, _)| partition.clone()).collect();
-        let starts = self.ask(&partitions, OffsetAt::Earliest).await?;
-        let ends = self.ask(&partitions, OffsetAt::Latest).await?;
+        let starts = self.list_offsets_at(&partitions, OffsetAt::Earliest).await?;
+        let ends = self.list_offsets_at(&partitions, OffsetAt::Latest).await?;
         let limited = offsets.into_iter().map(|(partition, offset)| {
             let start = starts.get(&partition).and_then(|found| found.offset).unwrap_or(i64::MIN);
             let end = ends.get(&partition).and_then(|found| found.offset).unwrap_or(i64::MAX);

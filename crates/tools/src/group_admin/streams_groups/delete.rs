@@ -13,13 +13,13 @@ use crate::output::screen;
 
 /// Deletes these groups, and says what happened to each.
 pub(super) async fn delete(options: &Options, admin: &Admin, groups: &[String]) -> Thrown<()> {
-    let (wanted, failed) = TOOL.deletable(admin, groups, "does not exist or is not a streams group").await?;
+    let (deletable, failed) = TOOL.deletable(admin, groups, "does not exist or is not a streams group").await?;
     let mut internal: BTreeMap<String, Vec<String>> = BTreeMap::new();
     if options.has("delete-all-internal-topics") {
-        let described = admin.describe_streams_groups(&wanted).await.all()?.into_iter();
+        let described = admin.describe_streams_groups(&deletable).await.all()?.into_iter();
         internal.extend(described.map(|(id, group)| (id, internal_topics(&group))));
     }
-    let deleted = TOOL.delete(admin, &wanted, failed).await;
+    let deleted = TOOL.delete(admin, &deletable, failed).await;
     internal.retain(|group, topics| deleted.contains(group) && !topics.is_empty());
     if internal.is_empty() {
         return Ok(());

@@ -109,9 +109,9 @@ fn partitions(group: &StreamsGroupDescription) -> BTreeSet<TopicPartition> {
 async fn offsets(admin: &Admin, group: &StreamsGroupDescription, is_verbose: bool) -> Thrown<Table> {
     let partitions = partitions(group);
     let mut found: Vec<BTreeMap<TopicPartition, i64>> = Vec::new();
-    for place in [OffsetAt::Earliest, OffsetAt::Latest] {
-        let places = partitions.iter().map(|partition| (partition.clone(), place));
-        let offsets = admin.list_offsets(places).await.all()?.into_iter();
+    for at in [OffsetAt::Earliest, OffsetAt::Latest] {
+        let queries = partitions.iter().map(|partition| (partition.clone(), at));
+        let offsets = admin.list_offsets(queries).await.all()?.into_iter();
         found.push(offsets.filter_map(|(partition, found)| Some((partition, found.offset?))).collect());
     }
     let committed = admin.committed(&group.id, None).await?;

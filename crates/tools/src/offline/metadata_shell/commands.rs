@@ -139,8 +139,8 @@ impl<'a> Shell<'a> {
     }
 
     /// Runs a command.
-    pub(super) fn run(&mut self, words: &[String], mode: Mode) -> String {
-        let Some((name, targets)) = words.split_first() else { return String::new() };
+    pub(super) fn run(&mut self, args: &[String], mode: Mode) -> String {
+        let Some((name, targets)) = args.split_first() else { return String::new() };
         let known = || COMMANDS.iter().filter(|command| !command.is_interactive || mode == Mode::Interactive);
         let mut begun = known().filter(|command| command.name.starts_with(name.as_str()));
         let found = match (known().find(|command| command.name == name), begun.next(), begun.next()) {
@@ -346,8 +346,8 @@ mod tests {
         let image = MetadataImage::empty();
         let mut shell = Shell::new(&image);
         let mut run = |line: &str| {
-            let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            shell.run(&words, Mode::Interactive)
+            let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            shell.run(&args, Mode::Interactive)
         };
         assert_eq!(run("ls"), "image\nlocal\n");
         assert_eq!(run("cd image/topics") + &run("pwd"), "/image/topics\n");

@@ -114,7 +114,7 @@ fn balance(topics: &mut [Topic], loads: &mut [i64]) {
 /// partition moved.
 fn balance_topic(topic: &mut Topic, loads: &mut [i64]) -> bool {
     let sorted = by_load(&topic.subscribers, loads);
-    let load_at = |place: Option<&usize>| place.map_or(0, |member| loads[*member]);
+    let load_at = |entry: Option<&usize>| entry.map_or(0, |member| loads[*member]);
     if load_at(sorted.last()) - load_at(sorted.first()) <= 1 {
         return false;
     }

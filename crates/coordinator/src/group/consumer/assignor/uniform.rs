@@ -43,9 +43,9 @@ pub(super) fn assign(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec
     // Each member keeps its partitions up to its quota, and frees the rest.
     let mut quotas = Quotas { minimum: total / members.len(), extras: total % members.len() };
     let topics: HashSet<Uuid> = topics.into_iter().collect();
-    let mut kept: Vec<(Partitions, usize)> = Vec::with_capacity(members.len());
+    let mut retained: Vec<(Partitions, usize)> = Vec::with_capacity(members.len());
     for (index, member) in members.iter().enumerate() {
-        kept.push(keep(member.before, &topics, members.len() - index, &mut quotas, &mut free));
+        retained.push(keep(member.before, &topics, members.len() - index, &mut quotas, &mut free));
     }
 
     // Fill up the members that are below their quota.
@@ -54,7 +54,7 @@ pub(super) fn assign(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec
         partitions.extend(free.by_ref().take(missing));
         partitions
     };
-    kept.into_iter().map(fill).collect()
+    retained.into_iter().map(fill).collect()
 }
 
 /// Decides which of its previous partitions a member keeps. Returns those partitions, and how many more the
@@ -66,7 +66,7 @@ fn keep(
     quotas: &mut Quotas,
     free: &mut Vec<(Uuid, i32)>,
 ) -> (Partitions, usize) {
-    let mut kept = Partitions::default();
+    let mut retained = Partitions::default();
     let mut missing = quotas.minimum + usize::from(quotas.extras > 0);
 
     let mut old: Vec<_> = before.topics().filter(|(topic, _)| topics.contains(topic)).collect();
@@ -80,7 +80,7 @@ fn keep(
         java::sort(&mut partitions, buckets, |partition| *partition);
         let surplus = partitions.split_off(missing.min(partitions.len()));
         missing -= partitions.len();
-        kept.extend(partitions.into_iter().map(|partition| (topic, partition)));
+        retained.extend(partitions.into_iter().map(|partition| (topic, partition)));
         free.extend(surplus.into_iter().map(|partition| (topic, partition)));
     }
 
@@ -91,5 +91,5 @@ fn keep(
         missing -= 1;
     }
     quotas.extras -= usize::from(takes_extra);
-    (kept, missing)
+    (retained, missing)
 }

@@ -76,20 +76,20 @@ impl Client {
                 self.needs_full_request = false;
                 if let Some(assignment) = response.assignment {
                     let topics = assignment.topic_partitions.iter();
-                    let told = topics.flat_map(|topic| topic.partitions.iter().map(|p| (topic.topic_id, *p)));
-                    let told: Partitions = told.collect();
-                    self.needs_full_request = told != self.reads;
-                    self.reads = told;
+                    let assigned = topics.flat_map(|topic| topic.partitions.iter().map(|p| (topic.topic_id, *p)));
+                    let assigned: Partitions = assigned.collect();
+                    self.needs_full_request = assigned != self.reads;
+                    self.reads = assigned;
                 }
             }
-            Err(refused) => {
+            Err(rejection) => {
                 let expected = [
                     ErrorCode::FENCED_MEMBER_EPOCH,
                     ErrorCode::UNKNOWN_MEMBER_ID,
                     ErrorCode::UNRELEASED_INSTANCE_ID,
                     ErrorCode::FENCED_INSTANCE_ID,
                 ];
-                assert!(expected.contains(&refused.error), "{refused:?}");
+                assert!(expected.contains(&rejection.error), "{rejection:?}");
                 (self.epoch, self.reads, self.needs_full_request) = (0, Partitions::default(), true);
             }
         }
@@ -192,11 +192,11 @@ impl Run {
         assert!(self.clients.is_empty() || group.state() == view::State::Stable, "{group:?}");
         for (topic, count) in TOPICS.into_iter().zip(self.partitions) {
             let subscribes = |client: &Client| client.topics.contains(&topic);
-            let is_wanted = self.clients.iter().any(subscribes);
+            let is_subscribed = self.clients.iter().any(subscribes);
             for partition in 0..count {
                 let reads = |client: &&Client| client.reads.contains(topic_id(topic), partition);
                 let readers: Vec<&Client> = self.clients.iter().filter(reads).collect();
-                assert_eq!(readers.len(), usize::from(is_wanted), "{topic}-{partition}");
+                assert_eq!(readers.len(), usize::from(is_subscribed), "{topic}-{partition}");
                 assert!(readers.into_iter().all(subscribes));
             }
         }

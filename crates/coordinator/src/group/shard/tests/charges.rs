@@ -76,7 +76,7 @@ impl World {
         });
         let error = match self.responses.get(&token) {
             Some(ShardResponse::Join(reply)) => Some(reply.error),
-            _ => error.map(|refused| refused.error),
+            _ => error.map(|rejection| rejection.error),
         };
         assert!(
             matches!(
@@ -161,7 +161,7 @@ fn replaced_static_member_releases_its_memory_at_once() {
         for request in [join.clone(), join.with_member_epoch(-2)] {
             let token = world.token();
             let beat = world.run(|shard, cx| shard.consumer_heartbeat(&request, client(0), token, cx));
-            assert_eq!(beat.err().map(|refused| refused.error), None, "life {life}");
+            assert_eq!(beat.err().map(|rejection| rejection.error), None, "life {life}");
         }
     }
 }

@@ -135,8 +135,8 @@ impl Broker {
     /// What OffsetFetch shows of `t` and `u`, by name and among all offsets.
     fn shown(&mut self) -> [i64; 2] {
         let mut fetch = |topics| {
-            let asked = FetchRequest { group_id: "g", topics, is_stable: false };
-            self.world.run(|shard, cx| shard.fetch(asked, Token(0), cx.now)).0.in_time
+            let fetch_request = FetchRequest { group_id: "g", topics, is_stable: false };
+            self.world.run(|shard, cx| shard.fetch(fetch_request, Token(0), cx.now)).0.in_time
         };
         let (named, all) = (fetch(Some(&[("t", &[0][..]), ("u", &[0])][..])), fetch(None));
         assert!(all.iter().eq(named.iter().filter(|(_, partitions)| partitions[0].offset >= 0)));

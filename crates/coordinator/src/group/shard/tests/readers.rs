@@ -181,17 +181,17 @@ impl Client {
                 self.epoch = response.member_epoch;
                 self.needs_update = false;
                 if let Some(assignment) = response.assignment {
-                    let told = assignment.topic_partitions.into_iter().flat_map(|topic| topic.partitions);
-                    let told: BTreeSet<i32> = told.collect();
-                    self.needs_update = told != self.reads;
-                    self.reads = told;
+                    let assigned = assignment.topic_partitions.into_iter().flat_map(|topic| topic.partitions);
+                    let assigned: BTreeSet<i32> = assigned.collect();
+                    self.needs_update = assigned != self.reads;
+                    self.reads = assigned;
                 }
             }
-            Err(refused) => {
+            Err(rejection) => {
                 let expected = [ErrorCode::FENCED_MEMBER_EPOCH, ErrorCode::UNKNOWN_MEMBER_ID];
                 // The group is a classic one again.
-                let has_moved = refused.error == ErrorCode::GROUP_ID_NOT_FOUND;
-                assert!(has_moved || expected.contains(&refused.error), "{refused:?}");
+                let has_moved = rejection.error == ErrorCode::GROUP_ID_NOT_FOUND;
+                assert!(has_moved || expected.contains(&rejection.error), "{rejection:?}");
                 (self.epoch, self.needs_update) = (-1, true);
                 self.reads.clear();
             }
@@ -229,10 +229,10 @@ fn subscription(owned: &BTreeSet<i32>, generation: i32) -> Bytes {
 fn assign(members: &[JoinMember]) -> HashMap<Arc<str>, Bytes> {
     let mut claims: Vec<(i32, usize, i32)> = Vec::new();
     for (at, member) in members.iter().enumerate() {
-        let told: ConsumerProtocolSubscription =
+        let subscription: ConsumerProtocolSubscription =
             guard::decode_embedded(Embedded::ConsumerSubscription, member.metadata.clone()).unwrap();
-        let owned = told.owned_partitions.iter().flat_map(|topic| &topic.partitions);
-        claims.extend(owned.map(|partition| (told.generation_id, at, *partition)));
+        let owned = subscription.owned_partitions.iter().flat_map(|topic| &topic.partitions);
+        claims.extend(owned.map(|partition| (subscription.generation_id, at, *partition)));
     }
     claims.sort_unstable();
     let most = usize::try_from(PARTITIONS).unwrap().div_ceil(members.len());

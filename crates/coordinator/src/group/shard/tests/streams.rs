@@ -48,8 +48,8 @@ fn empty_group_can_switch_between_the_classic_and_streams_types() {
     assert_eq!(world.kinds(), [("streams", "NotReady")], "the topic does not exist");
     assert_eq!(world.shard.offsets.partitions("g").len(), 1);
     let token = world.token();
-    let refused = world.run(|shard, cx| shard.delete_group("g", token, cx));
-    assert_eq!(refused, Err(ErrorCode::NON_EMPTY_GROUP));
+    let rejected = world.run(|shard, cx| shard.delete_group("g", token, cx));
+    assert_eq!(rejected, Err(ErrorCode::NON_EMPTY_GROUP));
 
     world.pass(45_000);
     assert_eq!(world.kinds(), [("streams", "Empty")], "the member was silent");

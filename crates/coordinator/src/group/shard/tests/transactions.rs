@@ -30,8 +30,8 @@ impl World {
     /// What a fetch shows now.
     fn fetched(&mut self, is_stable: bool) -> Result<i64, ErrorCode> {
         let token = self.token();
-        let asked = FetchRequest { group_id: "g", topics: Some(&[("t", &[0])]), is_stable };
-        let (fetched, _) = self.run(|shard, cx| shard.fetch(asked, token, cx.now));
+        let fetch_request = FetchRequest { group_id: "g", topics: Some(&[("t", &[0])]), is_stable };
+        let (fetched, _) = self.run(|shard, cx| shard.fetch(fetch_request, token, cx.now));
         let shown = &fetched.late.unwrap_or(fetched.in_time)[0].1[0];
         if shown.error == ErrorCode::NONE { Ok(shown.offset) } else { Err(shown.error) }
     }
