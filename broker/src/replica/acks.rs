@@ -20,41 +20,41 @@ use tokio::sync::Notify;
 /// fail.
 #[derive(Debug, Default)]
 pub(crate) struct PendingAck {
-    verdicts: Mutex<Verdicts>,
-    settled: Notify,
+    results: Mutex<BatchResults>,
+    all_complete: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Verdicts {
+struct BatchResults {
     /// The result of each batch, in the order of the request. `None` while a batch is still waiting.
-    by_place: SmallVec<[Option<ErrorCode>; 4]>,
-    open: usize,
+    by_index: SmallVec<[Option<ErrorCode>; 4]>,
+    pending: usize,
 }
 
 impl PendingAck {
     /// Waits until every batch has its result.
     pub(crate) async fn settled(&self) {
-        while self.verdicts.lock().open > 0 {
-            self.settled.notified().await;
+        while self.results.lock().pending > 0 {
+            self.all_complete.notified().await;
         }
     }
 
     fn add(&self) -> usize {
-        let mut verdicts = self.verdicts.lock();
-        verdicts.by_place.push(None);
-        verdicts.open += 1;
-        verdicts.by_place.len() - 1
+        let mut results = self.results.lock();
+        results.by_index.push(None);
+        results.pending += 1;
+        results.by_index.len() - 1
     }
 
-    fn settle(&self, place: usize, verdict: ErrorCode) {
-        let mut verdicts = self.verdicts.lock();
-        verdicts.by_place[place] = Some(verdict);
-        verdicts.open -= 1;
-        let is_last = verdicts.open == 0;
-        drop(verdicts);
+    fn complete(&self, index: usize, result: ErrorCode) {
+        let mut results = self.results.lock();
+        results.by_index[index] = Some(result);
+        results.pending -= 1;
+        let is_last = results.pending == 0;
+        drop(results);
 
         if is_last {
-            self.settled.notify_one();
+            self.all_complete.notify_one();
         }
     }
 }
@@ -79,34 +79,34 @@ struct Waiting {
 impl AckQueue {
     /// Adds a batch. It is committed when the high watermark reaches `offset`.
     pub(crate) fn add(self: &Arc<Self>, offset: i64, ack: &Arc<PendingAck>) -> AckPlace {
-        let place = ack.add();
+        let index = ack.add();
 
         let mut waiting = self.waiting.lock();
         let key = (offset, waiting.next);
         waiting.next += 1;
-        waiting.batches.insert(key, (ack.clone(), place));
+        waiting.batches.insert(key, (ack.clone(), index));
         self.len.store(waiting.batches.len(), Ordering::Release);
 
-        AckPlace { queue: self.clone(), key, ack: ack.clone(), place }
+        AckPlace { queue: self.clone(), key, ack: ack.clone(), index }
     }
 
     /// Completes the batches that a high watermark of `offset` commits.
     pub(crate) fn committed(&self, offset: i64) {
         if self.len.load(Ordering::Acquire) > 0 {
-            self.settle(offset, ErrorCode::NONE);
+            self.complete(offset, ErrorCode::NONE);
         }
     }
 
     /// Fails all waiting batches with `error`.
     pub(crate) fn fail(&self, error: ErrorCode) {
-        self.settle(i64::MAX, error);
+        self.complete(i64::MAX, error);
     }
 
-    fn settle(&self, up_to: i64, verdict: ErrorCode) {
+    fn complete(&self, up_to: i64, result: ErrorCode) {
         let mut waiting = self.waiting.lock();
         while let Some(first) = waiting.batches.first_entry().filter(|first| first.key().0 <= up_to) {
-            let (ack, place) = first.remove();
-            ack.settle(place, verdict);
+            let (ack, index) = first.remove();
+            ack.complete(index, result);
         }
 
         self.len.store(waiting.batches.len(), Ordering::Release);
@@ -119,13 +119,13 @@ pub(crate) struct AckPlace {
     queue: Arc<AckQueue>,
     key: (i64, u64),
     ack: Arc<PendingAck>,
-    place: usize,
+    index: usize,
 }
 
 impl AckPlace {
     /// The result of the batch for the producer. `None` while the batch waits.
     pub(crate) fn verdict(&self) -> Option<ErrorCode> {
-        self.ack.verdicts.lock().by_place[self.place]
+        self.ack.results.lock().by_index[self.index]
     }
 }
 

@@ -57,7 +57,7 @@ impl Follower {
     }
 
     /// Whether the follower lacks a record below `data_end` that it has no space for. It will not catch up, so nothing waits for it.
-    fn refuses_records(&self, data_end: i64) -> bool {
+    fn is_out_of_space(&self, data_end: i64) -> bool {
         !self.has_space && self.log_end_offset < data_end
     }
 }
@@ -209,7 +209,7 @@ impl Leadership {
             // might never do so if the high watermark did not wait for it.
             let must_wait = self.is_in_maximal_isr(isr, id)
                 || (follower.is_caught_up(leader_end, now_ms, lag_max_ms)
-                    && !follower.refuses_records(self.data_end_offset)
+                    && !follower.is_out_of_space(self.data_end_offset)
                     && may_join(id, follower.broker_epoch));
             if must_wait {
                 high_watermark = high_watermark.min(follower.log_end_offset);
@@ -244,7 +244,7 @@ impl Leadership {
         // cannot be compared with the leader's, and may never have been committed.
         let has_log_start = follower.log_start_offset >= committed.start;
         // A follower without room for the uncommitted records would have to leave again at once.
-        let is_stuck = follower.refuses_records(self.data_end_offset);
+        let is_stuck = follower.is_out_of_space(self.data_end_offset);
         let is_in_sync = has_committed_records && has_log_start && !is_stuck;
         if isr.contains(&id) || !is_in_sync || !may_join(id, follower.broker_epoch) {
             return None;
@@ -263,7 +263,7 @@ impl Leadership {
         lag_max_ms: i64,
     ) -> Option<Vec<i32>> {
         let in_sync = |id: &i32| {
-            let follower = self.followers.get(id).filter(|f| !f.refuses_records(self.data_end_offset));
+            let follower = self.followers.get(id).filter(|f| !f.is_out_of_space(self.data_end_offset));
             *id == self.me || follower.is_some_and(|f| f.is_caught_up(leader_end, now_ms, lag_max_ms))
         };
         let remaining: Vec<i32> = isr.iter().copied().filter(in_sync).collect();
@@ -276,7 +276,7 @@ impl Leadership {
 
     /// Whether a member of the ISR lacks a record that it has no space for.
     pub(crate) fn has_refusing_member(&self, isr: &[i32]) -> bool {
-        self.followers.iter().any(|(id, f)| f.refuses_records(self.data_end_offset) && isr.contains(id))
+        self.followers.iter().any(|(id, f)| f.is_out_of_space(self.data_end_offset) && isr.contains(id))
     }
 
     /// The followers in the ISR that take records.

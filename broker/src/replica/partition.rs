@@ -614,14 +614,14 @@ impl Partition {
     }
 
     fn enqueue(&self, queue: &Arc<AckQueue>, offset: i64, ack: &mut Option<Arc<PendingAck>>) -> AckPlace {
-        let place = queue.add(offset, ack.get_or_insert_default());
+        let entry = queue.add(offset, ack.get_or_insert_default());
 
         // Check for an offline replica after adding the entry. `set_offline` does not take the partition's
         // lock, so it may have failed all entries just before this one was added.
         if self.is_offline() {
             self.fail_acks(ErrorCode::KAFKA_STORAGE_ERROR);
         }
-        place
+        entry
     }
 
     /// Advances a leader's high watermark as far as the followers allow. Returns whether it has moved.

@@ -27,7 +27,7 @@ use storage::Log;
 pub(crate) const LIVE_REPLICA_TIMEOUT_MS: i64 = 30_000;
 /// How long a recovering leader waits for a replica whose broker is not alive, if the leader's own log has no
 /// known loss. That broker may be starting up, and it registers only after it has opened its logs.
-const STARTING_MS: i64 = 2_000;
+const STARTING_REPLICA_TIMEOUT_MS: i64 = 2_000;
 
 /// The end of a follower's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -182,7 +182,7 @@ pub(crate) fn next_action(peers: &[Peer], missing: MissingRecords, waited_ms: i6
         let timeout_ms = if missing != MissingRecords::Nothing || peer.is_alive {
             LIVE_REPLICA_TIMEOUT_MS
         } else {
-            STARTING_MS
+            STARTING_REPLICA_TIMEOUT_MS
         };
         if is_awaited && waited_ms < timeout_ms {
             return RecoveryAction::Wait;
@@ -248,9 +248,9 @@ mod tests {
         let silent = |is_alive| Peer { id: 3, is_alive, reported: None };
         for (peer, missing, timeout) in [
             (silent(true), MissingRecords::Nothing, LIVE_REPLICA_TIMEOUT_MS),
-            (silent(false), MissingRecords::Nothing, STARTING_MS),
+            (silent(false), MissingRecords::Nothing, STARTING_REPLICA_TIMEOUT_MS),
             (silent(false), MissingRecords::Some, LIVE_REPLICA_TIMEOUT_MS),
-            (peer(3, false, 31, true), MissingRecords::Nothing, STARTING_MS),
+            (peer(3, false, 31, true), MissingRecords::Nothing, STARTING_REPLICA_TIMEOUT_MS),
         ] {
             assert_eq!(next_action(&[peer], missing, timeout - 1), RecoveryAction::Wait, "{peer:?}");
             assert_eq!(next_action(&[peer], missing, timeout), RecoveryAction::Lead, "{peer:?}");

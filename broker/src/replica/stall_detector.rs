@@ -74,7 +74,7 @@ pub(crate) struct StallDetector {
     /// A clock that advances only with the checks, and so excludes time during which the whole process was
     /// frozen.
     awake_us: AtomicU64,
-    works: Mutex<Works>,
+    operations: Mutex<Operations>,
     /// The number of threads that serve connections. See [`serving_threads`].
     serving: usize,
     waiting_threads: Semaphore,
@@ -84,9 +84,9 @@ pub(crate) struct StallDetector {
 
 /// Long operations in progress.
 #[derive(Default)]
-struct Works {
+struct Operations {
     next: u64,
-    under_way: BTreeMap<u64, Operation>,
+    in_progress: BTreeMap<u64, Operation>,
 }
 
 struct Operation {
@@ -106,7 +106,7 @@ impl Work<'_> {
     /// Records progress, which restarts the operation's timeout.
     pub(crate) fn record_progress(&self) {
         let awake_us = self.stall_detector.awake_us.load(Ordering::Relaxed);
-        if let Some(Operation { since, .. }) = self.stall_detector.works.lock().under_way.get_mut(&self.id) {
+        if let Some(Operation { since, .. }) = self.stall_detector.operations.lock().in_progress.get_mut(&self.id) {
             *since = awake_us;
         }
     }
@@ -114,7 +114,7 @@ impl Work<'_> {
 
 impl Drop for Work<'_> {
     fn drop(&mut self) {
-        self.stall_detector.works.lock().under_way.remove(&self.id);
+        self.stall_detector.operations.lock().in_progress.remove(&self.id);
     }
 }
 
@@ -158,7 +158,7 @@ impl StallDetector {
             check_now: Notify::new(),
             changes: watch::Sender::new(()),
             awake_us: AtomicU64::new(0),
-            works: Mutex::default(),
+            operations: Mutex::default(),
             serving: serving_threads(),
             waiting_threads: Semaphore::new(WAITING_THREADS),
             faults: OnceLock::new(),
@@ -225,11 +225,11 @@ impl StallDetector {
     }
 
     fn begin(&self, dir: usize, is_sync: bool) -> Work<'_> {
-        let mut works = self.works.lock();
-        let id = works.next;
-        works.next += 1;
-        works.under_way.insert(id, Operation { dir, since: self.awake_us.load(Ordering::Relaxed), is_sync });
-        drop(works);
+        let mut operations = self.operations.lock();
+        let id = operations.next;
+        operations.next += 1;
+        operations.in_progress.insert(id, Operation { dir, since: self.awake_us.load(Ordering::Relaxed), is_sync });
+        drop(operations);
 
         self.record_activity();
         Work { stall_detector: self, id }
@@ -245,7 +245,7 @@ impl StallDetector {
     fn longest(&self, filter: impl Fn(&&Operation) -> bool) -> Duration {
         let awake_us = self.awake_us.load(Ordering::Relaxed);
         let since =
-            self.works.lock().under_way.values().filter(filter).map(|operation| operation.since).min();
+            self.operations.lock().in_progress.values().filter(filter).map(|operation| operation.since).min();
         Duration::from_micros(since.map_or(0, |since| awake_us.saturating_sub(since)))
     }
 
@@ -276,9 +276,9 @@ impl StallDetector {
             return true;
         }
 
-        let Some(left) = HUNG_AFTER.checked_sub(self.stalled_for(dir)) else { return false };
+        let Some(remaining) = HUNG_AFTER.checked_sub(self.stalled_for(dir)) else { return false };
         let permit = self.waiting_threads.try_acquire();
-        permit.is_ok() && !aside(|| self.hangs(dir, left))
+        permit.is_ok() && !aside(|| self.hangs(dir, remaining))
     }
 
     /// How long a directory has been stalled.
@@ -320,7 +320,7 @@ impl StallDetector {
 
         let is_empty =
             |progress: &DirProgress| progress.inside.iter().all(|inside| inside.load(Ordering::SeqCst) == 0);
-        let is_idle = self.dirs.iter().all(is_empty) && self.works.lock().under_way.is_empty();
+        let is_idle = self.dirs.iter().all(is_empty) && self.operations.lock().in_progress.is_empty();
         if self.quiet_checks.load(Ordering::Relaxed) < QUIET_CHECKS || !is_idle || self.any_stalled() {
             return false;
         }
@@ -346,7 +346,7 @@ impl StallDetector {
         let states: Vec<DirHealth> =
             self.dirs.iter().enumerate().map(|(dir, progress)| progress.check(us, sync_hangs(dir))).collect();
 
-        let stalled = states.iter().filter(|look| matches!(look, DirHealth::Stalled(_))).count();
+        let stalled = states.iter().filter(|health| matches!(health, DirHealth::Stalled(_))).count();
         self.stalled.store(stalled, Ordering::Relaxed);
         states
     }

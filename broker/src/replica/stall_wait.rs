@@ -19,9 +19,9 @@ pub(crate) async fn wait_briefly_for_dir(replicas: &ReplicaManager, log_dir: usi
     let is_over = || dir.is_offline() || !stall_detector.is_stalled(log_dir);
 
     if !is_over()
-        && let Some(left) = HUNG_AFTER.checked_sub(stall_detector.stalled_for(log_dir))
+        && let Some(remaining) = HUNG_AFTER.checked_sub(stall_detector.stalled_for(log_dir))
     {
         // If the directory does not respond by then, the request continues without it.
-        let _ = tokio::time::timeout(left, stall_detector.wait_until(is_over)).await;
+        let _ = tokio::time::timeout(remaining, stall_detector.wait_until(is_over)).await;
     }
 }

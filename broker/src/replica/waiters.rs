@@ -29,14 +29,14 @@ pub(crate) struct Wait {
     ended: AtomicBool,
     /// Whether the client has disconnected.
     abandoned: AtomicBool,
-    after: Mutex<After>,
+    chain: Mutex<WakeChain>,
 }
 
 /// The requests that this request must wake when it runs. See [`wake_in_turn`].
 #[derive(Default)]
-struct After {
+struct WakeChain {
     /// Whether this request has stopped waiting, and so cannot pass a wake-up on.
-    has_gone: bool,
+    has_stopped_waiting: bool,
     waits: Vec<Arc<Wait>>,
 }
 
@@ -46,24 +46,24 @@ struct After {
 /// than the request itself.
 pub(crate) fn wake_in_turn(mut waits: Vec<Arc<Wait>>) {
     while let Some(wait) = waits.pop() {
-        let mut after = wait.after.lock();
-        if after.has_gone {
+        let mut chain = wait.chain.lock();
+        if chain.has_stopped_waiting {
             continue;
         }
 
         // Wake only this request, and give it the remaining requests to wake when it runs.
         for other in waits {
-            put(&mut after.waits, &other);
+            push_unique(&mut chain.waits, &other);
         }
-        drop(after);
+        drop(chain);
         wait.notify.notify_one();
         return;
     }
 }
 
 /// Adds `wait` to the list if it is not there yet.
-fn put(waits: &mut Vec<Arc<Wait>>, wait: &Arc<Wait>) {
-    if !waits.iter().any(|known| Arc::ptr_eq(known, wait)) {
+fn push_unique(waits: &mut Vec<Arc<Wait>>, wait: &Arc<Wait>) {
+    if !waits.iter().any(|listed| Arc::ptr_eq(listed, wait)) {
         waits.push(wait.clone());
     }
 }
@@ -88,9 +88,9 @@ impl Wait {
     pub(crate) async fn woken(&self) {
         self.notify.notified().await;
 
-        // Release the lock on `after` before waking the next request in the chain. That request may be trying
+        // Release the lock on `chain` before waking the next request in the chain. That request may be trying
         // to wake this one, and the two would deadlock.
-        let waits = mem::take(&mut self.after.lock().waits);
+        let waits = mem::take(&mut self.chain.lock().waits);
         wake_in_turn(waits);
     }
 
@@ -102,11 +102,11 @@ impl Wait {
 
     /// Marks this request as done waiting, and passes on the wake-up to the requests that it was supposed to
     /// wake (see [`wake_in_turn`]).
-    fn go(&self) {
-        let mut after = self.after.lock();
-        after.has_gone = true;
-        let waits = mem::take(&mut after.waits);
-        drop(after);
+    fn stop_waiting(&self) {
+        let mut chain = self.chain.lock();
+        chain.has_stopped_waiting = true;
+        let waits = mem::take(&mut chain.waits);
+        drop(chain);
         wake_in_turn(waits);
     }
 
@@ -139,7 +139,7 @@ pub(crate) struct Turn(Arc<Wait>);
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        self.0.go();
+        self.0.stop_waiting();
     }
 }
 
@@ -211,8 +211,8 @@ impl Waiters {
     /// Adds the waiting fetches of followers to a list, each only once.
     pub(crate) fn list_follower_fetches(&self, waits: &mut Vec<Arc<Wait>>) {
         if self.count.load(Ordering::SeqCst) > 0 {
-            self.follower_fetches.lock().iter().for_each(|wait| put(waits, wait));
-            self.notify_idle(Some(WaitsFor::Appends), |wait| put(waits, wait));
+            self.follower_fetches.lock().iter().for_each(|wait| push_unique(waits, wait));
+            self.notify_idle(Some(WaitsFor::Appends), |wait| push_unique(waits, wait));
         }
     }
 
@@ -360,11 +360,11 @@ mod tests {
     fn two_follower_fetches_that_wake_each_other_do_not_deadlock() {
         let [first, second] = [(); 2].map(|()| Wait::for_bytes(0));
         wake_in_turn(vec![second.clone(), first.clone()]);
-        let of_second = second.after.lock();
+        let of_second = second.chain.lock();
         std::thread::scope(|threads| {
             threads.spawn(|| is_woken(&first));
             let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
-            let has_let_go = || first.after.try_lock().is_some_and(|after| after.waits.is_empty());
+            let has_let_go = || first.chain.try_lock().is_some_and(|chain| chain.waits.is_empty());
             while !has_let_go() && std::time::Instant::now() < deadline {
                 std::thread::yield_now();
             }

@@ -22,41 +22,41 @@ impl ReplicaManager {
     ///
     /// Returns all leadership changes that have not been reported yet. They include the changes made by an
     /// earlier applier thread that hung and was replaced. It is safe to call this again with the same delta.
-    pub(crate) fn apply(&self, delta: &MetadataDelta, turn: &Turn<'_>) -> Vec<LeadershipChange> {
-        let mut local = delta.local_changes(self.node_id);
-        self.set_aside_moved(&mut local);
-        self.leave_out_unopened(&mut local, delta);
-        self.probe_dirs(&local);
+    pub(crate) fn apply(&self, delta: &MetadataDelta, attempt: &Turn<'_>) -> Vec<LeadershipChange> {
+        let mut local_changes = delta.local_changes(self.node_id);
+        self.set_aside_moved(&mut local_changes);
+        self.leave_out_unopened(&mut local_changes, delta);
+        self.probe_dirs(&local_changes);
 
         // Deletions come first, because a new topic may need the folder name of a deleted one.
-        self.drop_replicas(&local.deletes);
+        self.drop_replicas(&local_changes.deletes);
         let mut settings = SettingsOfTopics::new(&self.settings, delta.after());
-        let is_new = |mine: &&LocalPartition| self.hosted(mine).is_none();
-        let new: Vec<_> = local.leads.iter().chain(&local.follows).filter(is_new).collect();
-        new.iter().for_each(|mine| self.displace(mine));
-        self.rename_folders(turn);
+        let is_new = |local: &&LocalPartition| self.hosted(local).is_none();
+        let new: Vec<_> = local_changes.leads.iter().chain(&local_changes.follows).filter(is_new).collect();
+        new.iter().for_each(|local| self.displace(local));
+        self.rename_folders(attempt);
 
         // Create the new logs in parallel, which is much faster than one at a time in the loop below.
-        if !turn.is_over() {
-            self.make_logs(&new, &mut settings, turn);
+        if !attempt.is_over() {
+            self.make_logs(&new, &mut settings, attempt);
         }
 
         // Give each replica its role. A failure affects only that replica.
-        for mine in local.leads.iter().chain(&local.follows) {
-            if turn.is_over() {
+        for local in local_changes.leads.iter().chain(&local_changes.follows) {
+            if attempt.is_over() {
                 return Vec::new();
             }
 
-            self.stall_probe.lock().remove_replica(mine.topic_id, mine.partition);
+            self.stall_probe.lock().remove_replica(local.topic_id, local.partition);
             let _visit =
-                self.hosted(mine).and_then(|partition| self.begin_visit(partition.log_dir(), [], turn));
-            match self.apply_partition(mine, &mut settings) {
+                self.hosted(local).and_then(|partition| self.begin_visit(partition.log_dir(), [], attempt));
+            match self.apply_partition(local, &mut settings) {
                 Err(ReplicaError::DirectoryStalled) => {
                     // The directory is stalled, so try this replica again later.
-                    self.stall_probe.lock().add_replica(mine.topic_id, mine.partition)
+                    self.stall_probe.lock().add_replica(local.topic_id, local.partition)
                 }
                 Ok(change) => {
-                    self.unavailable.lock().remove(mine.topic_id, mine.partition);
+                    self.unavailable.lock().remove(local.topic_id, local.partition);
                     // Skip the change if the replica is deleted. This thread may have hung on a disk, and the
                     // thread that replaced it may have deleted the replica meanwhile.
                     let mut changes = self.changes.lock();
@@ -65,13 +65,13 @@ impl ReplicaManager {
                 Err(error) => {
                     // Disk failures and shortages of file descriptors or memory have been logged already.
                     if !matches!(error, ReplicaError::Storage(_)) && !is_shortage(&error) {
-                        tracing::error!("{}-{}: {error}", mine.topic, mine.partition);
+                        tracing::error!("{}-{}: {error}", local.topic, local.partition);
                     }
-                    self.unavailable.lock().insert(mine.topic_id, mine.partition, &error);
+                    self.unavailable.lock().insert(local.topic_id, local.partition, &error);
                 }
             }
         }
-        if turn.is_over() {
+        if attempt.is_over() {
             return Vec::new();
         }
 
@@ -105,18 +105,18 @@ impl ReplicaManager {
 
     pub(super) fn apply_partition(
         &self,
-        mine: &LocalPartition,
+        local: &LocalPartition,
         settings: &mut SettingsOfTopics,
     ) -> Result<Option<LeadershipChange>, ReplicaError> {
         // In ZooKeeper mode, a replica stays without a leader epoch while its topic is missing from the
         // metadata.
-        let is_missing = mine.state.leader_epoch < 0 && mine.state.leader == NO_LEADER;
-        let partition = match self.hosted(mine) {
+        let is_missing = local.state.leader_epoch < 0 && local.state.leader == NO_LEADER;
+        let partition = match self.hosted(local) {
             Some(partition) => partition,
             None if is_missing => return Ok(None),
-            None => self.host(self.new_replica(mine, settings.of(&mine.topic))?),
+            None => self.host(self.new_replica(local, settings.of(&local.topic))?),
         };
-        self.report_dir(mine, &partition);
+        self.report_dir(local, &partition);
 
         // Do not access a stalled directory. If it is still online, return an error so that this replica is
         // retried later.
@@ -131,30 +131,30 @@ impl ReplicaManager {
 
         if is_missing {
             partition.forget_epochs();
-            self.follow(&partition, Applied::Resigned, &mine.state);
+            self.follow(&partition, Applied::Resigned, &local.state);
             return Ok(Some(LeadershipChange { partition, leads: false, is_deleted: false }));
         }
 
         // If the metadata was restored from a backup and is older than the log, ask the controller to raise
         // the leader epoch. The replica neither leads nor follows until that has happened.
-        if let Some(epoch) = self.awaited_epoch(&partition, &mine.state) {
+        if let Some(epoch) = self.awaited_epoch(&partition, &local.state) {
             partition.assume_lost_tail();
             self.report_epoch(partition, epoch);
             return Ok(None);
         }
 
-        let applied = match partition.apply(&mine.state) {
+        let applied = match partition.apply(&local.state) {
             Ok(applied) => applied,
             Err(error) => {
                 self.storage_failed(&partition, &error);
                 return Err(error.into());
             }
         };
-        self.follow(&partition, applied, &mine.state);
+        self.follow(&partition, applied, &local.state);
 
         // If this follower has lost records but could still be elected, report it as lost, so that the
         // controller stops considering it.
-        if partition.is_electable_despite_loss(&mine.state) {
+        if partition.is_electable_despite_loss(&local.state) {
             self.report_lost(&partition);
         }
 
@@ -178,14 +178,14 @@ impl ReplicaManager {
     }
 
     /// Reports the replica's directory to the controller, if the metadata names a different one (KIP-858).
-    fn report_dir(&self, mine: &LocalPartition, partition: &Partition) {
+    fn report_dir(&self, local: &LocalPartition, partition: &Partition) {
         // During a move, the task that moves the replica reports the new directory.
         if self.move_of(partition).is_some() || self.is_locked_out(partition) {
             return;
         }
         let dir = self.dirs[partition.log_dir()].id;
-        if mine.state.directory(self.node_id).is_some_and(|assigned| assigned != dir) {
-            let assignment = DirAssignment { topic_id: mine.topic_id, partition: mine.partition, dir };
+        if local.state.directory(self.node_id).is_some_and(|assigned| assigned != dir) {
+            let assignment = DirAssignment { topic_id: local.topic_id, partition: local.partition, dir };
             // The receiver is dropped only at shutdown, and the next startup reports the directory.
             let _ = self.task_senders.assignments.send(assignment);
         }
@@ -213,16 +213,16 @@ impl ReplicaManager {
     /// Creates a replica from the log that was found on disk, or with a new log.
     pub(super) fn new_replica(
         &self,
-        mine: &LocalPartition,
+        local: &LocalPartition,
         settings: Arc<TopicSettings>,
     ) -> Result<Partition, ReplicaError> {
         let topic =
-            self.by_id.get(&mine.topic_id).map_or_else(|| (*mine.topic).into(), |topic| topic.name.clone());
-        let name = TopicPartition { topic, partition: mine.partition };
+            self.by_id.get(&local.topic_id).map_or_else(|| (*local.topic).into(), |topic| topic.name.clone());
+        let name = TopicPartition { topic, partition: local.partition };
 
         // Retry later if the replica may already have a log in a stalled directory, or if a hung thread may
         // still create a log for it. Otherwise the replica could end up with two logs.
-        let strays = self.strays.lock().of(mine);
+        let strays = self.strays.lock().of(local);
         let is_skipped = |log: &FoundLog| self.must_wait_for(log.log_dir);
         if self.is_reserved(&name)
             || self.unclaimed_logs.lock().get(&name).is_some_and(|logs| logs.iter().any(is_skipped))
@@ -233,34 +233,34 @@ impl ReplicaManager {
             return Err(ReplicaError::DirectoryStalled);
         }
 
-        let current = self.claim(mine, &name);
-        let found = match self.current_or_stray(mine, &settings, current)? {
+        let current = self.claim(local, &name);
+        let found = match self.current_or_stray(local, &settings, current)? {
             Some(mut found) => {
                 found.log.set_config(settings.log.clone());
-                found.check_epochs(mine.state.leader_epoch, self.is_metadata_restored)?;
-                if found.topic_id != Some(mine.topic_id) {
-                    write_partition_metadata(found.log.dir(), mine.topic_id)?;
+                found.check_epochs(local.state.leader_epoch, self.is_metadata_restored)?;
+                if found.topic_id != Some(local.topic_id) {
+                    write_partition_metadata(found.log.dir(), local.topic_id)?;
                 }
-                self.compare_with_metadata(&mut found, &mine.state);
+                self.compare_with_metadata(&mut found, &local.state);
                 found
             }
-            None => self.create_log(mine, &name, &settings)?,
+            None => self.create_log(local, &name, &settings)?,
         };
-        Ok(Partition::new(name, mine.topic_id, found, self.shared.clone(), settings))
+        Ok(Partition::new(name, local.topic_id, found, self.shared.clone(), settings))
     }
 
     /// Takes the replica's log out of the logs that were found at startup. If several directories have one,
     /// the log in the assigned directory is preferred, and the others are marked as strays.
-    fn claim(&self, mine: &LocalPartition, name: &TopicPartition) -> Option<FoundLog> {
+    fn claim(&self, local: &LocalPartition, name: &TopicPartition) -> Option<FoundLog> {
         let mut found = self.unclaimed_logs.lock().remove(name)?;
 
         // Prefer the assigned directory, and then a log that has a topic id.
-        let assigned = mine.state.directory(self.node_id);
+        let assigned = local.state.directory(self.node_id);
         found.sort_by_key(|log| (assigned != Some(self.dirs[log.log_dir].id), log.topic_id.is_none()));
-        let at = found.iter().position(|log| log.topic_id.is_none_or(|id| id == mine.topic_id));
+        let at = found.iter().position(|log| log.topic_id.is_none_or(|id| id == local.topic_id));
 
         let at = at.or_else(|| {
-            let log = found.first().filter(|_| self.keeps_log_with_other_id(mine))?;
+            let log = found.first().filter(|_| self.keeps_log_with_other_id(local))?;
             tracing::warn!(
                 "Giving {} a new topic id, because the metadata has lost the old one",
                 log.log.dir().display()
@@ -286,9 +286,9 @@ impl ReplicaManager {
     /// has no id gets one derived from its name, so a different id does not mean that the topic was
     /// recreated. The exception is a replica that a reassignment is adding and that is not in the ISR yet:
     /// its log may be left over from a deleted topic.
-    fn keeps_log_with_other_id(&self, mine: &LocalPartition) -> bool {
-        is_derived_topic_id(&mine.topic, mine.topic_id)
-            && (mine.state.isr.contains(&self.node_id) || !mine.state.adding_replicas.contains(&self.node_id))
+    fn keeps_log_with_other_id(&self, local: &LocalPartition) -> bool {
+        is_derived_topic_id(&local.topic, local.topic_id)
+            && (local.state.isr.contains(&self.node_id) || !local.state.adding_replicas.contains(&self.node_id))
     }
 
     /// Whether the metadata should be applied again although it has not changed. The reasons are:

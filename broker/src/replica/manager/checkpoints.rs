@@ -71,7 +71,7 @@ impl File {
 
     /// Records a replica's current offset. If it differs from the offset on disk, it becomes a pending change
     /// for the next write.
-    fn note(&mut self, kind: Checkpoint, partition: &Partition, offset: Option<i64>) {
+    fn record_offset(&mut self, kind: Checkpoint, partition: &Partition, offset: Option<i64>) {
         if self.on_disk(&partition.name) != offset {
             self.changes.insert(partition.name.clone(), offset);
             return;
@@ -121,14 +121,14 @@ impl Checkpoints {
     }
 
     /// Checks whether the replica may become idle. If so, this caches the replica's offsets, because checkpoint
-    /// writes do not visit idle replicas. It then calls `rest` under the partition's lock.
+    /// writes do not visit idle replicas. It then calls `make_idle` under the partition's lock.
     ///
     /// Returns `None` if the replica must stay active. It also returns `None` rather than wait for a lock,
     /// because the lock's holder may be hung on a disk.
     pub(super) fn if_may_become_idle<T>(
         &self,
         partition: &Partition,
-        rest: impl FnOnce(&mut PartitionState) -> T,
+        make_idle: impl FnOnce(&mut PartitionState) -> T,
     ) -> Option<T> {
         let at = partition.log_dir();
         // Lock the checkpoint files before the partition, in the same order as when checkpoints are written.
@@ -142,11 +142,11 @@ impl Checkpoints {
         for kind in Checkpoint::ALL {
             let file = &mut files[kind as usize];
             if file.complete_in.is_some() {
-                file.note(kind, partition, offset_in(partition, state, kind));
+                file.record_offset(kind, partition, offset_in(partition, state, kind));
             }
         }
         drop(files);
-        Some(rest(state))
+        Some(make_idle(state))
     }
 
     /// Writes one kind of checkpoint in a directory, unless the directory has failed. An IO error is
@@ -208,11 +208,11 @@ impl ReplicaManager {
         let truncated: Vec<_> = counted.filter(|(count, _)| *count > 0).collect();
         let kinds = if truncated.is_empty() { &[Checkpoint::LogStart][..] } else { &NEVER_TOO_HIGH };
 
-        let is_kept = kinds.iter().all(|kind| self.checkpoints.write(self, at, *kind, Stalled::Skip));
-        if is_kept {
+        let is_persisted = kinds.iter().all(|kind| self.checkpoints.write(self, at, *kind, Stalled::Skip));
+        if is_persisted {
             truncated.iter().for_each(|(count, partition)| partition.truncations_written(*count));
         }
-        is_kept
+        is_persisted
     }
 
     /// Writes all checkpoints, after a replica has moved to another directory.
@@ -247,7 +247,7 @@ impl Writer<'_> {
     /// Rewrites the file if the offset of an active replica has changed.
     fn write_changes(&self, file: &mut File) -> Option<()> {
         for partition in self.replicas.active().iter().filter(|p| p.log_dir() == self.at) {
-            file.note(self.kind, partition, self.offset(partition)?);
+            file.record_offset(self.kind, partition, self.offset(partition)?);
         }
 
         if file.changes.is_empty() {

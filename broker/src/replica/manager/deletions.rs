@@ -32,7 +32,7 @@ pub(super) enum Folder {
 /// The deletions that are not finished.
 pub(super) struct Deletions {
     /// The folders that wait to be renamed, for each log directory.
-    folders: Vec<VecDeque<Folder>>,
+    queues: Vec<VecDeque<Folder>>,
     /// Deleted replicas whose logs a hung thread may still be creating, each with its topic id. Their logs
     /// are deleted once that thread has returned.
     awaited: HashSet<(Uuid, TopicPartition)>,
@@ -42,30 +42,30 @@ pub(super) struct Deletions {
 
 impl Deletions {
     pub(super) fn new(dirs: usize) -> Self {
-        let folders = std::iter::repeat_with(VecDeque::new).take(dirs).collect();
-        Self { folders, awaited: HashSet::new(), unsynced: BTreeSet::new() }
+        let queues = std::iter::repeat_with(VecDeque::new).take(dirs).collect();
+        Self { queues, awaited: HashSet::new(), unsynced: BTreeSet::new() }
     }
 
-    pub(super) fn add(&mut self, log_dir: usize, folder: Folder) {
-        self.folders[log_dir].push_back(folder);
+    pub(super) fn add(&mut self, log_dir: usize, entry: Folder) {
+        self.queues[log_dir].push_back(entry);
     }
 
     pub(super) fn has_work(&self) -> bool {
-        !(self.folders.iter().all(VecDeque::is_empty) && self.awaited.is_empty() && self.unsynced.is_empty())
+        !(self.queues.iter().all(VecDeque::is_empty) && self.awaited.is_empty() && self.unsynced.is_empty())
     }
 
     /// Whether a rename in this directory is still queued, or not synced yet.
     pub(super) fn has_work_in(&self, log_dir: usize) -> bool {
-        !self.folders[log_dir].is_empty() || self.unsynced.contains(&log_dir)
+        !self.queues[log_dir].is_empty() || self.unsynced.contains(&log_dir)
     }
 
     fn take(&mut self, log_dir: usize) -> Option<Folder> {
-        let Some(folder) = self.folders[log_dir].pop_front() else {
-            self.folders[log_dir].shrink_to_fit();
+        let Some(entry) = self.queues[log_dir].pop_front() else {
+            self.queues[log_dir].shrink_to_fit();
             return None;
         };
         self.unsynced.insert(log_dir);
-        Some(folder)
+        Some(entry)
     }
 }
 
@@ -94,20 +94,20 @@ impl ReplicaManager {
         }
     }
 
-    /// If this broker has replicas of an earlier topic with the same name as `mine`, turns them into strays.
+    /// If this broker has replicas of an earlier topic with the same name as `local`, turns them into strays.
     /// That happens if the broker has missed the deletion of the earlier topic.
-    pub(super) fn displace(&self, mine: &LocalPartition) {
-        let earlier = self.by_name.get(&*mine.topic).map(|topic| topic.value().clone());
-        let Some(earlier) = earlier.filter(|topic| topic.id != mine.topic_id) else { return };
+    pub(super) fn displace(&self, local: &LocalPartition) {
+        let earlier = self.by_name.get(&*local.topic).map(|topic| topic.value().clone());
+        let Some(earlier) = earlier.filter(|topic| topic.id != local.topic_id) else { return };
         let partitions = earlier.partitions.read().clone();
         for old in partitions.into_iter().flatten() {
             self.retire(old.topic_id, &old.name, Folder::Displaced);
         }
     }
 
-    /// Turns the replicas into strays whose new role no longer names this broker, and removes those roles from `local`.
-    pub(super) fn set_aside_moved(&self, local: &mut LocalChanges) {
-        for moved in local.follows.extract_if(.., |role| !role.state.replicas.contains(&self.node_id)) {
+    /// Turns the replicas into strays whose new role no longer names this broker, and removes those roles from `local_changes`.
+    pub(super) fn set_aside_moved(&self, local_changes: &mut LocalChanges) {
+        for moved in local_changes.follows.extract_if(.., |role| !role.state.replicas.contains(&self.node_id)) {
             self.unavailable.lock().remove(moved.topic_id, moved.partition);
             self.stall_probe.lock().remove_replica(moved.topic_id, moved.partition);
             self.retire(
@@ -120,7 +120,7 @@ impl ReplicaManager {
 
     /// Takes a replica out of service permanently, without waiting for any disk. Returns false if it is not
     /// on this node.
-    fn retire(&self, topic_id: Uuid, name: &TopicPartition, folder: fn(Arc<Partition>) -> Folder) -> bool {
+    fn retire(&self, topic_id: Uuid, name: &TopicPartition, to_entry: fn(Arc<Partition>) -> Folder) -> bool {
         let ongoing = self.moves.lock().get(&(topic_id, name.partition)).cloned();
         if let Some(ongoing) = ongoing {
             // Only unregister the move between directories. The task that runs the move deletes the future log,
@@ -142,28 +142,28 @@ impl ReplicaManager {
             leads: false,
             is_deleted: true,
         });
-        let order = FollowOrder { partition: partition.clone(), leader: None };
+        let stop_fetching = FollowOrder { partition: partition.clone(), leader: None };
         // The receiver is dropped only at shutdown.
-        let _ = self.task_senders.follow_orders.send(order);
+        let _ = self.task_senders.follow_orders.send(stop_fetching);
         self.elsewhere.take_over(partition.traffic.counts());
 
-        self.deletions.lock().add(partition.log_dir(), folder(partition));
+        self.deletions.lock().add(partition.log_dir(), to_entry(partition));
         true
     }
 
     /// Renames the queued folders in all directories that are not stalled, and syncs those directories. This
     /// blocks.
-    pub(super) fn rename_folders(&self, turn: &Turn<'_>) {
+    pub(super) fn rename_folders(&self, attempt: &Turn<'_>) {
         for at in (0..self.dirs.len()).filter(|at| !self.must_wait_for(*at)) {
-            while !turn.is_over() {
-                let Some(folder) = self.deletions.lock().take(at) else { break };
-                self.rename(at, folder, turn);
+            while !attempt.is_over() {
+                let Some(entry) = self.deletions.lock().take(at) else { break };
+                self.rename(at, entry, attempt);
                 self.unavailable.lock().retry_name_clashes();
             }
 
             // One sync covers all the renames.
-            if !turn.is_over() && self.deletions.lock().unsynced.remove(&at) && !self.dirs[at].is_offline() {
-                let _visit = self.begin_visit(at, [], turn);
+            if !attempt.is_over() && self.deletions.lock().unsynced.remove(&at) && !self.dirs[at].is_offline() {
+                let _visit = self.begin_visit(at, [], attempt);
                 let _work = self.stall_detector().work(at);
                 if let Err(error) = self.dirs[at].dir.sync() {
                     self.io_failed(at, &error);
@@ -172,11 +172,11 @@ impl ReplicaManager {
         }
     }
 
-    fn rename(&self, queued_in: usize, folder: Folder, turn: &Turn<'_>) {
-        let partition = match &folder {
+    fn rename(&self, queued_in: usize, entry: Folder, attempt: &Turn<'_>) {
+        let partition = match &entry {
             Folder::Deleted(partition) | Folder::Displaced(partition) => partition,
             Folder::Unclaimed(name, path) => {
-                let _visit = self.begin_visit(queued_in, [name], turn);
+                let _visit = self.begin_visit(queued_in, [name], attempt);
                 let _work = self.stall_detector().work(queued_in);
                 let delay_ms = self.settings.default_topic().log.file_delete_delay_ms;
                 return self.mark_folder_deleted(name, queued_in, path.clone(), delay_ms);
@@ -194,7 +194,7 @@ impl ReplicaManager {
 
         // Remove the replica's role and detach its log. After that, nothing can append to the log or move it
         // to another directory.
-        let _visit = self.begin_visit(written_dir, [name], turn);
+        let _visit = self.begin_visit(written_dir, [name], attempt);
         partition.lose_role();
         if let Ok(mut state) = partition.enter() {
             state.log.detach();
@@ -213,7 +213,7 @@ impl ReplicaManager {
 
         let _work = self.stall_detector().work(at);
         let path = self.dirs[at].dir.partition_path(name);
-        match folder {
+        match entry {
             Folder::Displaced(_) => self.mark_stray(name, at, &path),
             _ => self.mark_folder_deleted(name, at, path, partition.settings().log.file_delete_delay_ms),
         }

@@ -181,8 +181,8 @@ impl ReplicaManager {
             ReadError::Io(error) => {
                 // If a segment is missing but its folder exists, the disk works and somebody has deleted the
                 // file.
-                let has_folder = || error.path.parent().is_some_and(Path::is_dir);
-                let Some(base_offset) = error.missing_segment().filter(|_| has_folder()) else {
+                let has_dir = || error.path.parent().is_some_and(Path::is_dir);
+                let Some(base_offset) = error.missing_segment().filter(|_| has_dir()) else {
                     return self.storage_failed(partition, error);
                 };
 

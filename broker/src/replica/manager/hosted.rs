@@ -106,8 +106,8 @@ impl ReplicaManager {
         }
     }
 
-    pub(super) fn hosted(&self, mine: &LocalPartition) -> Option<Arc<Partition>> {
-        self.by_id.get(&mine.topic_id).and_then(|topic| topic.partition(mine.partition))
+    pub(super) fn hosted(&self, local: &LocalPartition) -> Option<Arc<Partition>> {
+        self.by_id.get(&local.topic_id).and_then(|topic| topic.partition(local.partition))
     }
 
     pub(super) fn hosted_as(&self, name: &TopicPartition) -> Option<Arc<Partition>> {

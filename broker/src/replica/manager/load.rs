@@ -184,7 +184,7 @@ impl Opened {
 /// `is_metadata_early` says whether the broker can read metadata before it registers. If so, some logs may be
 /// left unopened, and the caller must call [`Loaded::open_urgent`] once it has the metadata.
 pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_early: bool) -> Loaded {
-    let mut folders = Folders::default();
+    let mut found_dirs = FoundDirs::default();
     let mut epochs = Vec::new();
     let mut has_lost = false;
 
@@ -194,8 +194,8 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_
         match dir.last_state().and_then(|last| Ok((last, dir.dir.partition_dirs()?))) {
             Ok((last, found)) => {
                 epochs.push(last.clean_shutdown);
-                has_lost |= lacks_folders(&last, &found);
-                found.into_iter().for_each(|(path, kind)| folders.add(path, kind, log_dir, &last));
+                has_lost |= lacks_partition_dirs(&last, &found);
+                found.into_iter().for_each(|(path, kind)| found_dirs.add(path, kind, log_dir, &last));
             }
             Err(error) => {
                 epochs.push(None);
@@ -206,13 +206,13 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_
 
     // The shutdown was clean only if every directory has a marker with the same broker epoch.
     let clean_epoch = epochs.into_iter().reduce(|a, b| if a == b { a } else { None }).flatten();
-    let Folders { mut replicas, copies, strays } = folders;
+    let FoundDirs { mut replicas, copies, strays } = found_dirs;
 
     // Logs are opened lazily only if there is a single directory and no interrupted move. Then each partition
     // has exactly one folder, and a slow open cannot delay the replicas on another disk.
-    let may_leave = is_metadata_early && clean_epoch.is_some() && dirs.len() == 1 && copies.is_empty();
-    let kept = if may_leave { OPENED_AT_ONCE.min(replicas.len()) } else { replicas.len() };
-    let unopened = replicas.drain(kept..).map(|log| (log.name.clone(), log)).collect();
+    let may_open_lazily = is_metadata_early && clean_epoch.is_some() && dirs.len() == 1 && copies.is_empty();
+    let opened_now = if may_open_lazily { OPENED_AT_ONCE.min(replicas.len()) } else { replicas.len() };
+    let unopened = replicas.drain(opened_now..).map(|log| (log.name.clone(), log)).collect();
 
     let mut loaded = Loaded { unopened, copies, strays, clean_epoch, has_lost, ..Loaded::default() };
     loaded.open(dirs, &replicas, config);
@@ -235,7 +235,7 @@ fn take_offline(dir: &DirState, error: &dyn std::fmt::Display) {
 }
 
 /// Whether a log that had records at the last clean shutdown has lost its folder.
-fn lacks_folders(last: &LastState, found: &[(PathBuf, PartitionDir)]) -> bool {
+fn lacks_partition_dirs(last: &LastState, found: &[(PathBuf, PartitionDir)]) -> bool {
     if last.clean_shutdown.is_none() {
         return false;
     }
@@ -257,13 +257,13 @@ fn lacks_folders(last: &LastState, found: &[(PathBuf, PartitionDir)]) -> bool {
 /// The partition folders found in all log directories, grouped by kind: replicas, strays and future logs. No
 /// log is open yet.
 #[derive(Default)]
-struct Folders {
+struct FoundDirs {
     replicas: Vec<ClosedLog>,
     strays: Strays,
     copies: HashMap<TopicPartition, ClosedLog>,
 }
 
-impl Folders {
+impl FoundDirs {
     fn add(&mut self, path: PathBuf, kind: PartitionDir, log_dir: usize, last: &LastState) {
         let now_ms = clock::now_ms();
         match kind {

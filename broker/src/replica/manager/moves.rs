@@ -264,7 +264,7 @@ impl FutureLog {
             self.log
                 .truncate_fully_and_start_at(current.log_start_offset())?
                 .remove()
-                .map_err(of(&self.log))?;
+                .map_err(removal_error(&self.log))?;
         }
 
         // After a truncation, find where the logs diverge by comparing leader epochs, as a follower does.
@@ -284,7 +284,7 @@ impl FutureLog {
                 self.log
                     .truncate_to(diverges_at.max(self.log.log_start_offset()))?
                     .remove()
-                    .map_err(of(&self.log))?;
+                    .map_err(removal_error(&self.log))?;
             }
             self.compared_at = Some(state.truncations);
         }
@@ -292,10 +292,10 @@ impl FutureLog {
         // Make the future log end no later, and start no earlier, than the replica's log.
         let start = current.log_start_offset();
         if self.log.log_end_offset() > current.log_end_offset() {
-            self.log.truncate_to(current.log_end_offset())?.remove().map_err(of(&self.log))?;
+            self.log.truncate_to(current.log_end_offset())?.remove().map_err(removal_error(&self.log))?;
         }
         if self.log.log_end_offset() < start {
-            self.log.truncate_fully_and_start_at(start)?.remove().map_err(of(&self.log))?;
+            self.log.truncate_fully_and_start_at(start)?.remove().map_err(removal_error(&self.log))?;
         }
         self.log.set_high_watermark(partition.high_watermark());
         self.log.advance_log_start(start);
@@ -305,15 +305,15 @@ impl FutureLog {
 
 /// Returns a function that turns a failure to remove this log's files into a `StorageError` with the log's
 /// path.
-fn of(log: &Log) -> impl FnOnce(std::io::Error) -> StorageError {
+fn removal_error(log: &Log) -> impl FnOnce(std::io::Error) -> StorageError {
     let dir = log.dir().to_path_buf();
     move |error| StorageError::of("remove files of", &dir)(error)
 }
 
 /// Creates a copy without any records.
-fn begin_copy(path: &Path, of: &Partition, config: Arc<LogConfig>) -> Result<Log, MoveError> {
+fn begin_copy(path: &Path, partition: &Partition, config: Arc<LogConfig>) -> Result<Log, MoveError> {
     let (log, _) = Log::open(path, config, OpenArgs::new_log(clock::now_ms()))?;
-    write_partition_metadata(path, of.topic_id)?;
+    write_partition_metadata(path, partition.topic_id)?;
     Ok(log)
 }
 
@@ -372,7 +372,7 @@ impl ReplicaManager {
         let started = Move::new(partition.clone(), to, copy);
 
         match self.moves.lock().entry((partition.topic_id, partition.name.partition)) {
-            Entry::Vacant(place) => drop(place.insert(started.clone())),
+            Entry::Vacant(vacant) => drop(vacant.insert(started.clone())),
             // Another thread has started a move first.
             Entry::Occupied(_) => return self.mark_folder_deleted(&partition.name, to, path, 0),
         }
@@ -515,9 +515,9 @@ impl ReplicaManager {
         let from = partition.log_dir();
         let old_path = state.log.dir().to_path_buf();
         let swap_in_copy = |state: &mut PartitionState| self.swap_in_copy(ending, state, future.log);
-        let taken = partition.write_elsewhere(&mut state, to, swap_in_copy);
+        let swapped = partition.write_elsewhere(&mut state, to, swap_in_copy);
         drop(naming);
-        taken.map_err(|error| MoveError::HalfDone(error.to_string()))?;
+        swapped.map_err(|error| MoveError::HalfDone(error.to_string()))?;
         self.forget_move(ending);
 
         if partition.is_offline() {
@@ -582,12 +582,12 @@ impl ReplicaManager {
         drop(future);
 
         let dir = &self.dirs[ending.to].dir;
-        let place = dir.partition_path(&partition.name);
-        std::fs::rename(&path, &place).map_err(StorageError::of("rename", &path))?;
+        let final_path = dir.partition_path(&partition.name);
+        std::fs::rename(&path, &final_path).map_err(StorageError::of("rename", &path))?;
 
         let mut reopen = || -> Result<(), MoveError> {
             dir.sync()?;
-            let (log, _) = Log::open(&place, state.settings.log.clone(), args)?;
+            let (log, _) = Log::open(&final_path, state.settings.log.clone(), args)?;
             Ok(partition.replace_log(state, log)?)
         };
         if let Err(error) = reopen() {

@@ -32,7 +32,7 @@ const SYNC_TOGETHER: usize = 500;
 
 /// A log that must be created.
 struct NewLog<'a> {
-    mine: &'a LocalPartition,
+    local: &'a LocalPartition,
     name: TopicPartition,
     config: Arc<LogConfig>,
 }
@@ -44,37 +44,37 @@ impl ReplicaManager {
         &self,
         new: &[&LocalPartition],
         settings: &mut SettingsOfTopics,
-        turn: &Turn<'_>,
+        attempt: &Turn<'_>,
     ) {
         if self.dirs.len() < 2 && new.len() < 2 {
             return;
         }
 
         // Choose a directory for each replica that has no log yet.
-        let mut used: Vec<usize> = self.dirs.iter().map(|dir| dir.replicas()).collect();
-        let mut orders: Vec<Vec<NewLog<'_>>> = self.dirs.iter().map(|_| Vec::new()).collect();
-        for mine in new {
-            let name = TopicPartition::new(&mine.topic, mine.partition);
-            let has_stray = !self.strays.lock().of(mine).is_empty();
+        let mut replica_counts: Vec<usize> = self.dirs.iter().map(|dir| dir.replicas()).collect();
+        let mut new_logs: Vec<Vec<NewLog<'_>>> = self.dirs.iter().map(|_| Vec::new()).collect();
+        for local in new {
+            let name = TopicPartition::new(&local.topic, local.partition);
+            let has_stray = !self.strays.lock().of(local).is_empty();
             if has_stray || self.is_reserved(&name) || self.unclaimed_logs.lock().contains_key(&name) {
                 continue;
             }
-            let settings = settings.of(&mine.topic);
-            let Ok(log_dir) = self.dir_for(mine, &settings, &used) else { continue };
-            used[log_dir] += 1;
-            orders[log_dir].push(NewLog { mine, name, config: settings.log.clone() });
+            let settings = settings.of(&local.topic);
+            let Ok(log_dir) = self.dir_for(local, &settings, &replica_counts) else { continue };
+            replica_counts[log_dir] += 1;
+            new_logs[log_dir].push(NewLog { local, name, config: settings.log.clone() });
         }
 
-        for (log_dir, orders) in orders.iter().enumerate() {
-            if !orders.is_empty() && !turn.is_over() {
-                self.make_logs_in(log_dir, orders, turn);
+        for (log_dir, new_logs) in new_logs.iter().enumerate() {
+            if !new_logs.is_empty() && !attempt.is_over() {
+                self.make_logs_in(log_dir, new_logs, attempt);
             }
         }
     }
 
-    fn make_logs_in(&self, log_dir: usize, orders: &[NewLog<'_>], turn: &Turn<'_>) {
-        let names: HashSet<_> = orders.iter().map(|order| &order.name).collect();
-        let visit = self.begin_visit(log_dir, names.iter().copied(), turn);
+    fn make_logs_in(&self, log_dir: usize, new_logs: &[NewLog<'_>], attempt: &Turn<'_>) {
+        let names: HashSet<_> = new_logs.iter().map(|new_log| &new_log.name).collect();
+        let visit = self.begin_visit(log_dir, names.iter().copied(), attempt);
         let work = self.stall_detector().work(log_dir);
         // Remove the checkpoint entries of earlier logs with these names, all in one write. An error can be
         // ignored, because `make_log` does the same again for each log.
@@ -83,14 +83,14 @@ impl ReplicaManager {
 
         // Sync the whole file system only on a node with a single directory. Such a sync can take long, and
         // would delay metadata changes for the other directories.
-        let is_together = orders.len() >= SYNC_TOGETHER && self.dirs.len() == 1 && LogDir::SYNCS_IN_ONE_CALL;
+        let syncs_file_system = new_logs.len() >= SYNC_TOGETHER && self.dirs.len() == 1 && LogDir::SYNCS_IN_ONE_CALL;
         let next = AtomicUsize::new(0);
         let make = || {
-            while let Some(order) =
-                orders.get(next.fetch_add(1, Ordering::Relaxed)).filter(|_| !turn.is_over())
+            while let Some(new_log) =
+                new_logs.get(next.fetch_add(1, Ordering::Relaxed)).filter(|_| !attempt.is_over())
             {
-                let NewLog { mine, name, config } = order;
-                match self.make_log(log_dir, mine, name, config, !is_together) {
+                let NewLog { local, name, config } = new_log;
+                match self.make_log(log_dir, local, name, config, !syncs_file_system) {
                     // The directory has gone offline meanwhile, so remove the new log. The replica may have
                     // got a log in another directory by now, and the next startup must not find two.
                     Ok(made) if self.dirs[log_dir].is_offline() => drop(remove_dir(made.log.dir())),
@@ -109,7 +109,7 @@ impl ReplicaManager {
         thread::scope(|scope| {
             // If the logs are synced together instead of one by one, use only two threads. More would just
             // contend for the kernel's lock on the directory.
-            let threads = if is_together { 2 } else { CREATE_THREADS.min(orders.len()) };
+            let threads = if syncs_file_system { 2 } else { CREATE_THREADS.min(new_logs.len()) };
             for _ in 1..threads {
                 // If no more threads can be started, the existing ones do all the work.
                 if thread::Builder::new().spawn_scoped(scope, make).is_err() {
@@ -119,31 +119,31 @@ impl ReplicaManager {
             make();
         });
 
-        if is_together {
-            self.write_topic_ids(orders);
+        if syncs_file_system {
+            self.write_topic_ids(new_logs);
         }
     }
 
     /// Writes the topic ids of the new logs to their `partition.metadata` files. If that fails, each file is
     /// written again when its replica is added.
-    fn write_topic_ids(&self, orders: &[NewLog<'_>]) {
+    fn write_topic_ids(&self, new_logs: &[NewLog<'_>]) {
         let dir = &self.dirs[0].dir;
         let made: Vec<_> =
-            orders.iter().filter(|order| self.unclaimed_logs.lock().contains_key(&order.name)).collect();
-        let folders: Vec<_> =
-            made.iter().map(|order| (dir.partition_path(&order.name), order.mine.topic_id)).collect();
+            new_logs.iter().filter(|new_log| self.unclaimed_logs.lock().contains_key(&new_log.name)).collect();
+        let topic_ids: Vec<_> =
+            made.iter().map(|new_log| (dir.partition_path(&new_log.name), new_log.local.topic_id)).collect();
 
         // Do not register this with the stall detector. It syncs the whole file system, which can take long
         // even on a healthy disk.
-        if let Err(error) = dir.write_topic_ids(&folders) {
+        if let Err(error) = dir.write_topic_ids(&topic_ids) {
             self.io_failed(0, &error);
             return;
         }
 
         let mut found = self.unclaimed_logs.lock();
-        for order in made {
-            for log in found.get_mut(&order.name).into_iter().flatten() {
-                log.topic_id = Some(order.mine.topic_id);
+        for new_log in made {
+            for log in found.get_mut(&new_log.name).into_iter().flatten() {
+                log.topic_id = Some(new_log.local.topic_id);
             }
         }
     }
@@ -151,14 +151,14 @@ impl ReplicaManager {
     /// Creates a new log in the best online directory. If that directory fails, it tries the next.
     pub(super) fn create_log(
         &self,
-        mine: &LocalPartition,
+        local: &LocalPartition,
         name: &TopicPartition,
         settings: &TopicSettings,
     ) -> Result<FoundLog, ReplicaError> {
         loop {
-            let used: Vec<usize> = self.dirs.iter().map(|dir| dir.replicas()).collect();
-            let log_dir = self.dir_for(mine, settings, &used)?;
-            match self.make_log(log_dir, mine, name, &settings.log, true) {
+            let replica_counts: Vec<usize> = self.dirs.iter().map(|dir| dir.replicas()).collect();
+            let log_dir = self.dir_for(local, settings, &replica_counts)?;
+            match self.make_log(log_dir, local, name, &settings.log, true) {
                 Ok(log) => return Ok(log),
                 Err(error @ (ReplicaError::Open(OpenError::NotALog { .. }) | ReplicaError::NameClash(_))) => {
                     return Err(error);
@@ -188,12 +188,12 @@ impl ReplicaManager {
     /// The replica must not get a new log, because its old log is in a directory that is offline or missing.
     pub(super) fn assigned_dir(
         &self,
-        mine: &LocalPartition,
+        local: &LocalPartition,
         settings: &TopicSettings,
     ) -> Result<Option<usize>, ReplicaError> {
-        let name = TopicPartition::new(&mine.topic, mine.partition);
-        let may_get_new_log = may_get_new_log(&mine.state, self.node_id)
-            || self.is_replaceable(&mine.state, settings.min_insync_replicas());
+        let name = TopicPartition::new(&local.topic, local.partition);
+        let may_get_new_log = may_get_new_log(&local.state, self.node_id)
+            || self.is_replaceable(&local.state, settings.min_insync_replicas());
         if let Some(copy) = self.future_logs.lock().get(&name)
             && !may_get_new_log
         {
@@ -202,7 +202,7 @@ impl ReplicaManager {
             return Err(ReplicaError::DirectoryMissing(format!("beside {}", copy.path.display())));
         }
 
-        let Some(assigned) = mine.state.directory(self.node_id) else { return Ok(None) };
+        let Some(assigned) = local.state.directory(self.node_id) else { return Ok(None) };
         if let Some(at) = self.dirs.iter().position(|dir| dir.id == assigned && !dir.is_offline()) {
             return Ok(Some(at));
         }
@@ -224,12 +224,12 @@ impl ReplicaManager {
     /// resort.
     fn dir_for(
         &self,
-        mine: &LocalPartition,
+        local: &LocalPartition,
         settings: &TopicSettings,
-        used: &[usize],
+        replica_counts: &[usize],
     ) -> Result<usize, ReplicaError> {
-        let assigned = self.assigned_dir(mine, settings)?;
-        let name = TopicPartition::new(&mine.topic, mine.partition);
+        let assigned = self.assigned_dir(local, settings)?;
+        let name = TopicPartition::new(&local.topic, local.partition);
         let preferred = self.preferred_dirs.lock().get(&name).copied();
         let preferred = preferred.filter(|at| !self.dirs[*at].is_offline() && !self.dirs[*at].is_cordoned());
 
@@ -241,7 +241,7 @@ impl ReplicaManager {
                 dir.reserve.is_reached(),
                 self.is_skipped(at),
                 self.stall_detector().is_stalled(at),
-                used[at],
+                replica_counts[at],
             )
         };
         let chosen = assigned.or(preferred).or_else(|| online.min_by_key(rank));
@@ -252,7 +252,7 @@ impl ReplicaManager {
     fn make_log(
         &self,
         log_dir: usize,
-        mine: &LocalPartition,
+        local: &LocalPartition,
         name: &TopicPartition,
         config: &Arc<LogConfig>,
         writes_topic_id: bool,
@@ -284,7 +284,7 @@ impl ReplicaManager {
             })?;
         drop(naming);
 
-        let topic_id = writes_topic_id.then_some(mine.topic_id);
+        let topic_id = writes_topic_id.then_some(local.topic_id);
         if let Some(id) = topic_id {
             write_partition_metadata(&path, id)?;
         }
@@ -293,8 +293,8 @@ impl ReplicaManager {
         // A new partition may have changed before this broker learns of it, for example because another replica has
         // reported its directory.
         let (loss, must_remember) =
-            if mine.is_created { (Loss::None, false) } else { loss_of_new_log(&mine.state, self.node_id) };
-        if loss != Loss::None && is_awaited(&mine.state, self.node_id) {
+            if local.is_created { (Loss::None, false) } else { loss_of_new_log(&local.state, self.node_id) };
+        if loss != Loss::None && is_awaited(&local.state, self.node_id) {
             tracing::warn!(
                 "{name}: this replica was the last leader, and its log is gone: another replica must lead"
             );

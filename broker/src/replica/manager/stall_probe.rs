@@ -42,7 +42,7 @@ type ProbeResult = Receiver<Result<(), StorageError>>;
 /// tracked so that a hang can be detected.
 struct Visit {
     log_dir: usize,
-    turn: u64,
+    attempt: u64,
     /// When the operation began, or last made progress.
     since: Instant,
     /// The partitions whose logs the operation creates or deletes.
@@ -55,7 +55,7 @@ struct Visit {
 /// it unregisters the operation (its [`Visit`]).
 pub(super) struct Visiting<'a> {
     manager: &'a ReplicaManager,
-    turn: u64,
+    attempt: u64,
     _end: Sender<Result<(), StorageError>>,
 }
 
@@ -63,7 +63,7 @@ impl Visiting<'_> {
     /// Records progress, which restarts the operation's timeout.
     pub(super) fn record_progress(&self) {
         if let Some(visit) =
-            self.manager.stall_probe.lock().visit.as_mut().filter(|visit| visit.turn == self.turn)
+            self.manager.stall_probe.lock().visit.as_mut().filter(|visit| visit.attempt == self.attempt)
         {
             visit.since = Instant::now();
         }
@@ -72,7 +72,7 @@ impl Visiting<'_> {
 
 impl Drop for Visiting<'_> {
     fn drop(&mut self) {
-        self.manager.stall_probe.lock().visit.take_if(|visit| visit.turn == self.turn);
+        self.manager.stall_probe.lock().visit.take_if(|visit| visit.attempt == self.attempt);
     }
 }
 
@@ -134,7 +134,7 @@ impl ReplicaManager {
         }
 
         // Collect the directories of the changed replicas. `None` stands for a replica that has no log yet.
-        let dir_of = |mine: &LocalPartition| self.hosted(mine).map(|partition| partition.log_dir());
+        let dir_of = |local: &LocalPartition| self.hosted(local).map(|partition| partition.log_dir());
         let used: BTreeSet<_> = changes.leads.iter().chain(&changes.follows).map(dir_of).collect();
         // Creating or deleting a log needs an fsync of its directory, so in that case the probe does one too.
         let syncs = used.contains(&None) || !changes.deletes.is_empty();
@@ -145,8 +145,8 @@ impl ReplicaManager {
 
         // Probe the other affected directories in parallel, with one deadline for all of them.
         let is_new = |at: &usize| pending.iter().all(|(skipped, _)| skipped != at);
-        let wanted = (0..self.dirs.len()).filter(|at| syncs || used.contains(&Some(*at))).filter(is_new);
-        let mut begun: Vec<_> = wanted.filter_map(|at| Some((at, self.begin_touch(at, syncs)?))).collect();
+        let affected = (0..self.dirs.len()).filter(|at| syncs || used.contains(&Some(*at))).filter(is_new);
+        let mut begun: Vec<_> = affected.filter_map(|at| Some((at, self.start_probe(at, syncs)?))).collect();
         let deadline = Instant::now() + PROBE_TIMEOUT;
         begun.retain(|(at, probe)| {
             !self.has_ended(*at, probe, deadline.saturating_duration_since(Instant::now()))
@@ -170,7 +170,7 @@ impl ReplicaManager {
         &self,
         log_dir: usize,
         names: impl IntoIterator<Item = &'a TopicPartition>,
-        turn: &Turn<'_>,
+        attempt: &Turn<'_>,
     ) -> Option<Visiting<'_>> {
         if self.dirs.len() < 2 {
             return None;
@@ -179,8 +179,8 @@ impl ReplicaManager {
         let (sender, end) = mpsc::channel();
         let names = names.into_iter().cloned().collect();
         self.stall_probe.lock().visit =
-            Some(Visit { log_dir, turn: turn.mine, since: Instant::now(), names, end });
-        Some(Visiting { manager: self, turn: turn.mine, _end: sender })
+            Some(Visit { log_dir, attempt: attempt.mine, since: Instant::now(), names, end });
+        Some(Visiting { manager: self, attempt: attempt.mine, _end: sender })
     }
 
     /// Completes when the thread that applies metadata is hung, and must be replaced by a new one.
@@ -188,10 +188,10 @@ impl ReplicaManager {
     /// Awaiting this can revoke the current thread's [`Turn`]. So only the task that starts the replacement
     /// may await it.
     pub(crate) fn applier_hangs(&self) -> impl Future<Output = ()> + '_ {
-        let is_given_up = self.hangs();
+        let offline_dir_hangs = self.hangs();
         async move {
             tokio::select! {
-                () = is_given_up => {}
+                () = offline_dir_hangs => {}
                 () = self.visit_hangs() => {}
             }
         }
@@ -206,7 +206,7 @@ impl ReplicaManager {
 
             let mut stall_probe = self.stall_probe.lock();
             let current = self.turn.load(Ordering::Acquire);
-            let hangs = |visit: &mut Visit| visit.turn == current && visit.since.elapsed() >= PROBE_TIMEOUT;
+            let hangs = |visit: &mut Visit| visit.attempt == current && visit.since.elapsed() >= PROBE_TIMEOUT;
             if let Some(Visit { log_dir, names, end, .. }) = stall_probe.visit.take_if(hangs) {
                 // Revoke the hung thread's permission to apply metadata while `stall_probe` is locked. That
                 // thread takes the same lock when its operation returns, so it is sure to see that it has
@@ -231,7 +231,7 @@ impl ReplicaManager {
 
     /// Starts a thread that probes the directory. Returns `None` if no thread can be started, and the
     /// directory is then used without a probe.
-    fn begin_touch(&self, log_dir: usize, syncs: bool) -> Option<ProbeResult> {
+    fn start_probe(&self, log_dir: usize, syncs: bool) -> Option<ProbeResult> {
         let stall_detector = self.shared.stall_detector.clone();
         let path = self.dirs[log_dir].dir.path().to_owned();
         let (done, result) = mpsc::channel();
@@ -251,8 +251,8 @@ impl ReplicaManager {
         std::thread::Builder::new().spawn(work).ok().map(|_| result)
     }
 
-    fn has_ended(&self, log_dir: usize, touch: &ProbeResult, within: Duration) -> bool {
-        let result = touch.recv_timeout(within);
+    fn has_ended(&self, log_dir: usize, probe: &ProbeResult, within: Duration) -> bool {
+        let result = probe.recv_timeout(within);
         if let Ok(Err(error)) = &result {
             self.io_failed(log_dir, error);
         }

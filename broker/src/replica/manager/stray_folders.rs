@@ -47,8 +47,8 @@ impl Strays {
         self.0.entry((stray.topic_id, stray.partition)).or_default().push(stray);
     }
 
-    pub(super) fn remove(&mut self, mine: &LocalPartition) {
-        self.0.remove(&(mine.topic_id, mine.partition));
+    pub(super) fn remove(&mut self, local: &LocalPartition) {
+        self.0.remove(&(local.topic_id, local.partition));
     }
 
     pub(super) fn paths_in(&self, log_dir: usize) -> Vec<PathBuf> {
@@ -60,7 +60,7 @@ impl Strays {
             .collect()
     }
 
-    pub(super) fn of(&self, mine: &LocalPartition) -> Vec<Stray> {
-        self.0.get(&(mine.topic_id, mine.partition)).cloned().unwrap_or_default()
+    pub(super) fn of(&self, local: &LocalPartition) -> Vec<Stray> {
+        self.0.get(&(local.topic_id, local.partition)).cloned().unwrap_or_default()
     }
 }

@@ -76,14 +76,14 @@ impl ReplicaManager {
     /// Otherwise returns `current`, the regular log that was found on disk, if any.
     pub(super) fn current_or_stray(
         &self,
-        mine: &LocalPartition,
+        local: &LocalPartition,
         settings: &TopicSettings,
         current: Option<FoundLog>,
     ) -> Result<Option<FoundLog>, ReplicaError> {
         let has_records = current.as_ref().is_some_and(|current| current.log.log_end_offset() > 0);
-        let chosen = if has_records { None } else { self.choose_stray(mine, settings) };
+        let chosen = if has_records { None } else { self.choose_stray(local, settings) };
         let Some(stray) = chosen else {
-            self.disown_strays(mine);
+            self.make_strays_unrestorable(local);
             return Ok(current);
         };
 
@@ -94,17 +94,17 @@ impl ReplicaManager {
             }
             // Fail if the replica's assigned directory is offline or missing, because it may contain a newer
             // log than the stray.
-            None => _ = self.assigned_dir(mine, settings)?,
+            None => _ = self.assigned_dir(local, settings)?,
         }
-        self.restore_stray(&stray, mine, settings).map(Some)
+        self.restore_stray(&stray, local, settings).map(Some)
     }
 
     /// Makes the stray folders of a partition impossible to restore, by removing their topic ids. The
     /// replica is about to use another log, so the strays will miss later tombstones. Restoring a stray would
     /// then bring deleted keys back.
-    fn disown_strays(&self, mine: &LocalPartition) {
-        let strays = self.strays.lock().of(mine);
-        self.strays.lock().remove(mine);
+    fn make_strays_unrestorable(&self, local: &LocalPartition) {
+        let strays = self.strays.lock().of(local);
+        self.strays.lock().remove(local);
         for stray in strays.iter().filter(|stray| !self.dirs[stray.log_dir].is_offline()) {
             tracing::warn!("{} will not be used again. Delete it to free its space", stray.path.display());
             if let Err(error) = remove_partition_metadata(&stray.path) {
@@ -113,14 +113,14 @@ impl ReplicaManager {
         }
     }
 
-    fn choose_stray(&self, mine: &LocalPartition, settings: &TopicSettings) -> Option<Stray> {
-        let mut strays = self.strays.lock().of(mine);
+    fn choose_stray(&self, local: &LocalPartition, settings: &TopicSettings) -> Option<Stray> {
+        let mut strays = self.strays.lock().of(local);
         strays.retain(|stray| !self.dirs[stray.log_dir].is_offline() && stray.path.exists());
         if strays.len() > 1 {
             tracing::warn!(
                 "{}-{}: several stray folders have records of this partition, so none is taken back",
-                mine.topic,
-                mine.partition
+                local.topic,
+                local.partition
             );
             return None;
         }
@@ -129,7 +129,7 @@ impl ReplicaManager {
         // A leader keeps tombstones and transaction markers only until the assigned replicas have them. A
         // replica that is being added may have missed some, and today's `cleanup.policy` does not tell
         // whether it has.
-        let state = &mine.state;
+        let state = &local.state;
         if state.adding_replicas.contains(&self.node_id) {
             return None;
         }
@@ -145,10 +145,10 @@ impl ReplicaManager {
     fn restore_stray(
         &self,
         stray: &Stray,
-        mine: &LocalPartition,
+        local: &LocalPartition,
         settings: &TopicSettings,
     ) -> Result<FoundLog, ReplicaError> {
-        let name = TopicPartition::new(&mine.topic, mine.partition);
+        let name = TopicPartition::new(&local.topic, local.partition);
         tracing::warn!(
             "{name}: taking back {}, because it is assigned to this broker again",
             stray.path.display()
@@ -168,7 +168,7 @@ impl ReplicaManager {
             // empty log.
             let _ = fs::rename(&path, &stray.path);
         })?;
-        self.strays.lock().remove(mine);
+        self.strays.lock().remove(local);
         if let Some(log_start) = LogDir::take_log_start(&path, &name)? {
             log.set_high_watermark(log_start);
             log.advance_log_start(log_start);
@@ -176,11 +176,11 @@ impl ReplicaManager {
 
         // The restored log lacks the records that the partition has received since it became a stray, so
         // treat it like a new log.
-        let (lost_tail, must_remember) = loss_of_new_log(&mine.state, self.node_id);
+        let (lost_tail, must_remember) = loss_of_new_log(&local.state, self.node_id);
         if must_remember {
             log.remember_lost_tail()?;
         }
         let loss = report.missing_from.map_or(lost_tail, |offset| Loss::at(offset, log.log_end_offset()));
-        Ok(FoundLog { topic_id: Some(mine.topic_id), log_dir: stray.log_dir, log, high_watermark: 0, loss })
+        Ok(FoundLog { topic_id: Some(local.topic_id), log_dir: stray.log_dir, log, high_watermark: 0, loss })
     }
 }

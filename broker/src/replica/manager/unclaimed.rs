@@ -58,15 +58,15 @@ impl ReplicaManager {
 
     /// Queues the unclaimed logs of a replica for deletion. A nil topic id matches any topic with this name.
     pub(super) fn delete_unclaimed(&self, topic_id: Uuid, name: &TopicPartition) {
-        let is_meant = |id: Option<Uuid>| topic_id.is_nil() || id.is_none_or(|id| id == topic_id);
+        let matches_topic = |id: Option<Uuid>| topic_id.is_nil() || id.is_none_or(|id| id == topic_id);
         let delete =
             |log_dir, path| self.deletions.lock().add(log_dir, Folder::Unclaimed(name.clone(), path));
 
         let found = self.unclaimed_logs.lock().remove(name).unwrap_or_default();
-        let (doomed, kept): (Vec<_>, Vec<_>) = found.into_iter().partition(|log| is_meant(log.topic_id));
-        doomed.into_iter().for_each(|log| delete(log.log_dir, log.log.dir().to_owned()));
-        if !kept.is_empty() {
-            self.unclaimed_logs.lock().insert(name.clone(), kept);
+        let (to_delete, others): (Vec<_>, Vec<_>) = found.into_iter().partition(|log| matches_topic(log.topic_id));
+        to_delete.into_iter().for_each(|log| delete(log.log_dir, log.log.dir().to_owned()));
+        if !others.is_empty() {
+            self.unclaimed_logs.lock().insert(name.clone(), others);
         }
 
         if topic_id.is_nil() {

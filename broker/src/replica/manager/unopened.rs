@@ -79,7 +79,7 @@ impl ReplicaManager {
         if self.unopened.len() > 0 && is_assigned(topic, partition, self.node_id) {
             let name = TopicPartition::new(&topic.name, partition);
             let _inside = self.stall_detector().enter(DIR);
-            let open = |mut state: MutexGuard<'_, State>| self.open_late(&mut state, &name);
+            let open = |mut state: MutexGuard<'_, State>| self.open_lazily(&mut state, &name);
             let is_open = match self.unopened.state.try_lock() {
                 Some(state) => self.stall_detector().write_inside(DIR, || open(state)),
                 None => self.stall_detector().hand_over(DIR, || self.lock_unopened().is_some_and(open)),
@@ -103,7 +103,7 @@ impl ReplicaManager {
             let Some(mut state) = self.lock_unopened() else { return };
             let next = state.logs.range((after, Bound::Unbounded)).next();
             let Some(name) = next.map(|(name, _)| name.clone()) else { return };
-            self.open_late(&mut state, &name);
+            self.open_lazily(&mut state, &name);
 
             // Let a request that is waiting for the lock go first.
             MutexGuard::unlock_fair(state);
@@ -111,24 +111,24 @@ impl ReplicaManager {
         }
     }
 
-    /// Removes the partitions with unopened logs from `local`, so that the caller does not apply their
+    /// Removes the partitions with unopened logs from `local_changes`, so that the caller does not apply their
     /// changes. Such a replica gets its role from the latest image when its log is opened.
     ///
     /// Logs that must not stay closed after this delta are opened first, so this blocks.
-    pub(super) fn leave_out_unopened(&self, local: &mut LocalChanges, delta: &MetadataDelta) {
+    pub(super) fn leave_out_unopened(&self, local_changes: &mut LocalChanges, delta: &MetadataDelta) {
         if self.unopened.len() == 0 {
             return;
         }
         let Some(mut state) = self.lock_unopened() else { return };
-        let name_of = |mine: &LocalPartition| TopicPartition::new(&mine.topic, mine.partition);
+        let name_of = |local: &LocalPartition| TopicPartition::new(&local.topic, local.partition);
         let with_new_image = || Some(SettingsOfTopics::new(&self.settings, delta.after()));
 
         // Open the logs that cannot wait any longer, because they gain a replica or are deleted.
         let urgent: Vec<_> = if state.settings.is_some() {
-            let changed = local.leads.iter().chain(&local.follows);
-            let shared = changed.filter(|mine| mine.state.replicas.len() > 1).map(name_of);
+            let changed = local_changes.leads.iter().chain(&local_changes.follows);
+            let shared = changed.filter(|local| local.state.replicas.len() > 1).map(name_of);
             shared
-                .chain(local.deletes.iter().map(|gone| TopicPartition::new(&gone.topic, gone.partition)))
+                .chain(local_changes.deletes.iter().map(|gone| TopicPartition::new(&gone.topic, gone.partition)))
                 .collect()
         } else {
             // This is the first metadata delta since startup. An earlier image was used to decide which logs
@@ -139,12 +139,12 @@ impl ReplicaManager {
             urgent
         };
         for name in &urgent {
-            self.open_late(&mut state, name);
+            self.open_lazily(&mut state, name);
         }
 
         state.settings = with_new_image().filter(|_| !state.logs.is_empty());
-        for changed in [&mut local.leads, &mut local.follows] {
-            changed.retain(|mine| !state.logs.contains_key(&name_of(mine)));
+        for changed in [&mut local_changes.leads, &mut local_changes.follows] {
+            changed.retain(|local| !state.logs.contains_key(&name_of(local)));
         }
     }
 
@@ -176,16 +176,16 @@ impl ReplicaManager {
     }
 
     /// Opens a log if it is still unopened. Returns false if it could not be opened.
-    fn open_late(&self, state: &mut State, name: &TopicPartition) -> bool {
+    fn open_lazily(&self, state: &mut State, name: &TopicPartition) -> bool {
         let Some(closed) = state.logs.get(name) else { return true };
         let Some(settings) = state.settings.as_mut().filter(|_| !self.dirs[DIR].is_offline()) else {
             return false;
         };
 
         let _work = self.stall_detector().work(DIR);
-        match mine(&settings.image, name, self.node_id) {
-            Some(mine) => {
-                if let Err(error) = self.open_as(&mine, closed, settings) {
+        match local_partition(&settings.image, name, self.node_id) {
+            Some(local) => {
+                if let Err(error) = self.open_as(&local, closed, settings) {
                     self.io_failed(DIR, &error);
                     return false;
                 }
@@ -206,24 +206,24 @@ impl ReplicaManager {
 
     fn open_as(
         &self,
-        mine: &LocalPartition,
+        local: &LocalPartition,
         closed: &ClosedLog,
         settings: &mut SettingsOfTopics,
     ) -> Result<(), Failure> {
-        let of_topic = settings.of(&mine.topic);
+        let of_topic = settings.of(&local.topic);
         self.find_late(closed, &of_topic.log)?;
-        let partition = self.new_replica(mine, of_topic)?;
-        if mine.state.replicas.len() == 1 && self.awaited_epoch(&partition, &mine.state).is_none() {
+        let partition = self.new_replica(local, of_topic)?;
+        if local.state.replicas.len() == 1 && self.awaited_epoch(&partition, &local.state).is_none() {
             // Give the replica its role before `host` makes it visible. Otherwise a request could find it
             // without a role and fail.
-            partition.apply(&mine.state).map_err(ReplicaError::from)?;
+            partition.apply(&local.state).map_err(ReplicaError::from)?;
         }
 
         self.host(partition);
         // The result can be ignored. `apply_partition` has already reported any error, and the log is open in
         // either case. The leadership change that it returns matters only for the topics of coordinators, and
         // those logs are never opened lazily.
-        let _ = self.apply_partition(mine, settings);
+        let _ = self.apply_partition(local, settings);
         Ok(())
     }
 }
@@ -234,7 +234,7 @@ fn is_assigned(topic: &TopicImage, partition: i32, node_id: i32) -> bool {
 }
 
 /// The partition with this name, if this node has a replica of it.
-fn mine(image: &MetadataImage, name: &TopicPartition, node_id: i32) -> Option<LocalPartition> {
+fn local_partition(image: &MetadataImage, name: &TopicPartition, node_id: i32) -> Option<LocalPartition> {
     let topic =
         image.topics.by_name(&name.topic).filter(|topic| is_assigned(topic, name.partition, node_id))?;
     let state = topic.partitions.get(&name.partition)?.clone();

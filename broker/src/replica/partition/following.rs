@@ -38,8 +38,8 @@ pub(crate) fn append_copied(log: &mut Log, records: &[u8], now_ms: i64) -> Resul
         Err(AppendError::OffsetOrder { expected, found })
             if found < expected && log.log_start_offset() == log.log_end_offset() =>
         {
-            let doomed = log.truncate_fully_and_start_at(found)?;
-            doomed.remove().map_err(StorageError::of("remove files of", log.dir()))?;
+            let deleted_files = log.truncate_fully_and_start_at(found)?;
+            deleted_files.remove().map_err(StorageError::of("remove files of", log.dir()))?;
             log.append_as_follower(records, now_ms)
         }
         appended => appended,
@@ -76,8 +76,8 @@ impl Partition {
         // batch starts below this log's end. That batch could not be appended otherwise.
         let first = || protocol::batch::batches(records).next()?.ok()?.exact_header().ok();
         if leader.log_start >= log_end && first().is_some_and(|first| first.base_offset < log_end) {
-            let doomed = self.truncate(state, Truncation::FullyAndStartAt(log_end))?;
-            doomed.remove().map_err(StorageError::of("remove files of", state.log.dir()))?;
+            let deleted_files = self.truncate(state, Truncation::FullyAndStartAt(log_end))?;
+            deleted_files.remove().map_err(StorageError::of("remove files of", state.log.dir()))?;
         }
 
         let mut appended = None;
@@ -143,7 +143,7 @@ impl Partition {
         state.truncations += 1;
         let checkpointed = state.log.log_start_offset().max(state.log.recovery_point());
 
-        let doomed = match truncation {
+        let deleted_files = match truncation {
             Truncation::To(offset) => {
                 let written_in = state.log.latest_epoch().map(Restore::of_epoch);
                 if written_in.is_some_and(|restore| restore < Restore::of_epoch(state.leader_epoch)) {
@@ -173,7 +173,7 @@ impl Partition {
         self.high_watermark.store(state.log.set_high_watermark(self.high_watermark()), Ordering::Release);
         self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
         self.waiters.wake_all();
-        Ok(doomed)
+        Ok(deleted_files)
     }
 }
 

@@ -37,10 +37,10 @@ pub(crate) struct Recovery {
     /// The partition epoch and the time of the last proposal.
     proposed: Option<(i32, i64)>,
     /// When this replica was last reported to the controller as lost, in order to hand over the leadership.
-    left_ms: Option<i64>,
+    reported_lost_ms: Option<i64>,
     /// Whether the partition's leader recovery state in the metadata is RECOVERING. If so, the controller
     /// must be told when the recovery ends.
-    is_declared: bool,
+    is_marked_recovering: bool,
     has_warned: bool,
 }
 
@@ -76,9 +76,9 @@ impl Recovery {
         //   stays in the ISR even after a crash.
         // - The cluster is in ZooKeeper mode, where a newly elected Apache Kafka controller does not notice
         //   that a broker has restarted.
-        let is_declared = registration.leader_recovery_state == LeaderRecoveryState::Recovering;
+        let is_marked_recovering = registration.leader_recovery_state == LeaderRecoveryState::Recovering;
         let has_unnoticed_loss = loss != Loss::None && (is_zookeeper_mode || registration.isr.len() == 1);
-        if !is_declared && !has_unnoticed_loss {
+        if !is_marked_recovering && !has_unnoticed_loss {
             return None;
         }
 
@@ -86,8 +86,8 @@ impl Recovery {
             began_ms: now_ms,
             reported: BTreeMap::new(),
             proposed: None,
-            left_ms: None,
-            is_declared,
+            reported_lost_ms: None,
+            is_marked_recovering,
             has_warned: false,
         })
     }
@@ -96,7 +96,7 @@ impl Recovery {
         OwnLog {
             log,
             lost_from: loss.first_offset(log.log_end_offset()),
-            was_last_in_sync: !self.is_declared,
+            was_last_in_sync: !self.is_marked_recovering,
         }
     }
 
@@ -104,7 +104,7 @@ impl Recovery {
     /// RECOVERING, the recovery ends when the controller clears that state. The caller has checked that this
     /// replica is the only ISR member.
     pub(super) fn continues(&self, registration: &PartitionRegistration) -> bool {
-        !self.is_declared || registration.leader_recovery_state == LeaderRecoveryState::Recovering
+        !self.is_marked_recovering || registration.leader_recovery_state == LeaderRecoveryState::Recovering
     }
 }
 
@@ -175,10 +175,10 @@ impl Partition {
 
         // The second step of a handover: the successor is in the ISR, so this replica can leave it.
         if state.isr.len() > 1 {
-            if recovery.left_ms.is_some_and(|at| now_ms - at < PROPOSE_AGAIN_MS) {
+            if recovery.reported_lost_ms.is_some_and(|at| now_ms - at < PROPOSE_AGAIN_MS) {
                 return Ok(RecoveryStep::Wait);
             }
-            recovery.left_ms = Some(now_ms);
+            recovery.reported_lost_ms = Some(now_ms);
             return Ok(RecoveryStep::Leave);
         }
 
@@ -214,7 +214,7 @@ impl Partition {
 
                 // If the metadata does not mark the leader as recovering, start leading right away without
                 // telling the controller.
-                if !recovery.is_declared {
+                if !recovery.is_marked_recovering {
                     self.begin_to_lead(state, now_ms)?;
                     self.try_commit(state);
                     self.waiters.wake_all();

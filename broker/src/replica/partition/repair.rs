@@ -94,11 +94,11 @@ impl Partition {
                 state.clear_loss_if_rejoined()
             }
             Repair::Truncate(truncation) => {
-                self.keep_possible_last_copy(state, truncation)?;
-                let doomed = self.truncate(state, truncation)?;
+                self.quarantine_possible_last_copy(state, truncation)?;
+                let deleted_files = self.truncate(state, truncation)?;
                 tracing::warn!("{}: refetching the records from offset {}", self.name, self.log_end_offset());
 
-                let remove = || doomed.remove().map_err(StorageError::of("remove files of", state.log.dir()));
+                let remove = || deleted_files.remove().map_err(StorageError::of("remove files of", state.log.dir()));
                 self.shared.stall_detector.write_inside(self.log_dir(), remove)
             }
         }
@@ -108,7 +108,7 @@ impl Partition {
     /// The leader may have lost some of these records too, and its fetch response would not reveal that.
     ///
     /// No copy is needed if the ISR has a member other than the leader and this replica.
-    fn keep_possible_last_copy(
+    fn quarantine_possible_last_copy(
         &self,
         state: &mut PartitionState,
         truncation: Truncation,
@@ -118,8 +118,8 @@ impl Partition {
         }
 
         let (Truncation::To(offset) | Truncation::FullyAndStartAt(offset)) = truncation;
-        let keep = || state.log.quarantine_if_small(offset, &self.shared.quarantined_bytes);
-        self.shared.stall_detector.write_inside(self.log_dir(), keep)
+        let quarantine = || state.log.quarantine_if_small(offset, &self.shared.quarantined_bytes);
+        self.shared.stall_detector.write_inside(self.log_dir(), quarantine)
     }
 
     /// Whether this follower has lost records, but the controller may still elect it. Normally a replica with
