@@ -4,8 +4,8 @@
 //! derived when the response is sent, which may be much later: by then the broker may have lost and regained
 //! the leadership, and the log may have other records at the same offsets.
 //!
-//! Each partition has a second queue of the same type for waiters that need only the sync that
-//! `flush.messages` requires. In that queue, the recovery point takes the place of the high watermark.
+//! Each partition has a second queue of the same type for batches that wait only for an fsync, as with acks=1 and
+//! `flush.messages`. That queue compares offsets with the recovery point instead of the high watermark.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,6 +28,7 @@ pub(crate) struct PendingAck {
 struct BatchResults {
     /// The result of each batch, in the order of the request. `None` while a batch is still waiting.
     by_index: SmallVec<[Option<ErrorCode>; 4]>,
+    /// The number of batches that have no result yet.
     pending: usize,
 }
 
@@ -59,8 +60,8 @@ impl PendingAck {
     }
 }
 
-/// The waiting batches of one partition. All changes happen under the
-/// partition's lock, except [`AckQueue::fail`] after a disk failure.
+/// The waiting batches of one partition. Batches are added and committed under the partition's lock. They may be failed
+/// or removed without it.
 #[derive(Debug, Default)]
 pub(crate) struct AckQueue {
     /// The number of waiting batches. If it is 0, a new high watermark costs only one atomic load.
@@ -123,7 +124,7 @@ pub(crate) struct AckPlace {
 }
 
 impl AckPlace {
-    /// The result of the batch for the producer. `None` while the batch waits.
+    /// The batch's error code for the Produce response. `None` while the batch is waiting.
     pub(crate) fn verdict(&self) -> Option<ErrorCode> {
         self.ack.results.lock().by_index[self.index]
     }

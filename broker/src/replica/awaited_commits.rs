@@ -1,5 +1,5 @@
-//! The followers on this node that have uncommitted records and a consumer that waits for them (KIP-392). The
-//! replica fetchers ask the leaders for the high watermarks of these partitions.
+//! Tracks the follower replicas on this node on which a consumer is waiting for uncommitted records (KIP-392). The
+//! replica fetchers request the high watermarks of these partitions from their leaders.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::replica::partition::{Partition, PartitionState};
 /// Partitions by topic id and partition number.
 pub(crate) type Partitions = BTreeMap<(Uuid, i32), Arc<Partition>>;
 
-/// The awaited partitions, by the id of their leader.
+/// The partitions that are waiting for a new high watermark, by the id of their leader.
 #[derive(Default)]
 pub(crate) struct AwaitedCommits(Mutex<HashMap<i32, Arc<OfLeader>>>);
 
@@ -36,15 +36,16 @@ impl AwaitedCommits {
         awaited.added.notify_one();
     }
 
-    /// Like [`AwaitedCommits::note_consumer`], after the replica has changed. Does nothing unless a consumer waits.
+    /// Like [`AwaitedCommits::note_consumer`], but called after the replica has changed. Does nothing unless a consumer is
+    /// waiting.
     pub(crate) fn note_change(&self, partition: &Arc<Partition>, state: &PartitionState) {
         if partition.waiters.has_consumers() {
             self.note_consumer(partition, state);
         }
     }
 
-    /// Waits until partitions of this leader are awaited, and removes them. The result may be empty. This is
-    /// cancellation safe.
+    /// Waits until a partition is added for this leader, and then removes and returns all of the leader's partitions. The
+    /// result may be empty. This is cancellation safe.
     pub(crate) async fn take(&self, leader: i32) -> Partitions {
         let awaited = self.of_leader(leader);
         awaited.added.notified().await;

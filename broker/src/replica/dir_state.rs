@@ -32,7 +32,7 @@ pub(crate) struct DirState {
     /// Limits the threads that read data from the disk.
     readers: Arc<Semaphore>,
     /// A lock that exists only on a case-insensitive file system. It is held from the check in
-    /// [`DirState::name_clash`] until the replica's folder has been created or renamed, so that no other
+    /// [`DirState::name_clash`] until the replica's partition directory has been created or renamed, so that no other
     /// thread can take the name in between.
     pub(crate) naming: Option<Mutex<()>>,
 }
@@ -88,12 +88,12 @@ impl DirState {
         space
     }
 
-    /// Whether a copy for a move may write `bytes` more to this directory. This blocks.
+    /// Whether the copy of a moving replica may write `bytes` more bytes to this directory. This blocks.
     pub(crate) fn admits_copy(&self, bytes: usize) -> bool {
         VolumeSpace::of(self.dir.path()).is_none_or(|space| self.reserve.admits_copy(space, bytes))
     }
 
-    /// Whether the directory gets no new replicas (KIP-1066).
+    /// Whether the directory is cordoned, which means that new replicas should be placed elsewhere (KIP-1066).
     pub(crate) fn is_cordoned(&self) -> bool {
         self.cordoned.load(Ordering::Relaxed)
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::replica::partition::Partition;
 
-/// Tells the fetchers which leader a replica follows from now on.
+/// A message to the replica fetchers that names the leader which a replica must follow from now on.
 pub(crate) struct FollowOrder {
     pub(crate) partition: Arc<Partition>,
     /// The leader and its epoch. `None` if the replica follows no leader.

@@ -1,4 +1,4 @@
-//! What a leader knows about its followers, from which it derives the high watermark and changes to the ISR.
+//! A leader's view of its followers, from which it derives the high watermark and changes to the ISR.
 //!
 //! The code is pure: the time, the leader's offsets, and whether a broker may join the ISR are arguments. The
 //! partition holds the committed ISR. This module holds a proposed ISR until the controller responds.
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 /// The offset of a follower that has not sent a fetch yet.
 const UNKNOWN_OFFSET: i64 = -1;
-/// The time between two requests to hand the leadership over.
+/// The minimum time between two requests to hand the leadership over.
 const HANDOVER_RETRY_MS: i64 = 1_000;
 
 /// The leader's view of a follower.
@@ -34,7 +34,8 @@ pub(crate) struct Follower {
     fetched_at_ms: i64,
     /// The broker epoch from its registration. -1 if it is unknown.
     pub(crate) broker_epoch: i64,
-    /// False if its log directory has reached its [reserve](super::reserve). It then appends only transaction markers.
+    /// False if the follower's log directory is down to its [reserved space](super::reserve). The follower then appends only
+    /// transaction markers.
     has_space: bool,
 }
 
@@ -56,13 +57,14 @@ impl Follower {
         self.log_end_offset == leader_end || now_ms - self.last_caught_up_ms <= lag_max_ms
     }
 
-    /// Whether the follower lacks a record below `data_end` that it has no space for. It will not catch up, so nothing waits for it.
+    /// Whether the follower is short of disk space and still lacks records below `data_end`. Such a follower cannot catch
+    /// up.
     fn is_out_of_space(&self, data_end: i64) -> bool {
         !self.has_space && self.log_end_offset < data_end
     }
 }
 
-/// What a Fetch request says about the follower that sent it.
+/// The follower's state, as reported in its Fetch request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FollowerFetch {
     /// The id of the replica.
@@ -81,7 +83,8 @@ pub(crate) struct FollowerFetch {
 pub(crate) struct Leadership {
     /// The first offset of this leader's epoch.
     pub(crate) epoch_start_offset: i64,
-    /// The offset after the last batch that is not a transaction marker. Until one is appended, the start of the epoch.
+    /// The offset after the last batch that is not a transaction marker. It equals `epoch_start_offset` until such a batch
+    /// is appended.
     data_end_offset: i64,
     me: i32,
     followers: BTreeMap<i32, Follower>,
@@ -129,6 +132,7 @@ impl Leadership {
             return false;
         }
 
+        // The follower is fetching this partition explicitly again, so its session has stopped skipping it.
         self.idle.retain(|(id, _)| *id != fetch.id);
 
         // Under constant load a follower may never reach the current log end. If it has reached the log end
@@ -243,7 +247,7 @@ impl Leadership {
         // The follower must also have reached the leader's log start offset. Its records below that offset
         // cannot be compared with the leader's, and may never have been committed.
         let has_log_start = follower.log_start_offset >= committed.start;
-        // A follower without room for the uncommitted records would have to leave again at once.
+        // A follower without disk space for the uncommitted records would be removed from the ISR again at once.
         let is_stuck = follower.is_out_of_space(self.data_end_offset);
         let is_in_sync = has_committed_records && has_log_start && !is_stuck;
         if isr.contains(&id) || !is_in_sync || !may_join(id, follower.broker_epoch) {
@@ -253,7 +257,7 @@ impl Leadership {
         self.propose([isr, &[id]].concat())
     }
 
-    /// Proposes removing the replicas that have lagged for longer than `lag_max_ms`, or that refuse records.
+    /// Proposes removing the replicas that have lagged for longer than `lag_max_ms`, or that have no disk space to catch up.
     /// Returns `None` if there are none, or if another proposal is pending.
     pub(crate) fn shrink(
         &mut self,
@@ -274,18 +278,18 @@ impl Leadership {
         self.propose(remaining)
     }
 
-    /// Whether a member of the ISR lacks a record that it has no space for.
+    /// Whether any ISR member has fallen behind because it is short of disk space.
     pub(crate) fn has_refusing_member(&self, isr: &[i32]) -> bool {
         self.followers.iter().any(|(id, f)| f.is_out_of_space(self.data_end_offset) && isr.contains(id))
     }
 
-    /// The followers in the ISR that take records.
+    /// The followers in the ISR that have disk space for more records.
     pub(crate) fn followers_with_space(&self, isr: &[i32]) -> impl Iterator<Item = i32> {
         self.followers.iter().filter(|(id, f)| f.has_space && isr.contains(id)).map(|(id, _)| *id)
     }
 
-    /// For a leader that is short of space, the followers that it should offer the leadership to now. Returns `None` unless
-    /// they can take writes without it.
+    /// Returns the followers that could take over from a leader that is short of disk space. Returns `None` if they are too
+    /// few to satisfy `min_isr` on their own, or if the last attempt was less than [`HANDOVER_RETRY_MS`] ago.
     pub(crate) fn successors(
         &mut self,
         isr: &[i32],
@@ -293,7 +297,7 @@ impl Leadership {
         min_isr: usize,
         now_ms: i64,
     ) -> Option<Vec<i32>> {
-        // A successor has every record, so the handover truncates nothing that was acknowledged with `acks=1`.
+        // A successor must have every record, so that the handover loses no record that was acknowledged with `acks=1`.
         let can_take_over =
             |id: &i32| self.followers.get(id).is_some_and(|f| f.has_space && f.log_end_offset == leader_end);
         let successors: Vec<i32> = isr.iter().copied().filter(can_take_over).collect();
@@ -352,7 +356,7 @@ impl Leadership {
         self.pending_isr = None;
     }
 
-    /// The broker epoch of a member in a proposal (KIP-903). -1 if it is unknown, and for the leader itself.
+    /// A follower's broker epoch, for an ISR proposal (KIP-903). -1 if it is unknown, and for the leader itself.
     pub(crate) fn broker_epoch(&self, id: i32) -> i64 {
         self.followers.get(&id).map_or(-1, |follower| follower.broker_epoch)
     }

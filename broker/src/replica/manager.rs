@@ -1,12 +1,16 @@
-//! The replicas on this node, which are looked up by topic name or id ([`hosted`]) and follow the metadata
-//! ([`apply`]).
+//! Manages the replicas on this node: looks them up by topic name or id ([`hosted`]), and keeps them in line with the
+//! metadata ([`apply`]).
 //!
 //! Only the applier, the thread that applies metadata changes, adds and removes replicas
 //! ([`ReplicaManager::apply`]). All other code only looks them up, although a lookup may open a log that was
 //! left closed at startup ([`unopened`]).
 //!
-//! Invariant: if the log directory of an in-sync replica is missing, the broker never creates a new, empty
-//! log for it, unless an administrator requests an unclean election.
+//! Invariant: if the log directory that the metadata assigns to a replica is offline or missing, the replica gets a new,
+//! empty log in only two cases:
+//! - The metadata shows that another replica leads, possibly after an unclean election, or has all committed records
+//!   ([`load::may_get_new_log`]).
+//! - The controller can elect only this replica, but enough other brokers are alive for one of them to have all committed
+//!   records ([`replaceable`]).
 
 mod apply;
 pub(crate) mod checkpoints;
@@ -64,9 +68,9 @@ use crate::replica::partition::{FoundLog, NodeShared, Partition, PartitionState,
 use crate::replica::reserve::Reserve;
 use crate::replica::stall_detector::StallDetector;
 
-/// The suffix that marks the folder of a deleted replica. `STRAY` marks the folder of a log that belongs to
-/// no topic in the metadata.
+/// The suffix that marks the partition directory of a deleted replica.
 pub(super) const DELETE: &str = "delete";
+/// The suffix that marks the partition directory of a log that the metadata does not assign to this broker.
 pub(super) const STRAY: &str = "stray";
 
 /// This node has started or stopped leading a partition. The coordinators load or unload their state in
@@ -103,7 +107,7 @@ pub(crate) struct ReplicaManager {
     pub(crate) compacted: ReplicaSet<Partition>,
     /// The replicas with `flush.ms`.
     pub(crate) flushed_by_time: ReplicaSet<Partition>,
-    /// Tracks by how much tests have aged records by advancing the clock. Set only in a `dev` cluster.
+    /// Tracks how much older the records have become through advances of the clock. Set only in a `dev` cluster.
     pub(crate) ages: OnceLock<Arc<Ages>>,
     unavailable: Mutex<Unavailable>,
     stall_probe: Mutex<StallProbe>,
@@ -138,9 +142,8 @@ pub(crate) struct ReplicaManager {
     changes: Mutex<Vec<LeadershipChange>>,
 }
 
-/// A thread's permission to apply metadata. Only the latest turn is valid. If the thread hangs on a disk, a
-/// replacement thread begins a new turn. When the old thread resumes, it sees that its turn is over and
-/// stops.
+/// A thread's permission to apply metadata. Only the most recently issued one is valid. If the applier hangs on a disk,
+/// its replacement gets a new permission. When the old thread resumes, it sees that its own has been revoked, and stops.
 pub(crate) struct Turn<'a> {
     current: &'a AtomicU64,
     mine: u64,
@@ -216,8 +219,8 @@ impl ReplicaManager {
         &self.dirs[partition.log_dir()].reserve
     }
 
-    /// Called when a leader has refused a write for lack of space. Hands the partition over if its followers
-    /// can carry on.
+    /// Called when a leader has rejected a write for lack of disk space. Proposes moving the leadership to a follower, if the
+    /// followers can accept writes without this replica.
     #[cold]
     pub(crate) fn step_aside(&self, partition: &Arc<Partition>, state: &mut PartitionState) {
         if let Some(proposal) = partition.handover(state) {
@@ -225,7 +228,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Shows whether the log directories respond.
+    /// The detector that tracks which log directories are stalled.
     pub(crate) fn stall_detector(&self) -> &StallDetector {
         &self.shared.stall_detector
     }
@@ -288,7 +291,7 @@ pub(crate) enum ReplicaError {
     Storage(#[from] StorageError),
 }
 
-/// A random id for a renamed folder.
+/// A random id for the name of a deleted, stray or future partition directory.
 pub(super) fn random_uuid() -> Uuid {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).expect("the system has a random source");

@@ -23,6 +23,7 @@ pub(crate) fn append_for_all(
     let mut state = partition.enter_soon().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
     writable(partition, &state, -1)?;
 
+    // Register for the acknowledgement under the same lock as the append, so that no commit or leader change is missed.
     let appended = partition.append_as_leader(&mut state, batch, by, now_ms);
     let place = match &appended {
         Ok(info) => partition.await_commit(&state, info.last_offset + 1, ack),
@@ -30,6 +31,7 @@ pub(crate) fn append_for_all(
     };
     drop(state);
 
+    // Wake the waiting fetches only now that the lock is free, because they need it to read.
     let info = appended.map_err(|error| replicas.append_failed(partition, &error))?;
     partition.waiters.appended();
     if let Some(rolled_at) = info.rolled_at {

@@ -85,8 +85,9 @@ pub(crate) struct PartitionState {
     may_be_elected: bool,
     /// Whether a reassignment is adding this replica.
     is_being_added: bool,
-    /// Whether a reassignment has been waiting for this replica, and it has not joined the ISR since. A reassignment
-    /// that is redirected lists such a replica as an old one, and can complete without it.
+    /// Whether this replica has been outside the ISR during a reassignment, and has not joined it since. Unlike
+    /// `is_being_added`, this stays set if the reassignment gets a new target. The metadata then lists this replica as an
+    /// original one, and the reassignment can complete without it.
     pub(crate) is_copy: bool,
     pub(crate) replicas: Brokers,
     pub(crate) settings: Arc<TopicSettings>,
@@ -133,7 +134,7 @@ pub(crate) struct FoundLog {
 pub(crate) struct NodeShared {
     pub(crate) node_id: i32,
     pub(crate) metadata: Arc<MetadataCache>,
-    /// Shows whether the log directories respond.
+    /// Tracks which log directories are stalled.
     pub(crate) stall_detector: Arc<StallDetector>,
     /// The total size of the records that repairs have quarantined since startup.
     pub(crate) quarantined_bytes: Arc<AtomicU64>,
@@ -166,6 +167,7 @@ pub(crate) struct Partition {
     /// The log start offset in the directory's checkpoint file. -1 if the file has none, or is not written
     /// yet.
     log_start_in_checkpoint: AtomicI64,
+    /// See [`Partition::unwritten_truncations`].
     unwritten_truncations: AtomicUsize,
     offline: AtomicBool,
     is_marked_deleted: AtomicBool,
@@ -173,7 +175,7 @@ pub(crate) struct Partition {
     logged_damage: AtomicI64,
     pub(crate) waiters: Arc<Waiters>,
     acks: Arc<AckQueue>,
-    /// Waiters that need only an fsync: Produce requests with acks=1, or a follower's fetcher.
+    /// The Produce requests with acks=1 and the replica fetchers that wait only for an fsync.
     sync_acks: Arc<AckQueue>,
     /// The traffic of the replica.
     pub(crate) traffic: Traffic,
@@ -401,6 +403,7 @@ impl Partition {
         state.is_copy = (state.is_copy || is_reassigned) && !state.isr.contains(&self.shared.node_id);
         state.syncs_epochs = state.replicas.len() > 1 && !self.shared.metadata.has_elr();
 
+        // The new epochs decide below whether the replica changes its role, or only updates its followers.
         let new_epoch = if registration.leader_epoch != state.leader_epoch {
             NewEpoch::Leader
         } else if is_new_partition_epoch {
@@ -430,7 +433,7 @@ impl Partition {
         Ok(applied)
     }
 
-    /// Ends the replica's role, and makes it accept the next registration as if it were the first.
+    /// Ends the replica's role and resets its epochs, so that no later registration is ignored as stale.
     pub(crate) fn forget_epochs(&self) {
         let Ok(mut state) = self.enter() else { return };
         self.follow(&mut state, NO_LEADER, NewEpoch::Leader);
@@ -438,7 +441,8 @@ impl Partition {
         self.waiters.wake_all();
     }
 
-    /// Makes the replica compare its log with the others before it leads, because the ISR cannot be trusted.
+    /// Marks the log as possibly lacking its last records, because the ISR in the metadata cannot be trusted. The replica
+    /// then compares its log with those of the other replicas before it leads.
     pub(crate) fn assume_lost_tail(&self) {
         if let Ok(mut state) = self.enter()
             && !state.loss.is_known()
@@ -584,9 +588,10 @@ impl Partition {
             return Ok(info);
         }
 
+        // Publish the new log end offset. If no follower has to acknowledge the batch, it is committed right here.
         self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
         if self.advance_high_watermark(state) {
-            // Tell waiting consumers how many bytes have become readable. That is the size of this batch only
+            // Report how many bytes have become readable for waiting consumers. That is the size of this batch only
             // if a client wrote it and there are no followers. Otherwise the number is unknown: a transaction
             // marker, for example, makes earlier records readable too.
             let is_size_known = state.replicas.len() <= 1 && origin == AppendOrigin::Client;
@@ -624,7 +629,7 @@ impl Partition {
         entry
     }
 
-    /// Advances a leader's high watermark as far as the followers allow. Returns whether it has moved.
+    /// Advances a leader's high watermark as far as the followers' log end offsets allow. Returns whether it has moved.
     fn advance_high_watermark(&self, state: &mut PartitionState) -> bool {
         let min_isr = state.min_isr();
         let Role::Leader(leadership) = &state.role else { return false };
@@ -652,6 +657,7 @@ impl Partition {
             return false;
         }
 
+        // Complete the waiting acks=all batches now. The `on_commit` callback must wait until the lock is released.
         self.high_watermark.store(committed, Ordering::Release);
         state.log.set_high_watermark(committed);
         self.acks.committed(committed);
@@ -719,8 +725,8 @@ impl Partition {
     }
 
     /// The log start offset that a restart would find on disk. It may be below the current log start offset,
-    /// and a crash would then bring back the records in between. So their deletion must not be reported to
-    /// clients or followers yet.
+    /// and a crash would then bring back the records in between. So a follower reports this offset to its leader, and not
+    /// the current one.
     pub(crate) fn log_start_on_disk(&self, state: &PartitionState) -> i64 {
         let in_checkpoint = self.log_start_in_checkpoint.load(Ordering::Acquire);
         // Even without a checkpoint entry, the log cannot start below the base offset in the first segment's

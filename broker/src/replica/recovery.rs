@@ -2,19 +2,20 @@
 //! replica has more records.
 //!
 //! A leader is elected from outside the ISR when all replicas crashed together, or when unclean elections are
-//! enabled. The controller does not know which records that leader has, but each follower's first fetch tells
-//! the leader where the follower's log ends. Once all followers have fetched, the leader either starts
+//! enabled. The controller does not know which records that leader has, but each follower's first fetch shows
+//! where the follower's log ends. Once all followers have fetched, the leader either starts
 //! serving or hands the leadership over to a replica that has more records.
 //!
-//! Invariant: the leadership never passes to a replica that lacks the leader's newest records. Those records
-//! may be committed even if they are above the checkpointed high watermark, which is only a lower bound. So a
-//! follower that has the records of a hole in the leader's log must first fetch the leader's newest records,
-//! and can take over only then.
+//! Invariant: the leadership passes only to a replica whose log reaches the leader's log end, or ends in a later leader
+//! epoch. The leader's newest records may be committed even if they are above the checkpointed high watermark, which is
+//! only a lower bound. So a follower that has the records of a hole in the leader's log must first fetch the leader's
+//! newest records, and can take over only then.
 //!
 //! The handover uses only Kafka's protocol, so the controller and the followers can be Apache Kafka's. It
-//! usually takes a fraction of a second, and is bounded by the timeouts below. After a timeout, records that
-//! only an absent replica has are lost. In KRaft mode below metadata version 3.7, a replica cannot be
-//! reported as lost, so the leader serves at once.
+//! usually takes a fraction of a second. The wait for the followers is bounded by the timeouts below, and after a timeout,
+//! records that only an absent replica has are lost. A leader that has lost its whole log waits without a timeout for the
+//! first follower. In KRaft mode below metadata version 3.7, a replica cannot be reported as lost, so the leader serves at
+//! once.
 //!
 //! The code is pure: the positions of the followers and the waiting time are arguments.
 //!

@@ -6,12 +6,10 @@
 //! after [`STALLED_AFTER`], the directory is *stalled*. Other threads then avoid it until it responds again.
 //!
 //! Each directory has two counters, called generations, and the checks switch between them. With a single
-//! counter, a hung thread could not be told apart from a steady flow of new ones.
+//! counter, a hung thread would look the same as a continuous stream of new ones.
 //!
-//! Long file operations, such as the creation of a log, are tracked separately. They do not make a directory
-//! stalled, but they reveal a hung disk even if no thread is appending to it.
-//!
-//! One kind of long operation can stall a directory: a sync that requests are waiting for.
+//! Long file operations, such as the creation of a log, are tracked separately. They reveal a hung disk even if no thread
+//! is appending to it. They do not make a directory stalled, with one exception: a sync that requests are waiting for.
 //!
 //! The cost is one addition and one subtraction for each lock of a partition. The task that runs the checks
 //! ([`crate::tasks::stalled_dirs`]) sleeps while no directory is in use.
@@ -29,8 +27,8 @@ use crate::hooks::faults::Faults;
 
 /// The interval between stall checks.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(20);
-/// A directory is stalled if a thread is blocked in it for this long. A thread that waits for a CPU looks the same, so this
-/// is far more than a busy machine or a container's CPU limit delays a thread.
+/// A directory is stalled if a thread is blocked in it for this long. A thread that is waiting for a CPU looks blocked
+/// too, so this is far longer than the delays that a busy machine or a container's CPU limit causes.
 const STALLED_AFTER: Duration = Duration::from_secs(1);
 const STALLED_AFTER_US: u64 = STALLED_AFTER.as_micros() as u64;
 /// A directory that is stalled for this long counts as hung. Until then, its requests wait instead of getting errors.
@@ -49,6 +47,7 @@ const QUIET_CHECKS: u32 = 1;
 const ASLEEP: u8 = 0;
 /// No thread has entered a directory since the last check.
 const QUIET: u8 = 1;
+/// A thread has entered a directory, or begun a long operation, since the last check.
 const BUSY: u8 = 2;
 
 /// The state of one directory.
@@ -91,7 +90,7 @@ struct Operations {
 
 struct Operation {
     dir: usize,
-    /// When the operation started or last made progress, on the clock [`StallDetector::awake_us`].
+    /// When the operation started or last made progress, as measured by [`StallDetector::awake_us`].
     since: u64,
     is_sync: bool,
 }
@@ -139,9 +138,9 @@ impl Drop for DirGuard<'_> {
 /// The result of a check of one directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DirHealth {
-    /// The directory responds, as before.
+    /// The directory is not stalled, and was not stalled at the previous check.
     Responsive,
-    /// The directory responds again.
+    /// The directory was stalled, and responds again.
     Recovered,
     /// The directory has not responded for this long.
     Stalled(Duration),
@@ -377,6 +376,7 @@ impl DirProgress {
             self.generation.store(before, Ordering::Relaxed);
         }
 
+        // A hung sync or too many threads stall the directory at once. Otherwise it responds if the older counter is zero.
         if sync_hangs || self.is_crowded() {
             self.blocked_us.fetch_max(STALLED_AFTER_US, Ordering::Relaxed);
         } else if have_left {
@@ -384,6 +384,7 @@ impl DirProgress {
             return if was_stalled { DirHealth::Recovered } else { DirHealth::Responsive };
         }
 
+        // The directory is still blocked. It counts as stalled once that has lasted for `STALLED_AFTER`.
         self.blocked_us.fetch_add(us, Ordering::Relaxed);
         match self.blocked_for().saturating_sub(STALLED_AFTER) {
             Duration::ZERO => DirHealth::Responsive,

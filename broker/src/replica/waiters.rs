@@ -69,12 +69,12 @@ fn push_unique(waits: &mut Vec<Arc<Wait>>, wait: &Arc<Wait>) {
 }
 
 impl Wait {
-    /// Creates the wait of a fetch that needs `missing` more bytes. With 0, any change wakes it.
+    /// Creates the wait state of a fetch that needs `missing` more bytes. With 0, any change wakes it.
     pub(crate) fn for_bytes(missing: i64) -> Arc<Self> {
         Arc::new(Self { missing: AtomicI64::new(missing), ..Self::default() })
     }
 
-    /// Creates the wait of a DeleteRecords request.
+    /// Creates the wait state of a DeleteRecords request.
     pub(crate) fn for_log_starts() -> Arc<Self> {
         Arc::new(Self::default())
     }
@@ -121,7 +121,7 @@ impl Wait {
         self.ended.load(Ordering::Acquire)
     }
 
-    /// Whether nobody will read the response.
+    /// Whether the client has disconnected, and so will not read the response.
     pub(crate) fn is_abandoned(&self) -> bool {
         self.abandoned.load(Ordering::Acquire)
     }
@@ -195,12 +195,13 @@ impl Waiters {
         registration
     }
 
-    /// Whether a consumer waits for the high watermark, in a parked fetch or with the partition idle in its session.
+    /// Whether a consumer is waiting for the high watermark, either in a delayed fetch or in a fetch session that skips this
+    /// partition as idle.
     pub(crate) fn has_consumers(&self) -> bool {
         !self.fetches.lock().is_empty() || self.has_idle(WaitsFor::Commits)
     }
 
-    /// The log has new records. Wakes the followers, and the consumers that can read more.
+    /// Called after an append. Wakes the fetches of followers, and those of consumers if records have become readable.
     pub(crate) fn appended(&self) {
         self.wake_consumers();
         let mut waits = Vec::new();
@@ -257,8 +258,8 @@ impl Waiters {
         }
     }
 
-    /// Makes the followers' fetches respond at once, except those for which the partition is idle. Those followers
-    /// have its current offsets already.
+    /// Makes the followers' waiting fetches respond at once. Fetches whose session skips this partition as idle are not
+    /// affected, because those followers already have its current offsets.
     pub(crate) fn end_follower_fetches(&self) {
         self.follower_fetches.lock().iter().for_each(|wait| wait.end());
     }

@@ -23,12 +23,14 @@ impl ReplicaManager {
     /// Returns all leadership changes that have not been reported yet. They include the changes made by an
     /// earlier applier thread that hung and was replaced. It is safe to call this again with the same delta.
     pub(crate) fn apply(&self, delta: &MetadataDelta, attempt: &Turn<'_>) -> Vec<LeadershipChange> {
+        // Find the changes that concern this broker. Take out the replicas that have moved away and the logs that stay
+        // unopened, and then test whether the affected log directories respond.
         let mut local_changes = delta.local_changes(self.node_id);
         self.set_aside_moved(&mut local_changes);
         self.leave_out_unopened(&mut local_changes, delta);
         self.probe_dirs(&local_changes);
 
-        // Deletions come first, because a new topic may need the folder name of a deleted one.
+        // Deletions come first, because a new topic may need the directory name of a deleted one.
         self.drop_replicas(&local_changes.deletes);
         let mut settings = SettingsOfTopics::new(&self.settings, delta.after());
         let is_new = |local: &&LocalPartition| self.hosted(local).is_none();
@@ -75,6 +77,7 @@ impl ReplicaManager {
             return Vec::new();
         }
 
+        // Pass configuration changes on to the logs. The roles applied above may also have completed a metadata restore.
         if !delta.changes.configs.is_empty() {
             self.reconfigure(delta);
         }
@@ -135,14 +138,15 @@ impl ReplicaManager {
             return Ok(Some(LeadershipChange { partition, leads: false, is_deleted: false }));
         }
 
-        // If the metadata was restored from a backup and is older than the log, ask the controller to raise
-        // the leader epoch. The replica neither leads nor follows until that has happened.
+        // If the metadata was restored from a backup and is older than the log, request a higher leader epoch from the
+        // controller. The replica neither leads nor follows until the epoch has been raised.
         if let Some(epoch) = self.awaited_epoch(&partition, &local.state) {
             partition.assume_lost_tail();
             self.report_epoch(partition, epoch);
             return Ok(None);
         }
 
+        // Change the replica's role, and notify the fetchers.
         let applied = match partition.apply(&local.state) {
             Ok(applied) => applied,
             Err(error) => {
@@ -158,6 +162,7 @@ impl ReplicaManager {
             self.report_lost(&partition);
         }
 
+        // A recovering leader does not serve yet, so its coordinator must not load its state.
         Ok(match applied {
             Applied::Unchanged | Applied::Follows => None,
             Applied::Leads => Some(LeadershipChange { partition, leads: true, is_deleted: false }),
@@ -170,7 +175,7 @@ impl ReplicaManager {
         })
     }
 
-    /// Tells the fetchers to follow the new leader, or to stop.
+    /// Notifies the fetchers that the replica must follow a new leader, or stop fetching.
     fn follow(&self, partition: &Arc<Partition>, applied: Applied, state: &PartitionRegistration) {
         let Some(leader) = applied.leader_to_follow(state) else { return };
         // The receiver is dropped only at shutdown.
@@ -197,7 +202,7 @@ impl ReplicaManager {
         partition.is_offline() && !self.dirs[partition.log_dir()].is_offline()
     }
 
-    /// Tells the controller that a replica is missing records, by assigning it to the special directory
+    /// Reports to the controller that a replica is missing records, by assigning it to the special directory
     /// `LOST`. The controller then moves the leadership away and removes the replica from the ISR. When this
     /// broker applies that change, it reports the real directory again.
     pub(crate) fn report_lost(&self, partition: &Partition) {
@@ -233,6 +238,7 @@ impl ReplicaManager {
             return Err(ReplicaError::DirectoryStalled);
         }
 
+        // Use the log that was found at startup, or a stray that can be restored. Create a log only if there is neither.
         let current = self.claim(local, &name);
         let found = match self.current_or_stray(local, &settings, current)? {
             Some(mut found) => {
@@ -259,6 +265,7 @@ impl ReplicaManager {
         found.sort_by_key(|log| (assigned != Some(self.dirs[log.log_dir].id), log.topic_id.is_none()));
         let at = found.iter().position(|log| log.topic_id.is_none_or(|id| id == local.topic_id));
 
+        // If no log has the topic's id, the metadata may have lost the original id.
         let at = at.or_else(|| {
             let log = found.first().filter(|_| self.keeps_log_with_other_id(local))?;
             tracing::warn!(
@@ -269,6 +276,7 @@ impl ReplicaManager {
         });
         let claimed = at.map(|at| found.remove(at));
 
+        // Keep the remaining logs as strays, so that an administrator can still recover their records.
         for other in found {
             if let Some(claimed) = claimed.as_ref().filter(|claimed| claimed.topic_id == other.topic_id) {
                 tracing::error!(
@@ -295,7 +303,7 @@ impl ReplicaManager {
     ///
     /// - Changes or deletions are waiting for a stalled directory.
     /// - A log could not be created for lack of file descriptors or memory, which may be available now.
-    /// - A folder whose name clashed with that of a new log may be gone.
+    /// - A partition directory whose name clashed with that of a new log may be gone.
     /// - Enough other brokers are alive for a replica whose directory is missing to get a new log.
     pub(crate) fn needs_retry(&self) -> bool {
         let is_worth_a_retry = self.unavailable.lock().is_worth_a_retry();

@@ -4,11 +4,11 @@
 //! it is written only if an offset has changed, so an idle node writes nothing.
 //!
 //! A write normally collects offsets only from the active replicas, because those of idle replicas do not
-//! change. It collects them from all replicas in two cases: after a replica has left the directory, and while
-//! the directory has logs that belong to no replica.
+//! change. It collects them from all replicas in three cases: on the first write, after a replica has left a directory,
+//! and while the directory has future logs or logs that belong to no replica.
 //!
 //! A deleted replica's offsets may stay in a file until its next write. [`Checkpoints::forget`] removes them
-//! before another log gets that name.
+//! before a new log is created for a partition with the same name.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,8 +32,8 @@ pub(super) const NEVER_TOO_HIGH: [Checkpoint; 3] =
 
 type Offsets = HashMap<TopicPartition, i64>;
 
-/// What a checkpoint write does if the log directory is stalled. A stall is not necessarily a failure: even a
-/// healthy disk can stall for about 40 ms.
+/// How a checkpoint write handles a stalled log directory. A stall is not necessarily a failure, because a healthy disk
+/// can be slow for a while.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stalled {
     /// Skip the stalled directory. The next periodic write will cover it.
@@ -52,7 +52,7 @@ pub(crate) struct Checkpoints {
 /// One checkpoint of one directory.
 #[derive(Default)]
 pub(super) struct File {
-    /// The content on the disk. `None` if it was neither read nor written yet.
+    /// The content of the file on disk. `None` until the file has been read or written.
     offsets: Option<Offsets>,
     /// The pending changes to `offsets`. `None` removes a replica from the file.
     changes: HashMap<TopicPartition, Option<i64>>,
@@ -171,6 +171,7 @@ impl Checkpoints {
             return false;
         };
 
+        // Collecting offsets from the active replicas is enough if the cached offsets of all other logs are still valid.
         let file = &mut files[kind as usize];
         let writer = Writer { replicas, at, kind, stalled };
         let generation = self.generation.load(Ordering::Acquire);
@@ -193,7 +194,7 @@ impl ReplicaManager {
     }
 
     /// Persists the log start offsets in these directories, with one write per directory. This must happen
-    /// before anyone learns that records were deleted, because a crash could otherwise bring them back.
+    /// before a deletion of records is acknowledged, because a crash could otherwise bring them back.
     ///
     /// Returns the directories that could not be written, because they are stalled or offline.
     pub(crate) fn persist_log_starts(&self, log_dirs: &BTreeSet<usize>) -> BTreeSet<usize> {
@@ -300,6 +301,7 @@ impl Writer<'_> {
             offsets.entry(name).or_insert(offset);
         }
 
+        // Always write the file the first time, because it may list replicas that have been deleted.
         if !file.is_written || file.offsets.as_ref() != Some(&offsets) {
             self.replace(offsets.iter())?;
         }

@@ -1,10 +1,11 @@
-//! Removes replicas permanently, and renames their folders: either for deletion, or as strays that an
+//! Removes replicas permanently, and renames their partition directories: either for deletion, or as strays that an
 //! administrator may want to keep.
 //!
-//! A replica is removed from the lookup tables at once. The rename is queued for its directory, because it
-//! may hang ([`super::stall_probe`]). Only one thread takes each folder from the queue.
+//! A replica is removed from the lookup tables at once. The rename may hang ([`super::stall_probe`]), so it is added to a
+//! queue of its log directory. Each entry of the queue is processed by only one thread.
 //!
-//! Invariant: no log is created in a directory, or moved there, while its queue is not empty.
+//! Invariant: while a log directory has queued renames, no replica's log is created in it, and no move to it is finished,
+//! because either could need a name that is still in use. A future log has a unique name, and may be created at any time.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::path::PathBuf;
@@ -18,25 +19,25 @@ use super::{LeadershipChange, ReplicaManager, Turn};
 use crate::replica::followed_leader::FollowOrder;
 use crate::replica::partition::Partition;
 
-/// A folder that must be renamed.
+/// A partition directory that must be renamed.
 pub(super) enum Folder {
-    /// The folder of a deleted replica.
+    /// The partition directory of a deleted replica.
     Deleted(Arc<Partition>),
-    /// The folder of a replica whose topic has been replaced by a new topic with the same name, or that has moved
-    /// away without a StopReplica. The folder is renamed as a stray.
+    /// The partition directory of a replica that becomes a stray. Either its topic has been replaced by a new topic with the
+    /// same name, or the replica has moved to another broker without a StopReplica request.
     Displaced(Arc<Partition>),
-    /// The folder of a deleted partition whose log was found on disk, but never became an open replica.
+    /// The directory of a deleted partition whose log was found on disk, but never became an open replica.
     Unclaimed(TopicPartition, PathBuf),
 }
 
 /// The deletions that are not finished.
 pub(super) struct Deletions {
-    /// The folders that wait to be renamed, for each log directory.
+    /// The partition directories that are waiting to be renamed, in one queue for each log directory.
     queues: Vec<VecDeque<Folder>>,
     /// Deleted replicas whose logs a hung thread may still be creating, each with its topic id. Their logs
     /// are deleted once that thread has returned.
     awaited: HashSet<(Uuid, TopicPartition)>,
-    /// Directories in which folders were renamed, and which are not synced yet.
+    /// The log directories that have not been synced since a rename in them.
     unsynced: BTreeSet<usize>,
 }
 
@@ -70,7 +71,7 @@ impl Deletions {
 }
 
 impl ReplicaManager {
-    /// Takes deleted replicas out of service, and queues their folders for renaming. The caller must call
+    /// Takes deleted replicas out of service, and queues their partition directories for renaming. The caller must call
     /// [`ReplicaManager::rename_folders`] afterwards.
     pub(super) fn drop_replicas(&self, dropped: &[DroppedReplica]) {
         let mut unclaimed = std::mem::take(&mut self.deletions.lock().awaited);
@@ -105,7 +106,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Turns the replicas into strays whose new role no longer names this broker, and removes those roles from `local_changes`.
+    /// Finds the partitions whose replica list does not include this broker, removes them from `local_changes`, and turns
+    /// their local replicas into strays.
     pub(super) fn set_aside_moved(&self, local_changes: &mut LocalChanges) {
         for moved in local_changes.follows.extract_if(.., |role| !role.state.replicas.contains(&self.node_id)) {
             self.unavailable.lock().remove(moved.topic_id, moved.partition);
@@ -136,7 +138,7 @@ impl ReplicaManager {
         partition.mark_deleted();
         self.remove(topic_id, name);
 
-        // Tell the coordinators and the fetchers.
+        // Notify the coordinators and the fetchers.
         self.changes.lock().push(LeadershipChange {
             partition: partition.clone(),
             leads: false,
@@ -151,8 +153,8 @@ impl ReplicaManager {
         true
     }
 
-    /// Renames the queued folders in all directories that are not stalled, and syncs those directories. This
-    /// blocks.
+    /// Renames the queued partition directories in all log directories that are not stalled, and syncs those log directories.
+    /// This blocks.
     pub(super) fn rename_folders(&self, attempt: &Turn<'_>) {
         for at in (0..self.dirs.len()).filter(|at| !self.must_wait_for(*at)) {
             while !attempt.is_over() {
@@ -173,6 +175,7 @@ impl ReplicaManager {
     }
 
     fn rename(&self, queued_in: usize, entry: Folder, attempt: &Turn<'_>) {
+        // An unclaimed log has no replica to shut down, so it can be renamed right away.
         let partition = match &entry {
             Folder::Deleted(partition) | Folder::Displaced(partition) => partition,
             Folder::Unclaimed(name, path) => {
@@ -203,8 +206,8 @@ impl ReplicaManager {
         let at = partition.log_dir();
         self.dirs[at].remove_replica();
 
-        // Do not rename the folder if a new replica with the same name now owns it. This can happen if the
-        // deleted replica finished moving into the new replica's directory. The deleted replica's folder was
+        // Do not rename the partition directory if a new replica with the same name now owns it. This can happen if the
+        // deleted replica finished moving into the new replica's log directory. The deleted replica's log was
         // then already renamed as a stray when the new log was created.
         let is_replaced = self.hosted_as(name).is_some_and(|new| new.log_dir() == at);
         if partition.is_offline() || has_failed() || is_replaced {

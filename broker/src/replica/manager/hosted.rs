@@ -125,7 +125,7 @@ impl ReplicaManager {
     }
 
     /// Supports tests that advance the clock of a `dev` cluster. Records the log's end offset for each clock
-    /// advance so far, and tells the log by how much these advances have aged its records.
+    /// advance so far, and passes on to the log how much older these advances have made its records.
     pub(crate) fn note_ages(&self, partition: &Partition) {
         let Some(ages) = self.ages.get() else { return };
         let Ok(mut state) = partition.enter() else { return };

@@ -1,6 +1,6 @@
 //! Opens a node's logs at startup, on several threads.
 //!
-//! A node with many logs may leave some of them for later ([`super::unopened`]).
+//! A node with many logs may open some of them lazily ([`super::unopened`]).
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::PathBuf;
@@ -25,9 +25,9 @@ use crate::replica::manager::ReplicaManager;
 use crate::replica::manager::stray_folders::{Stray, Strays};
 use crate::replica::partition::FoundLog;
 
-/// The folder of the metadata log. It belongs to the controller.
+/// The topic of the metadata log, whose partition directory belongs to the controller.
 const METADATA_TOPIC: &str = "__cluster_metadata";
-/// With fewer logs than this, the calling thread opens all of them and starts no other threads.
+/// The number of logs that justifies one more thread for opening them. There is at most one thread per CPU.
 const LOGS_PER_THREAD: usize = 64;
 /// Startup opens at least this many logs, even if all of them could be opened lazily. This takes little time,
 /// and it detects logs that a newer release has written in an unknown format, so that the startup fails.
@@ -35,15 +35,15 @@ pub(super) const OPENED_AT_ONCE: usize = 500;
 
 type Logs = HashMap<TopicPartition, Vec<FoundLog>>;
 
-/// The logs in the directories.
+/// The logs that were found in the log directories at startup.
 #[derive(Default)]
 pub(crate) struct Loaded {
-    /// The opened logs, by partition. A partition has several logs only if someone has moved folders by hand.
+    /// The opened logs, by partition. A partition has several logs only if someone has moved partition directories by hand.
     pub(crate) logs: Logs,
     /// The logs that have not been opened yet. This is empty unless the node has a single log directory and
     /// was shut down cleanly.
     pub(crate) unopened: BTreeMap<TopicPartition, ClosedLog>,
-    /// Copies from interrupted moves between directories.
+    /// The future logs of interrupted moves between log directories.
     pub(crate) copies: HashMap<TopicPartition, ClosedLog>,
     pub(super) strays: Strays,
     /// The broker epoch at the last stop, if it was clean in every directory.
@@ -99,7 +99,7 @@ impl Loaded {
         previous_epoch(self.clean_epoch, self.has_lost)
     }
 
-    /// Finds a partition with two logs that may belong to the same topic, and returns their folders.
+    /// Finds a partition with two logs that may belong to the same topic, and returns their partition directories.
     pub(crate) fn duplicate(&self) -> Option<(TopicPartition, [PathBuf; 2])> {
         for (name, logs) in &self.logs {
             for (at, first) in logs.iter().enumerate() {
@@ -188,7 +188,7 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_
     let mut epochs = Vec::new();
     let mut has_lost = false;
 
-    // List the folders, and read each directory's checkpoints and clean shutdown marker.
+    // List the partition directories, and read each log directory's checkpoints and clean shutdown marker.
     for (log_dir, dir) in dirs.iter().enumerate() {
         let _wait = DiskWait::at(dir.dir.path());
         match dir.last_state().and_then(|last| Ok((last, dir.dir.partition_dirs()?))) {
@@ -208,8 +208,8 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &Arc<LogConfig>, is_metadata_
     let clean_epoch = epochs.into_iter().reduce(|a, b| if a == b { a } else { None }).flatten();
     let FoundDirs { mut replicas, copies, strays } = found_dirs;
 
-    // Logs are opened lazily only if there is a single directory and no interrupted move. Then each partition
-    // has exactly one folder, and a slow open cannot delay the replicas on another disk.
+    // Logs are opened lazily only if there is a single log directory and no interrupted move. Then each partition
+    // has exactly one log, and a slow open cannot delay the replicas on another disk.
     let may_open_lazily = is_metadata_early && clean_epoch.is_some() && dirs.len() == 1 && copies.is_empty();
     let opened_now = if may_open_lazily { OPENED_AT_ONCE.min(replicas.len()) } else { replicas.len() };
     let unopened = replicas.drain(opened_now..).map(|log| (log.name.clone(), log)).collect();
@@ -234,7 +234,7 @@ fn take_offline(dir: &DirState, error: &dyn std::fmt::Display) {
     }
 }
 
-/// Whether a log that had records at the last clean shutdown has lost its folder.
+/// Whether a log that had records at the last clean shutdown has lost its partition directory.
 fn lacks_partition_dirs(last: &LastState, found: &[(PathBuf, PartitionDir)]) -> bool {
     if last.clean_shutdown.is_none() {
         return false;
@@ -254,7 +254,7 @@ fn lacks_partition_dirs(last: &LastState, found: &[(PathBuf, PartitionDir)]) -> 
     !missing.is_empty()
 }
 
-/// The partition folders found in all log directories, grouped by kind: replicas, strays and future logs. No
+/// The partition directories found in all log directories, grouped by kind: replicas, strays and future logs. No
 /// log is open yet.
 #[derive(Default)]
 struct FoundDirs {
@@ -277,6 +277,7 @@ impl FoundDirs {
                 let copy = ClosedLog { name: name.clone(), path, log_dir, args };
                 self.copies.insert(name, copy);
             }
+            // Finish the deletions that the last shutdown interrupted, and drop any second future log of a partition.
             PartitionDir::Deleted | PartitionDir::Future(_) => {
                 if let Err(error) = remove_dir(&path) {
                     tracing::warn!("{error}");
@@ -324,6 +325,7 @@ fn open_all(closed: &[ClosedLog], config: &Arc<LogConfig>) -> Opened {
         }
     };
 
+    // The calling thread takes part too, so a node with few logs starts no thread.
     let threads = closed.len().div_ceil(LOGS_PER_THREAD).min(net::process::processors());
     thread::scope(|scope| {
         for _ in 1..threads {
@@ -361,6 +363,7 @@ fn open(closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(FoundLog, bool),
         log.remember_lost_tail().map_err(OpenError::from)?;
     }
 
+    // `loss` decides how the replica recovers. `has_lost` makes the broker register as after an unclean shutdown.
     let loss = match report.missing_from {
         Some(offset) => Loss::at(offset, end),
         None if report.proved_loss => Loss::Tail,
@@ -430,8 +433,8 @@ pub(super) fn may_get_new_log(state: &PartitionRegistration, node_id: i32) -> bo
 /// elected. But if no other replica leads, it may be elected with the empty log, possibly after another
 /// restart. In that case the loss must be on disk.
 pub(crate) fn loss_of_new_log(state: &PartitionRegistration, node_id: i32) -> (Loss, bool) {
-    // A replica that a reassignment is adding has had nothing to lose, unless it has been in sync. An unclean
-    // election puts it into the ISR without that.
+    // The log has lost nothing if the partition has never changed, or if a reassignment is adding this replica and it
+    // has never been in sync. Being in the ISR does not prove that it was in sync, because an unclean election also adds it.
     let is_candidate = state.may_elect(node_id) || state.last_known_elr.contains(&node_id);
     let was_in_sync = is_candidate && state.leader_recovery_state != LeaderRecoveryState::Recovering;
     if state.partition_epoch == 0 || (state.adding_replicas.contains(&node_id) && !was_in_sync) {
@@ -450,7 +453,7 @@ impl ReplicaManager {
     }
 }
 
-/// Reads the topic id from the folder of a future log. `None` if the id is missing or unreadable.
+/// Reads the topic id from the partition directory of a future log. `None` if the id is missing or unreadable.
 pub(super) fn topic_id_of(copy: &ClosedLog) -> Option<Uuid> {
     read_partition_metadata(&copy.path).ok().flatten()
 }

@@ -1,15 +1,16 @@
 //! Moves replicas between the log directories of a node (KIP-113).
 //!
-//! The replica's log is copied into a folder of its own (`<topic>-<partition>.<id>-future`). Kafka calls this
+//! The replica's log is copied into a separate partition directory (`<topic>-<partition>.<id>-future`). Kafka calls this
 //! copy the future log. Once the copy is complete, it replaces the log under the partition's lock.
 //!
 //! If a restart has interrupted a move, the copy is not opened at startup, but by the task that resumes the
 //! move. After a crash, opening it checks every byte, and nothing else should have to wait for that.
 //!
 //! Invariants:
-//! - The replica does not change until the copy is complete and synced.
-//! - While a copy is being made, nothing else replaces files of the log.
-//! - The lock order is the copy, then the new directory's `naming`, then the partition.
+//! - The replica keeps using its old log until the copy is complete and synced.
+//! - The log is not compacted during a move. Retention and truncation continue, and `FutureLog::reconcile` applies their
+//!   effects to the copy.
+//! - The lock order is the copy, then the new directory's `naming`, then the partition's `files`, `syncing` and state.
 //!
 //! Source: Kafka's `Partition.maybeReplaceCurrentWithFutureReplica`,
 //! `LogManager.replaceCurrentWithFutureLog`.
@@ -166,6 +167,8 @@ impl Move {
             _ => return Ok(()),
         };
 
+        // Opening may change the copy, so stop checkpointing its recovery point. A copy that is damaged or cannot be opened is
+        // replaced with an empty one, because the replica's log still has all records.
         self.closed_at.store(-1, Ordering::Release);
         let config = self.partition.settings().log.clone();
         let log = match Log::open(&closed.path, config.clone(), closed.args) {
@@ -212,7 +215,7 @@ impl Move {
 }
 
 impl Replacement {
-    /// The folder of the future log.
+    /// The partition directory of the future log.
     fn path(&self) -> &Path {
         match self {
             Self::Closed(closed) => &closed.path,
@@ -310,7 +313,7 @@ fn removal_error(log: &Log) -> impl FnOnce(std::io::Error) -> StorageError {
     move |error| StorageError::of("remove files of", &dir)(error)
 }
 
-/// Creates a copy without any records.
+/// Creates an empty future log.
 fn begin_copy(path: &Path, partition: &Partition, config: Arc<LogConfig>) -> Result<Log, MoveError> {
     let (log, _) = Log::open(path, config, OpenArgs::new_log(clock::now_ms()))?;
     write_partition_metadata(path, partition.topic_id)?;
@@ -352,6 +355,7 @@ impl ReplicaManager {
             return Ok(());
         }
 
+        // Remove stale checkpoint entries from the target directory first, so that the copy does not inherit their offsets.
         let path = self.dirs[to].dir.path().join(marked_dir_name(&partition.name, random_uuid(), FUTURE));
         let work = self.stall_detector().work(to);
         self.checkpoints.forget(to, &self.dirs[to].dir, &[&partition.name].into())?;
@@ -399,7 +403,7 @@ impl ReplicaManager {
             .for_each(|found| self.mark_folder_deleted(&found.name, found.log_dir, found.path, 0));
     }
 
-    /// Renames a folder to mark it as deleted, and schedules its removal.
+    /// Renames a partition directory to mark it as deleted, and schedules its removal.
     pub(super) fn mark_folder_deleted(
         &self,
         name: &TopicPartition,
@@ -465,7 +469,7 @@ impl ReplicaManager {
         let Some(Replacement::Open(future)) = copy.as_mut() else { return Ok(Progress::Over) };
 
         if self.deletions.lock().has_work_in(ending.to) {
-            // Retry later. The folder of a deleted replica is still waiting to be renamed, and it may have
+            // Retry later. The partition directory of a deleted replica is still waiting to be renamed, and it may have
             // the name that the copy needs.
             return Ok(Progress::Copied(0));
         }
@@ -476,8 +480,8 @@ impl ReplicaManager {
             return Ok(Progress::Copied(0));
         }
 
-        // Take the locks that keep other threads from creating a folder with this name in the target
-        // directory, and from replacing the log's files.
+        // Take the locks that keep other threads from creating a partition directory with this name in the target, and from
+        // replacing the log's files.
         let naming = self.dirs[ending.to].naming.as_ref().map(Mutex::lock);
         if let Some(clash) = self.dirs[ending.to].name_clash(&partition.name)? {
             return Err(MoveError::NameClash(clash));
@@ -521,7 +525,7 @@ impl ReplicaManager {
         self.forget_move(ending);
 
         if partition.is_offline() {
-            // The target directory went offline during the swap. Do not delete the replica's old folder,
+            // The target directory went offline during the swap. Do not delete the replica's old partition directory,
             // because a new topic with the same name may own it by now.
             return Ok(Progress::Over);
         }
@@ -550,7 +554,7 @@ impl ReplicaManager {
             || self.persist_log_starts(&BTreeSet::from([ending.to])).is_empty()
     }
 
-    /// Renames the copy's folder to the replica's name, and makes it the replica's log.
+    /// Renames the copy's partition directory to the replica's name, and makes it the replica's log.
     fn swap_in_copy(
         &self,
         ending: &Move,
@@ -581,6 +585,7 @@ impl ReplicaManager {
         let path = future.dir().to_path_buf();
         drop(future);
 
+        // Give the copy the replica's regular name, and reopen it there.
         let dir = &self.dirs[ending.to].dir;
         let final_path = dir.partition_path(&partition.name);
         std::fs::rename(&path, &final_path).map_err(StorageError::of("rename", &path))?;

@@ -5,8 +5,8 @@
 //!
 //! Each restore has a number, and each number has its own range of leader epochs ([`metadata::restore`]).
 //! After a restore, a replica neither leads nor follows until the partition's leader epoch is in that range.
-//! It asks the controller for such an epoch with AlterPartition. The controller elects the first replica that
-//! asks, and that replica compares its log with the others before it serves ([`crate::replica::recovery`]).
+//! The replica requests such an epoch with AlterPartition. The controller elects the first replica that does so, and that
+//! replica compares its log with the others before it serves ([`crate::replica::recovery`]).
 //!
 //! Invariant: records written after the restore have higher leader epochs than all older records. So a
 //! replica that comes back late needs no special handling. It truncates its log where it diverges from the
@@ -30,7 +30,7 @@ use super::{DirState, ReplicaManager};
 use crate::replica::loss::Loss;
 use crate::replica::partition::{FoundLog, IsrProposal, Partition};
 
-/// The number of producer ids in a block of the controller.
+/// The number of producer ids in each block that the controller allocates.
 const PRODUCER_ID_BLOCK_SIZE: i64 = 1_000;
 
 /// The file that the administrator creates in a log directory after restoring the metadata from a backup. It
@@ -80,8 +80,8 @@ impl ReplicaManager {
     /// restore.
     fn restore_since(&self, log: &Log, state: &PartitionRegistration) -> Option<Restore> {
         // Ignore the administrator's announcement of a restore if this replica is empty and a reassignment is
-        // adding it. Such a replica must not ask the controller for a higher leader epoch, because the
-        // controller elects the first replica that asks.
+        // adding it. Such a replica must not request a higher leader epoch, because the controller elects the first replica that
+        // does.
         let is_added = log.latest_epoch().is_none() && state.adding_replicas.contains(&self.node_id);
         let announced = self.announcement.as_ref().filter(|_| !is_added);
 
@@ -102,8 +102,7 @@ impl ReplicaManager {
         (epoch > state.leader_epoch).then_some(epoch)
     }
 
-    /// Asks the controller to raise the partition's leader epoch above `leader_epoch`, and logs why the
-    /// replica is waiting.
+    /// Requests a leader epoch above `leader_epoch` from the controller, and logs why the replica is waiting.
     pub(super) fn report_epoch(&self, partition: Arc<Partition>, leader_epoch: i32) {
         tracing::warn!(
             "{}: the metadata is older than the log. This replica keeps its records, and waits until a minikafka \
@@ -113,8 +112,8 @@ impl ReplicaManager {
         self.raise_epoch_above(partition, leader_epoch);
     }
 
-    /// Asks the controller, with AlterPartition, to raise the partition's leader epoch above `leader_epoch`.
-    /// This is needed if the metadata has a lower epoch although `leader_epoch` may already have been used.
+    /// Sends an AlterPartition request that makes the controller raise the partition's leader epoch above `leader_epoch`.
+    /// This is needed if `leader_epoch` may already have been used, but the metadata has a lower epoch.
     pub(crate) fn raise_epoch_above(&self, partition: Arc<Partition>, leader_epoch: i32) {
         self.propose_isr(IsrProposal {
             partition,
@@ -164,7 +163,7 @@ impl ReplicaManager {
         if restore.is_some_and(|restore| !is_new || state.leader_epoch < restore.first_epoch())
             && !found.loss.is_known()
         {
-            // The restored metadata cannot tell whether this replica was in sync, so assume that it was not.
+            // The restored metadata does not show whether this replica was in sync, so assume that it was not.
             found.loss = Loss::Tail;
         }
 

@@ -10,11 +10,11 @@
 //! responds or goes offline ([`ReplicaManager::needs_retry`]).
 //!
 //! A disk can also hang after the probe. So the applier registers each of its file operations as a [`Visit`],
-//! for example when it changes a replica's role, creates logs, or renames a folder. If such an operation
+//! for example when it changes a replica's role, creates logs, or renames a partition directory. If such an operation
 //! makes no progress, a new thread replaces the applier.
 //!
 //! The new thread skips the directory until the hung operation returns, so that changes are not applied out
-//! of order. Until then, the names of the folders that the hung operation may create or rename are reserved:
+//! of order. Until then, the names of the partition directories that the hung operation may create or rename are reserved:
 //! no log with such a name is created in any directory.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -51,8 +51,8 @@ struct Visit {
     end: ProbeResult,
 }
 
-/// A guard that the metadata thread holds during a file operation, so that a hang can be detected. Dropping
-/// it unregisters the operation (its [`Visit`]).
+/// A guard that the applier holds during a file operation, so that a hang can be detected. Dropping it unregisters the
+/// operation's [`Visit`].
 pub(super) struct Visiting<'a> {
     manager: &'a ReplicaManager,
     attempt: u64,
@@ -85,8 +85,8 @@ pub(super) struct StallProbe {
     visit: Option<Visit>,
     /// The replicas whose latest metadata has not been applied, because their directory was skipped.
     replicas: HashSet<(Uuid, i32)>,
-    /// The partitions whose folders a hung operation may still create or rename, each with the directory of
-    /// that operation.
+    /// The partitions whose directories a hung operation may still create or rename, each with the log directory of that
+    /// operation.
     reserved: HashMap<TopicPartition, usize>,
 }
 
@@ -121,7 +121,7 @@ impl ReplicaManager {
         self.is_skipped(log_dir) && !self.dirs[log_dir].is_offline()
     }
 
-    /// Whether a hung thread may still create or rename a folder with this name.
+    /// Whether a hung thread may still create or rename a partition directory with this name.
     pub(super) fn is_reserved(&self, name: &TopicPartition) -> bool {
         self.stall_probe.lock().reserved.contains_key(name)
     }
@@ -154,8 +154,8 @@ impl ReplicaManager {
         begun.iter().for_each(|(at, _)| self.log_skipped_dir(*at));
         pending.append(&mut begun);
 
-        // A hung operation reserves the names of the folders that it may create or rename. Release these
-        // names if the operation's directory has recovered or gone offline.
+        // A hung operation reserves the names of the partition directories that it may create or rename. Release these
+        // names if its log directory has recovered or gone offline.
         let mut stall_probe = self.stall_probe.lock();
         let waits =
             |at: usize| pending.iter().any(|(skipped, _)| *skipped == at) && !self.dirs[at].is_offline();
@@ -164,8 +164,8 @@ impl ReplicaManager {
     }
 
     /// Registers a file operation that the applier is about to run in a directory, so that a hang can be
-    /// detected. `names` are the partitions whose folders it may create or rename. Returns `None` on a node
-    /// with a single directory, where hangs are not tracked.
+    /// detected. `names` are the partitions whose directories it may create or rename. Returns `None` on a node
+    /// with a single log directory, where hangs are not tracked.
     pub(super) fn begin_visit<'a>(
         &self,
         log_dir: usize,
@@ -183,7 +183,7 @@ impl ReplicaManager {
         Some(Visiting { manager: self, attempt: attempt.mine, _end: sender })
     }
 
-    /// Completes when the thread that applies metadata is hung, and must be replaced by a new one.
+    /// Completes when the applier is hung, and must be replaced by a new thread.
     ///
     /// Awaiting this can revoke the current thread's [`Turn`]. So only the task that starts the replacement
     /// may await it.
@@ -197,9 +197,9 @@ impl ReplicaManager {
         }
     }
 
-    /// Completes when a file operation of the thread that applies metadata has made no progress for
-    /// [`PROBE_TIMEOUT`]. Before that, it revokes the thread's permission to apply metadata (its [`Turn`]),
-    /// and makes later metadata changes skip the hung directory.
+    /// Completes when a file operation of the applier has made no progress for [`PROBE_TIMEOUT`]. Before completing, it
+    /// revokes the applier's permission to apply metadata (its [`Turn`]), and makes later metadata changes skip the hung
+    /// directory.
     async fn visit_hangs(&self) {
         loop {
             tokio::time::sleep(PROBE_TIMEOUT / 4).await;
@@ -243,7 +243,7 @@ impl ReplicaManager {
             let touched = touch(&path, syncs);
 
             // Do not report the probe's result while the directory is stalled. The thread that is hung there
-            // holds a partition's lock, and the thread that applies metadata could block on that lock.
+            // holds a partition's lock, and the applier could block on that lock.
             while stall_detector.hangs(log_dir, PROBE_TIMEOUT) {}
             let _ = done.send(touched);
         };
@@ -251,6 +251,8 @@ impl ReplicaManager {
         std::thread::Builder::new().spawn(work).ok().map(|_| result)
     }
 
+    /// Waits up to `within` for a probe or a file operation, and returns whether it has ended. Reports an IO error of the
+    /// probe.
     fn has_ended(&self, log_dir: usize, probe: &ProbeResult, within: Duration) -> bool {
         let result = probe.recv_timeout(within);
         if let Ok(Err(error)) = &result {

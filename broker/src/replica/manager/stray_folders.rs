@@ -1,4 +1,4 @@
-//! The stray folders that could be restored as replicas ([`super::strays`]).
+//! The stray directories that could be restored as replicas ([`super::strays`]).
 
 use std::collections::HashMap;
 use std::fs;
@@ -10,7 +10,7 @@ use storage::leader_epochs::{LEADER_EPOCH_FILE, LeaderEpochs};
 use storage::names::FileKind;
 use uuid::Uuid;
 
-/// A stray folder that contains records, and so could become a replica's log again.
+/// A stray directory that contains records, and so could become a replica's log again.
 #[derive(Clone, Debug)]
 pub(super) struct Stray {
     pub(super) log_dir: usize,
@@ -21,8 +21,8 @@ pub(super) struct Stray {
 }
 
 impl Stray {
-    /// Reads the topic id and the latest leader epoch from the stray folder at `path`. Returns `None` if the
-    /// folder has no topic id or no records, because it cannot be restored then.
+    /// Reads the topic id and the latest leader epoch from the stray directory at `path`. Returns `None` if the
+    /// partition directory has no topic id or no records, because it cannot be restored then.
     pub(super) fn read(log_dir: usize, path: PathBuf, partition: i32) -> Option<Self> {
         let topic_id = read_partition_metadata(&path).ok()??;
         let has_records = fs::read_dir(&path).ok()?.flatten().any(|file| {
@@ -38,7 +38,7 @@ impl Stray {
     }
 }
 
-/// The stray folders, by topic id and partition.
+/// The stray directories, by topic id and partition.
 #[derive(Default)]
 pub(super) struct Strays(HashMap<(Uuid, i32), Vec<Stray>>);
 

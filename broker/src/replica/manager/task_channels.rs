@@ -11,8 +11,8 @@ use super::moves::Move;
 use crate::replica::followed_leader::FollowOrder;
 use crate::replica::partition::{IsrProposal, Partition};
 
-/// The largest number of flushes that wait for the background task.
-/// Further flushes are dropped, because a later flush covers their data.
+/// The maximum number of flush requests that are queued for the background task. Further requests are dropped, because
+/// a later flush covers their data.
 const FLUSH_QUEUE: usize = 1024;
 
 /// A request to sync a segment after the log has rolled.
@@ -23,7 +23,7 @@ pub(crate) struct FlushRequest {
 
 /// A request to remove deleted files.
 pub(crate) enum Removal {
-    /// Remove this file or folder after this many ms.
+    /// Remove this file or directory after this many ms.
     After(PathBuf, i64),
     /// Remove everything that is scheduled, and signal when that is done.
     AllNow(oneshot::Sender<()>),
@@ -38,7 +38,7 @@ pub(crate) struct DirAssignment {
 
 /// The channels from the manager to the background tasks.
 pub(crate) struct TaskSenders {
-    /// The folders of deleted replicas, with the `file.delete.delay.ms` of their topic.
+    /// The partition directories of deleted replicas, with the `file.delete.delay.ms` of their topic.
     pub(crate) removed: mpsc::UnboundedSender<Removal>,
     pub(crate) assignments: mpsc::UnboundedSender<DirAssignment>,
     /// Requests to sync rolled segments. Requests beyond [`FLUSH_QUEUE`] are dropped, because a later flush
@@ -46,11 +46,11 @@ pub(crate) struct TaskSenders {
     pub(crate) flushes: mpsc::Sender<FlushRequest>,
     /// The replicas that need a sync for `flush.messages`. A replica is in this queue at most once.
     pub(crate) syncs: mpsc::UnboundedSender<Arc<Partition>>,
-    /// ISR changes to send to the controller. There is at most one for each partition that this broker leads.
+    /// ISR changes to send to the controller. A leader has at most one expansion or shrink pending for each partition.
     pub(crate) isr_proposals: mpsc::UnboundedSender<IsrProposal>,
     /// Newly elected leaders that must compare their logs with their followers' before they serve clients.
     pub(crate) recoveries: mpsc::UnboundedSender<Arc<Partition>>,
-    /// Tells the replica fetchers which leader each replica must follow.
+    /// Notifies the replica fetchers of the leader that each replica must follow.
     pub(crate) follow_orders: mpsc::UnboundedSender<FollowOrder>,
     /// Replicas that move to another directory.
     pub(crate) moves: mpsc::UnboundedSender<Arc<Move>>,
@@ -95,20 +95,20 @@ pub(crate) fn channels() -> (TaskSenders, TaskReceivers) {
 }
 
 impl ReplicaManager {
-    /// Tells the background task to remove a file or folder after `delay_ms`.
+    /// Schedules the removal of a file or directory after `delay_ms`.
     pub(crate) fn remove_later(&self, path: PathBuf, delay_ms: i64) {
         // The receiver is dropped only at shutdown. The next start removes the path.
         let _ = self.task_senders.removed.send(Removal::After(path, delay_ms));
     }
 
-    /// Removes all files and folders that are scheduled for removal, without waiting for their delays.
+    /// Removes all files and directories that are scheduled for removal, without waiting for their delays.
     pub(crate) async fn remove_now(&self) {
         let (done, is_done) = oneshot::channel();
         let _ = self.task_senders.removed.send(Removal::AllNow(done));
         let _ = is_done.await;
     }
 
-    /// Asks the background task to sync everything below `up_to`. The request is dropped if too many are waiting.
+    /// Schedules a background sync of the records below `up_to`. The request is dropped if the queue is full.
     pub(crate) fn flush_later(&self, partition: &Arc<Partition>, up_to: i64) {
         let _ = self.task_senders.flushes.try_send(FlushRequest { partition: partition.clone(), up_to });
     }

@@ -22,9 +22,9 @@ enum Reason {
     /// The replica's log directory is missing. The replica may get a new, empty log once enough other brokers
     /// that have its records are alive.
     NoDir,
-    /// Another topic's folder has the same name, except for case.
+    /// Another topic's partition directory has the same name, except for case.
     NameClash,
-    /// The name clashed with another topic's folder, but folders have been removed since, so another attempt
+    /// The name clashed with another topic's partition directory, but some directories have been removed since, so another attempt
     /// may succeed.
     NameMayBeFree,
     Other,
@@ -53,8 +53,8 @@ impl Unavailable {
         self.replicas.len()
     }
 
-    /// Allows a retry for every replica that failed because another topic's folder had the same name except for
-    /// case. Called after folders were deleted or renamed, which may have freed the name.
+    /// Allows a retry for every replica that failed because another topic's partition directory had the same name except for
+    /// case. Called after partition directories were deleted or renamed, which may have freed the name.
     pub(super) fn retry_name_clashes(&mut self) {
         let clashes = self.replicas.values_mut().filter(|reason| **reason == Reason::NameClash);
         clashes.for_each(|reason| *reason = Reason::NameMayBeFree);

@@ -7,8 +7,9 @@
 //! An unopened log has no [`Partition`], metadata changes skip it, and the checkpoints keep its offsets. So a
 //! shutdown or a crash leaves it unchanged.
 //!
-//! Invariants: a request gets a replica only after the same checks as at startup. A log is opened before its
-//! partition gains a second replica or is deleted.
+//! Invariants:
+//! - A request gets a replica only after its log has passed the same checks as at startup.
+//! - The broker opens a log before it applies a change that adds a second replica to the partition or deletes it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
@@ -123,7 +124,7 @@ impl ReplicaManager {
         let name_of = |local: &LocalPartition| TopicPartition::new(&local.topic, local.partition);
         let with_new_image = || Some(SettingsOfTopics::new(&self.settings, delta.after()));
 
-        // Open the logs that cannot wait any longer, because they gain a replica or are deleted.
+        // Open the logs that must not stay closed, because their partitions gain a replica or are deleted.
         let urgent: Vec<_> = if state.settings.is_some() {
             let changed = local_changes.leads.iter().chain(&local_changes.follows);
             let shared = changed.filter(|local| local.state.replicas.len() > 1).map(name_of);
@@ -142,6 +143,7 @@ impl ReplicaManager {
             self.open_lazily(&mut state, name);
         }
 
+        // From now on, logs are opened with the new image, so the changes to those that stay closed can be dropped.
         state.settings = with_new_image().filter(|_| !state.logs.is_empty());
         for changed in [&mut local_changes.leads, &mut local_changes.follows] {
             changed.retain(|local| !state.logs.contains_key(&name_of(local)));
@@ -182,6 +184,7 @@ impl ReplicaManager {
             return false;
         };
 
+        // Make the log a replica, or a stray if the metadata does not assign its partition to this broker.
         let _work = self.stall_detector().work(DIR);
         match local_partition(&settings.image, name, self.node_id) {
             Some(local) => {

@@ -1,18 +1,20 @@
 //! Active and idle replicas, so that periodic tasks do no work for partitions that are not in use.
 //!
-//! A replica becomes active when its state is locked for a change. It becomes idle after one to two periods of
-//! `replica.high.watermark.checkpoint.interval.ms` without a change, provided that no periodic task has work left for
-//! it. Its log then closes its files and frees its indexes.
+//! A replica becomes active when its state is accessed mutably. It becomes idle after one to two periods of
+//! `replica.high.watermark.checkpoint.interval.ms` without such an access, or later if its active segment is large,
+//! provided that no periodic task has work left for it. Its log then closes its files and frees its indexes.
 //!
 //! Checkpoints, the check for lagging followers and `flush.ms` process only active replicas, and the cleaner
 //! processes only compacted ones. Retention and producer expiration depend on the time, so they check every
 //! replica, but without touching its files.
 //!
 //! Invariants of an idle replica:
-//! - The checkpoints contain its offsets.
+//! - Checkpoint writes need not visit it to get its offsets, because they are cached (`Checkpoints::if_may_become_idle`).
+//!   The files themselves may not have them until the next write.
 //! - If it is the leader, all records are committed and every follower in the ISR has them, so no follower
 //!   can be lagging.
-//! - No record waits for `flush.ms` or `flush.messages`.
+//! - No record waits for `flush.ms` or `flush.messages`, under the topic configuration that applied when the replica
+//!   became idle. A later change of the configuration does not make the replica active.
 
 use std::sync::{Arc, Weak};
 
@@ -21,9 +23,9 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Partition, PartitionState, ReplicaSet, Role};
 
-/// For each multiple of this size in its active segment, a log must stay unused for one more check before it
-/// becomes idle. An idle log must reload the segment's indexes on its next use, which is costly for a large
-/// segment that receives an occasional record.
+/// A log must stay unused for one extra check per this many bytes in its active segment before it becomes idle. An idle
+/// log must reload the segment's indexes on its next use, which is costly for a large segment that receives an occasional
+/// record.
 const BYTES_PER_IDLE_CHECK: u64 = 32 << 20;
 
 /// Whether a replica is in use.
@@ -103,7 +105,8 @@ impl Partition {
         waits_for_followers || waits_for_flush || state.needs_sync() || self.unwritten_truncations() > 0
     }
 
-    /// Makes the replica idle. The caller has checked [`Partition::may_become_idle`] and checkpointed its offsets.
+    /// Makes the replica idle. The caller has checked [`Partition::may_become_idle`] and cached its offsets for the
+    /// checkpoints.
     ///
     /// # Errors
     /// The last entries of its indexes could not be written. The replica stays active.

@@ -38,7 +38,8 @@ pub(crate) struct CommittedIsr {
 }
 
 impl PartitionState {
-    /// A follower that is short of space, and without which no record can be committed.
+    /// If too few ISR members have disk space to satisfy `min.insync.replicas`, returns one of the followers that are short
+    /// of space.
     pub(crate) fn needed_follower_without_space(&self) -> Option<i32> {
         let Role::Leader(leadership) = &self.role else { return None };
         let with_space = || leadership.followers_with_space(&self.isr);
@@ -109,7 +110,8 @@ impl Partition {
         Some(self.proposal(state, isr))
     }
 
-    /// Called after an append. Proposes an ISR without the followers that have no space for it, before they can be elected.
+    /// Called after an append. Proposes removing the followers that have no disk space for the new records from the ISR, so
+    /// that they cannot be elected without those records.
     pub(crate) fn shrink_isr_for_space(self: &Arc<Self>, state: &mut PartitionState) -> Option<IsrProposal> {
         let Role::Leader(leadership) = &mut state.role else { return None };
         if !leadership.has_refusing_member(&state.isr) {
@@ -121,9 +123,11 @@ impl Partition {
         Some(self.proposal(state, isr))
     }
 
-    /// For a leader that is short of space, the request to elect a follower instead. `None` if it should keep leading for now.
+    /// Returns a proposal to elect a follower in place of this leader, which is short of disk space. Returns `None` if this
+    /// replica should keep leading for now.
     pub(crate) fn handover(self: &Arc<Self>, state: &mut PartitionState) -> Option<IsrProposal> {
-        // Producers that still wait for a commit would get an error, and send their records twice.
+        // Wait until all records are committed. Otherwise the producers that are waiting for a commit would get an error, and
+        // would send their records a second time.
         let (leader_end, min_isr) = (state.log.log_end_offset(), state.min_isr());
         if self.high_watermark() < leader_end {
             return None;
@@ -168,6 +172,7 @@ impl Partition {
             return;
         }
 
+        // Adopt a committed ISR without waiting for the metadata. After a rejection, allow the next proposal.
         match committed {
             Some(committed) if committed.partition_epoch < state.partition_epoch => {}
             Some(committed) => {

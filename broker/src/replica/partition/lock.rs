@@ -1,8 +1,11 @@
 //! The lock of a partition, which takes hung disks into account.
 //!
-//! A thread that writes to a hung disk holds the lock, maybe forever. So threads that serve clients do not
-//! wait for a partition in a stalled directory. Other threads wait until the directory responds or goes
-//! offline. Only [`Partition::lock`] waits without a limit.
+//! A thread that writes to a hung disk holds the lock, maybe forever. So the methods differ in when they give up:
+//!
+//! - [`Partition::try_enter`] gives up as soon as the directory is stalled.
+//! - [`Partition::enter_soon`] gives a stalled directory a few seconds to recover.
+//! - [`Partition::enter`] waits until the directory responds or goes offline.
+//! - [`Partition::lock`] never gives up.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::OnceLock;

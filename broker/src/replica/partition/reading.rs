@@ -1,4 +1,4 @@
-//! The checks of a fetch before the log is read: who may read from this replica, and from which offset.
+//! Validates a fetch before the log is read: whether this replica may serve the reader, and whether their logs diverge.
 //!
 //! Source: Kafka's `Partition.readRecords`, KIP-320 (epochs),
 //! KIP-392 (followers serve consumers), KIP-595 (diverging epochs).
@@ -17,16 +17,18 @@ pub(crate) struct Reader {
     pub(crate) last_fetched_epoch: i32,
     /// The id of the follower. `None` for a consumer.
     pub(crate) follower: Option<i32>,
-    /// Whether a follower may serve this reader too.
+    /// Whether this reader may fetch from a follower as well as from the leader (KIP-392).
     pub(crate) is_served_by_followers: bool,
 }
 
 impl PartitionState {
     /// Whether this replica may serve the reader.
     pub(crate) fn check_reader(&self, reader: &Reader) -> Result<(), ErrorCode> {
-        // Unlike Kafka's other requests, Fetch treats every negative epoch as none.
+        // Unlike Kafka's other requests, Fetch skips the check for every negative epoch, and not only for -1.
         self.check_epoch(reader.current_leader_epoch.max(-1))?;
 
+        // Reject a broker that is not a replica. If it has sent a leader epoch, this node may simply not have seen the
+        // reassignment yet.
         if reader.follower.is_some_and(|follower| !self.replicas.contains(&follower)) {
             return Err(match reader.current_leader_epoch {
                 0.. => ErrorCode::UNKNOWN_LEADER_EPOCH,

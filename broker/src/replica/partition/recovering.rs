@@ -8,8 +8,9 @@
 //! lost. ZooKeeper mode has no such report. There the broker registers again instead, which makes the
 //! controller remove it from all ISRs.
 //!
-//! Invariant: if a live replica has reported more records than this one has, this replica does not serve
-//! clients.
+//! Invariant: this replica does not decide to lead while a live follower has reported a log that qualifies it to take over
+//! ([`Comparison::HasMore`]). The exceptions are a cluster that does not support a handover, and a follower that fault
+//! injection keeps out of the ISR.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +40,7 @@ pub(crate) struct Recovery {
     /// When this replica was last reported to the controller as lost, in order to hand over the leadership.
     reported_lost_ms: Option<i64>,
     /// Whether the partition's leader recovery state in the metadata is RECOVERING. If so, the controller
-    /// must be told when the recovery ends.
+    /// must be notified when the recovery ends.
     is_marked_recovering: bool,
     has_warned: bool,
 }
@@ -190,6 +191,7 @@ impl Partition {
             return Ok(RecoveryStep::Wait);
         }
 
+        // Compare the followers' logs with this one, and decide whether to wait, lead or hand over.
         let waited_ms = now_ms - recovery.began_ms;
         let own = recovery.own(&state.log, state.loss);
         let peers = self.peers(recovery, &own, &state.replicas);
@@ -213,7 +215,7 @@ impl Partition {
                 state.loss = Loss::None;
 
                 // If the metadata does not mark the leader as recovering, start leading right away without
-                // telling the controller.
+                // notifying the controller.
                 if !recovery.is_marked_recovering {
                     self.begin_to_lead(state, now_ms)?;
                     self.try_commit(state);
@@ -221,10 +223,11 @@ impl Partition {
                     return Ok(RecoveryStep::Lead);
                 }
 
-                // Proposing the unchanged ISR tells the controller that the recovery is over.
+                // Propose the unchanged ISR, which notifies the controller that the recovery is over.
                 vec![(self.shared.node_id, -1)]
             }
             RecoveryAction::HandOver(id) => {
+                // The successor has more records, so this log is known to be incomplete.
                 if !state.loss.is_known() {
                     state.loss = Loss::Tail;
                 }

@@ -5,8 +5,8 @@
 //! - The log is not modified until a live leader has responded. Until then, the follower fetches from the
 //!   start of the hole instead of its log end, so that the leader does not mistake its log for a complete
 //!   one.
-//! - Once the follower's fetches have acknowledged records and got it back into the ISR, it never truncates
-//!   those records.
+//! - If the follower is back in the ISR, the repair does not truncate the records before the hole, which its fetches have
+//!   acknowledged, unless the leader has deleted them too.
 //! - A replica that is elected before the repair keeps the records after its hole.
 
 use metadata::directory;
@@ -17,7 +17,7 @@ use storage::StorageError;
 use super::{LeaderOffsets, Partition, PartitionState, Truncation};
 use crate::replica::loss::Loss;
 
-/// What a follower does about a hole in its log, which is a range of missing or damaged records.
+/// The action that a follower takes on a hole in its log, which is a range of missing or damaged records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repair {
     /// Do nothing yet, because the replica must leave the ISR before it truncates its log.
@@ -83,7 +83,7 @@ impl PartitionState {
 }
 
 impl Partition {
-    /// Carries out a repair. The truncated segments are deleted at once, because the new ones may need their
+    /// Carries out a repair. The truncated segments are deleted at once, because the refetched records may need their disk
     /// space.
     pub(crate) fn repair(&self, state: &mut PartitionState, repair: Repair) -> Result<(), StorageError> {
         match repair {

@@ -9,16 +9,16 @@
 //! expire soon. Once this replica has acknowledged them, the other replicas may remove them. If this replica
 //! then lost them in a power failure, it could not fetch them again.
 //!
-//! Without eligible leader replicas, a log also needs a sync at the start of each leader epoch. The last
-//! member of an ISR then stays in it after a crash. It takes the records of an epoch that it does not know
-//! for uncommitted ones ([`crate::replica::recovery`]), so a power failure must not make it forget an epoch.
+//! Without eligible leader replicas, a log also needs a sync at the start of each leader epoch. In such a cluster, the last
+//! ISR member stays in the ISR after a crash. During its recovery, it treats the followers' records as uncommitted if it
+//! does not know their epoch ([`crate::replica::recovery`]). So a power failure must not erase an epoch from its log.
 //! Apache Kafka syncs its leader epoch checkpoint for each new epoch.
 //!
 //! Invariants while a log needs a sync:
 //! - A leader does not advance its high watermark past the recovery point. That holds back consumers,
 //!   acks=all, transaction markers and coordinators.
 //! - A request with acks=1 waits until the recovery point has passed its batch.
-//! - A follower does not fetch, because the leader takes the fetch offset as an acknowledgement.
+//! - A follower does not fetch the partition, because the leader treats the fetch offset as an acknowledgement.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,7 +46,7 @@ const WRITEBACK_MS: i64 = 60_000;
 pub(super) struct SyncState {
     /// Whether a task is syncing this log. It continues until it gets [`NextSync::None`].
     has_task: bool,
-    /// The appends that have requested a sync since the last one began.
+    /// The number of appends that have requested a sync since the last sync began.
     appends: usize,
     /// Set while the sync task waits for more appends: the number of appends that it waits for, and a sender.
     /// Dropping the sender wakes the task.
@@ -110,8 +110,8 @@ impl PartitionState {
         config.delete_retention_ms < WRITEBACK_MS || self.log.recovery_point() < self.expiring_end
     }
 
-    /// Whether the log has records of a leader epoch that are all unsynced. Epoch 0 has no earlier one to be
-    /// mistaken for.
+    /// Whether none of the records of the latest non-empty leader epoch have been synced. Epoch 0 is exempt, because it
+    /// cannot be mistaken for an earlier epoch.
     fn has_unsynced_epoch(&self) -> bool {
         let later_epochs = self.log.leader_epochs().iter().filter(|entry| entry.epoch > 0);
         let latest = later_epochs.rev().find(|epoch| epoch.start_offset < self.log.log_end_offset());
@@ -173,7 +173,7 @@ impl Partition {
         }
     }
 
-    /// Makes `ack` wait for the sync of the records below `offset`. `None` if they need none.
+    /// Makes `ack` wait until the records below `offset` are synced. Returns `None` if they need no sync.
     pub(crate) fn await_sync(
         &self,
         state: &PartitionState,
@@ -206,6 +206,7 @@ impl Partition {
             return NextSync::None;
         }
 
+        // The recovery point has advanced, which may complete both acks=all and acks=1 batches.
         self.try_commit(&mut state);
         self.sync_acks.committed(state.sync_limit());
 
