@@ -39,20 +39,20 @@ const TRANSACTIONAL_ID: i16 = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.c
 pub(crate) type Check<Req, Res> = fn(&Access, i16, &mut Req) -> Checked<Res>;
 
 /// For a request that is allowed or refused as a whole.
-fn whole<R>(is_allowed: bool, refused: impl FnOnce() -> R) -> Checked<R> {
-    if is_allowed { Checked::Allowed } else { Checked::Refused(refused()) }
+fn whole<R>(is_allowed: bool, denied: impl FnOnce() -> R) -> Checked<R> {
+    if is_allowed { Checked::Allowed } else { Checked::Refused(denied()) }
 }
 
 /// Functions for requests that need one permission. The error is at the top of the response.
 macro_rules! one_permission {
     ($($(#[$doc:meta])* $name:ident($request:ty) -> $response:ty: $operation:ident,
-        |$asked:ident| $resource:expr, $code:ident;)+) => {$(
+        |$parameter:ident| $resource:expr, $code:ident;)+) => {$(
         $(#[$doc])*
-        pub(crate) fn $name(access: &Access, _version: i16, $asked: &mut $request) -> Checked<$response> {
+        pub(crate) fn $name(access: &Access, _version: i16, $parameter: &mut $request) -> Checked<$response> {
             whole(access.may(Operation::$operation, $resource), || {
-                let mut refused = <$response>::default();
-                refused.error_code = $code;
-                refused
+                let mut denied = <$response>::default();
+                denied.error_code = $code;
+                denied
             })
         }
     )+};

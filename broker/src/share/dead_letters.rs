@@ -83,13 +83,13 @@ impl DeadLetterQueues {
         match self.try_write(key, queue, config.copies_dead_letters, &mut letters).await {
             Ok(last) => Ok(last),
             Err(Failure::Retriable(error)) => Err(error),
-            Err(Failure::Permanent(why)) => {
+            Err(Failure::Permanent(reason)) => {
                 let (group, DeadLetters { first, last, .. }) = (&*key.group, letters);
                 let image = self.metadata.image();
                 let topic = image.topics.by_id(key.topic).map_or("", |topic| &topic.name);
                 tracing::warn!(
                     "The share group {group} is skipping the offsets {first} to {last} of {topic}-{} \
-                     without writing them to its dead-letter queue '{queue}': {why}",
+                     without writing them to its dead-letter queue '{queue}': {reason}",
                     key.partition
                 );
                 Ok(last)
@@ -118,13 +118,13 @@ impl DeadLetterQueues {
 
         let topic = image.topics.by_id(key.topic).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
         let originals = if copies { self.read(key, letters).await? } else { Vec::new() };
-        let most = settings.log.max_message_bytes.min(settings.log.segment_bytes) as usize;
+        let max_bytes = settings.log.max_message_bytes.min(settings.log.segment_bytes) as usize;
         let index = key.partition % i32::try_from(target.partitions.len()).unwrap_or(i32::MAX).max(1);
         let leader = target.partitions.get(&index).map_or(-1, |partition| partition.leader);
         let limit = clock::millis(self.settings.load().request_timeout_ms.into());
 
         loop {
-            let (batch, last) = batch_of(key, &topic.name, *letters, &originals, most);
+            let (batch, last) = batch_of(key, &topic.name, *letters, &originals, max_bytes);
             let produced = if leader == self.source.node_id {
                 tokio::time::timeout(limit, self.append(queue, index, batch)).await
             } else {
@@ -151,7 +151,7 @@ impl DeadLetterQueues {
     async fn prepare(&self, queue: &str) -> Result<(), Failure> {
         let settings = self.settings.load_full();
         let prefix = &settings.dead_letter_queue_prefix;
-        let wrong = if !is_valid_name(queue) || queue.starts_with("__") {
+        let problem = if !is_valid_name(queue) || queue.starts_with("__") {
             "that is not a valid name for a dead-letter topic".to_owned()
         } else if !queue.starts_with(prefix) {
             format!("its name must begin with '{prefix}' (errors.deadletterqueue.topic.name.prefix)")
@@ -178,7 +178,7 @@ impl DeadLetterQueues {
                 _ => return Ok(()),
             }
         };
-        Err(Failure::Permanent(wrong))
+        Err(Failure::Permanent(problem))
     }
 
     /// Reads the original records from the source partition, up to about [`ROUND_BYTES`]. Narrows `letters`
@@ -210,14 +210,14 @@ impl DeadLetterQueues {
 
         let (now_ms, settings) = (clock::now_ms(), partition.settings());
         let validated = validate(&mut batch, &settings.validate_args(&partition.name, now_ms));
-        let mut batch = validated.map_err(|refused| refused.code())?.rewritten.unwrap_or(batch);
+        let mut batch = validated.map_err(|error| error.code())?.rewritten.unwrap_or(batch);
 
         let mut ack = None;
-        let place =
+        let pending =
             append_for_all(&self.replicas, &partition, &mut batch, AppendOrigin::Client, now_ms, &mut ack)?;
-        let (Some(place), Some(ack)) = (place, ack) else { return Ok(()) };
+        let (Some(pending), Some(ack)) = (pending, ack) else { return Ok(()) };
         ack.settled().await;
-        succeeded(place.verdict().unwrap_or(ErrorCode::REQUEST_TIMED_OUT))
+        succeeded(pending.verdict().unwrap_or(ErrorCode::REQUEST_TIMED_OUT))
     }
 
     async fn send(&self, leader: i32, queue: &str, index: i32, batch: BytesMut) -> Result<(), ErrorCode> {
@@ -270,14 +270,14 @@ fn originals(bytes: &[u8], first: i64, last: i64) -> (Vec<Original>, i64) {
 }
 
 /// Builds a batch of dead-letter records, and returns it with the last source offset that it covers. Stops
-/// early if the batch has reached [`ROUND_BYTES`], or if the next record would take it over `most` bytes. A
+/// early if the batch has reached [`ROUND_BYTES`], or if the next record would take it over `max_bytes` bytes. A
 /// record that is too large on its own is written without its value, and if necessary without its key.
 fn batch_of(
     key: &ShareKey,
     topic: &str,
     letters: DeadLetters,
     originals: &[Original],
-    most: usize,
+    max_bytes: usize,
 ) -> (BytesMut, i64) {
     let (partition, deliveries) = (key.partition.to_string(), letters.deliveries.to_string());
     let cause = if letters.is_rejected {
@@ -308,13 +308,13 @@ fn batch_of(
             ..bare
         });
 
-        let fits = builder.size() + record_size(builder.count(), 0, &whole) <= most;
+        let fits = builder.size() + record_size(builder.count(), 0, &whole) <= max_bytes;
         if (!fits || builder.size() >= ROUND_BYTES) && !builder.is_empty() {
             break;
         }
 
         let keyed = RecordData { value: None, ..whole };
-        let is_key_small = builder.size() + record_size(builder.count(), 0, &keyed) <= most;
+        let is_key_small = builder.size() + record_size(builder.count(), 0, &keyed) <= max_bytes;
         builder.push(
             now_ms,
             if fits {

@@ -163,7 +163,7 @@ impl Delivery {
     }
 
     fn is_available(&self) -> bool {
-        self.phase == Phase::Settled(Settled::Available)
+        self.phase == Phase::Stable(Stable::Available)
     }
 
     /// Returns whether the record is available and must be delivered alone, as its final attempt.
@@ -173,8 +173,8 @@ impl Delivery {
 
     /// Returns whether the record is accepted or archived, or will be once a pending write is committed.
     fn is_finished(&self) -> bool {
-        let (Phase::Settled(next) | Phase::Settling { next, .. }) = &self.phase else { return false };
-        matches!(next, Settled::Accepted | Settled::Archived)
+        let (Phase::Stable(next) | Phase::Persisting { next, .. }) = &self.phase else { return false };
+        matches!(next, Stable::Accepted | Stable::Archived)
     }
 }
 
@@ -182,17 +182,17 @@ impl Delivery {
 enum Phase {
     Locked(Lock),
     /// The next state is being written to the share coordinator. If the write fails, the lock is restored.
-    Settling {
+    Persisting {
         write: u64,
-        next: Settled,
+        next: Stable,
         lock: Lock,
     },
-    Settled(Settled),
+    Stable(Stable),
 }
 
 /// The states that the share coordinator persists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Settled {
+enum Stable {
     Available,
     Accepted,
     /// The record is waiting for the dead-letter queue, because it was rejected (`is_rejected`) or reached
@@ -203,7 +203,7 @@ enum Settled {
     Archived,
 }
 
-impl Settled {
+impl Stable {
     fn code(self) -> i8 {
         match self {
             Self::Available => 0,
@@ -252,7 +252,7 @@ impl InFlight {
     pub(super) fn new(state: &PartitionState, start: i64, limits: Limits) -> Self {
         let mut records = Ranges::default();
         for batch in &state.batches {
-            let phase = Phase::Settled(Settled::from_record(batch, limits));
+            let phase = Phase::Stable(Stable::from_record(batch, limits));
             let delivery = Delivery {
                 count: batch.delivery_count,
                 companions: batch.last_offset.saturating_sub(batch.first_offset).saturating_add(1),
@@ -367,7 +367,7 @@ impl InFlight {
             next = batch.last + 1;
         }
 
-        self.note_acquired(&acquired, lock);
+        self.record_acquired(&acquired, lock);
         acquired
     }
 
@@ -377,7 +377,7 @@ impl InFlight {
         self.start.saturating_add(self.limits.records - 1).max(self.records.last().unwrap_or(-1))
     }
 
-    fn note_acquired(&mut self, acquired: &[AcquiredRange], lock: &Lock) {
+    fn record_acquired(&mut self, acquired: &[AcquiredRange], lock: &Lock) {
         for range in acquired.iter().filter(|range| range.deliveries == 1) {
             let companions = range.last - range.first + 1;
             self.records
@@ -389,9 +389,9 @@ impl InFlight {
         self.advance();
     }
 
-    /// Returns the offset of the `most`-th available record in `first..=last`, or `last` if there are fewer.
-    fn end_of(&mut self, first: i64, last: i64, most: i64) -> i64 {
-        let (mut end, mut left) = (last, most);
+    /// Returns the offset of the `count`-th available record in `first..=last`, or `last` if there are fewer.
+    fn end_of(&mut self, first: i64, last: i64, count: i64) -> i64 {
+        let (mut end, mut left) = (last, count);
         self.records.update(first, last, |(first, last), old| {
             if left > 0 && old.is_none_or(Delivery::is_available) {
                 left -= last - first + 1;
@@ -431,10 +431,10 @@ impl InFlight {
                     _ => first + run.len() as i64 - 1,
                 };
                 let next = match run[0] {
-                    Outcome::Accepted => Some(Settled::Accepted),
-                    Outcome::Released => Some(Settled::Available),
-                    Outcome::Rejected => Some(self.given_up(true)),
-                    Outcome::Gap => Some(Settled::Archived),
+                    Outcome::Accepted => Some(Stable::Accepted),
+                    Outcome::Released => Some(Stable::Available),
+                    Outcome::Rejected => Some(self.discarded_state(true)),
+                    Outcome::Gap => Some(Stable::Archived),
                     Outcome::Renewed => None,
                 };
                 match next {
@@ -467,7 +467,7 @@ impl InFlight {
         );
         let own: Vec<(i64, i64)> = own.map(|(first, last, _)| (first, last)).collect();
         for (first, last) in own {
-            self.finish(first, last, &mut write, Settled::Available);
+            self.finish(first, last, &mut write, Stable::Available);
         }
         write.finished = self.finished();
         write
@@ -493,15 +493,15 @@ impl InFlight {
 
     /// Marks the locked records in `first..=last` as settling, and adds their new state to `write`. That
     /// state is `next`, except that a record at the delivery limit does not become available again.
-    fn finish(&mut self, first: i64, last: i64, write: &mut Write, next: Settled) {
-        let (number, limit, given_up) = (write.number, self.limits.deliveries, self.given_up(false));
+    fn finish(&mut self, first: i64, last: i64, write: &mut Write, next: Stable) {
+        let (number, limit, discarded) = (write.number, self.limits.deliveries, self.discarded_state(false));
         self.records.update(first, last, |(first, last), old| {
             let Some(old @ Delivery { count, phase: Phase::Locked(lock), .. }) = old else {
                 return old.cloned();
             };
-            let next = if next == Settled::Available && *count >= limit { given_up } else { next };
+            let next = if next == Stable::Available && *count >= limit { discarded } else { next };
             write.batches.push(state_batch(first, last, next, *count));
-            old.with(Phase::Settling { write: number, next, lock: lock.clone() })
+            old.with(Phase::Persisting { write: number, next, lock: lock.clone() })
         });
     }
 
@@ -512,12 +512,12 @@ impl InFlight {
         let mut expiry: Option<i64> = None;
         for batch in &write.batches {
             self.records.update(batch.first_offset.max(start), batch.last_offset, |_, old| match old {
-                Some(old @ Delivery { phase: Phase::Settling { write: number, next, lock }, .. })
+                Some(old @ Delivery { phase: Phase::Persisting { write: number, next, lock }, .. })
                     if *number == write.number =>
                 {
                     if is_committed {
-                        has_released |= *next == Settled::Available;
-                        return old.with(Phase::Settled(*next));
+                        has_released |= *next == Stable::Available;
+                        return old.with(Phase::Stable(*next));
                     }
                     expiry = Some(expiry.map_or(lock.until_ms, |at| at.min(lock.until_ms)));
                     old.with(Phase::Locked(lock.clone()))
@@ -540,11 +540,11 @@ impl InFlight {
 
         // Collect the expired locks, and find the earliest expiry among the others.
         let mut write = self.begin_write();
-        let mut late = Vec::new();
+        let mut expired = Vec::new();
         self.next_expiry_ms = None;
         for (first, last, delivery) in self.records.iter() {
             match &delivery.phase {
-                Phase::Locked(lock) if lock.until_ms <= now_ms => late.push((first, last)),
+                Phase::Locked(lock) if lock.until_ms <= now_ms => expired.push((first, last)),
                 Phase::Locked(lock) => {
                     self.next_expiry_ms =
                         Some(self.next_expiry_ms.map_or(lock.until_ms, |at| at.min(lock.until_ms)));
@@ -553,8 +553,8 @@ impl InFlight {
             }
         }
 
-        for (first, last) in late {
-            self.finish(first, last, &mut write, Settled::Available);
+        for (first, last) in expired {
+            self.finish(first, last, &mut write, Stable::Available);
         }
         self.complete_write(&write, true);
 
@@ -568,14 +568,14 @@ impl InFlight {
     }
 
     /// Returns the next state of a record that is rejected or has reached the delivery limit.
-    fn given_up(&self, is_rejected: bool) -> Settled {
-        if self.limits.has_dead_letter_queue { Settled::Archiving { is_rejected } } else { Settled::Archived }
+    fn discarded_state(&self, is_rejected: bool) -> Stable {
+        if self.limits.has_dead_letter_queue { Stable::Archiving { is_rejected } } else { Stable::Archived }
     }
 
     /// Returns the first range of records that waits for the dead-letter queue.
     pub(super) fn dead_letters(&self) -> Option<DeadLetters> {
         self.records.iter().find_map(|(first, last, delivery)| match delivery.phase {
-            Phase::Settled(Settled::Archiving { is_rejected }) => {
+            Phase::Stable(Stable::Archiving { is_rejected }) => {
                 Some(DeadLetters { first, last, deliveries: delivery.count, is_rejected })
             }
             _ => None,
@@ -587,9 +587,9 @@ impl InFlight {
     pub(super) fn archived(&mut self, first: i64, last: i64) -> Write {
         let mut write = self.begin_write();
         self.records.update(first.max(self.start), last, |(first, last), old| match old {
-            Some(old @ Delivery { phase: Phase::Settled(Settled::Archiving { .. }), .. }) => {
-                write.batches.push(state_batch(first, last, Settled::Archived, old.count));
-                old.with(Phase::Settled(Settled::Archived))
+            Some(old @ Delivery { phase: Phase::Stable(Stable::Archiving { .. }), .. }) => {
+                write.batches.push(state_batch(first, last, Stable::Archived, old.count));
+                old.with(Phase::Stable(Stable::Archived))
             }
             other => other.cloned(),
         });
@@ -624,8 +624,8 @@ impl InFlight {
     /// Archives the offsets in this range that are available or were never delivered.
     fn archive(&mut self, first: i64, last: i64) {
         self.records.update(first, last, |_, old| match old {
-            None => Some(Delivery { count: 0, companions: 0, phase: Phase::Settled(Settled::Archived) }),
-            Some(delivery) if delivery.is_available() => delivery.with(Phase::Settled(Settled::Archived)),
+            None => Some(Delivery { count: 0, companions: 0, phase: Phase::Stable(Stable::Archived) }),
+            Some(delivery) if delivery.is_available() => delivery.with(Phase::Stable(Stable::Archived)),
             other => other.cloned(),
         });
     }
@@ -634,8 +634,8 @@ impl InFlight {
     fn advance(&mut self) {
         let mut start = self.start;
         for (first, last, delivery) in self.records.iter() {
-            let is_settled = matches!(delivery.phase, Phase::Settled(Settled::Accepted | Settled::Archived));
-            if first > start || !is_settled {
+            let is_done = matches!(delivery.phase, Phase::Stable(Stable::Accepted | Stable::Archived));
+            if first > start || !is_done {
                 break;
             }
             start = last + 1;
@@ -647,6 +647,6 @@ impl InFlight {
     }
 }
 
-fn state_batch(first: i64, last: i64, state: Settled, count: i16) -> StateBatch {
+fn state_batch(first: i64, last: i64, state: Stable, count: i16) -> StateBatch {
     StateBatch { first_offset: first, last_offset: last, delivery_state: state.code(), delivery_count: count }
 }

@@ -88,13 +88,13 @@ pub(crate) struct SharePartitions {
     /// Receives the sessions whose connection has closed. Only [`SharePartitions::run`] uses this receiver.
     abandoned: tokio::sync::Mutex<mpsc::UnboundedReceiver<(Member, u64)>>,
     /// The share partitions by group. A group is removed with its last partition.
-    open: DashMap<Arc<str>, OfGroup>,
+    open: DashMap<Arc<str>, GroupPartitions>,
     started: Instant,
     /// How far the control API has advanced the clock used for acquisition lock expiry.
     advanced_ms: AtomicI64,
     /// When the next lock of each share partition expires.
-    alarms: Mutex<Timers<ShareKey>>,
-    alarm_changed: Notify,
+    timers: Mutex<Timers<ShareKey>>,
+    timer_changed: Notify,
     acknowledged: Acknowledged,
 }
 
@@ -140,8 +140,8 @@ impl SharePartitions {
             open: DashMap::new(),
             started: Instant::now(),
             advanced_ms: AtomicI64::new(0),
-            alarms: Mutex::new(Timers::default()),
-            alarm_changed: Notify::new(),
+            timers: Mutex::new(Timers::default()),
+            timer_changed: Notify::new(),
             acknowledged: Acknowledged::default(),
         })
     }
@@ -187,7 +187,7 @@ impl SharePartitions {
     }
 
     /// Refreshes the limits of a share partition if the metadata has changed.
-    fn follow_settings(&self, partition: &SharePartition) {
+    fn refresh_limits(&self, partition: &SharePartition) {
         let image = self.metadata.image();
         let offset = image.provenance.last_offset;
         if partition.limits_of.load(Ordering::Acquire) < offset {
@@ -205,8 +205,8 @@ impl SharePartitions {
     pub(crate) async fn run(self: Arc<Self>, cancel: CancellationToken) {
         let mut abandoned = self.abandoned.lock().await;
         loop {
-            let next_ms = self.alarms.lock().next_ms();
-            let alarm = async {
+            let next_ms = self.timers.lock().next_ms();
+            let next_expiry = async {
                 match next_ms {
                     Some(at) => tokio::time::sleep(clock::millis(at - self.now_ms())).await,
                     None => std::future::pending().await,
@@ -215,9 +215,9 @@ impl SharePartitions {
 
             tokio::select! {
                 () = cancel.cancelled() => return,
-                () = self.alarm_changed.notified() => {}
+                () = self.timer_changed.notified() => {}
                 Some((member, number)) = abandoned.recv() => self.end_session(&member, Some(number)),
-                () = alarm => self.expire(),
+                () = next_expiry => self.expire(),
             }
         }
     }
@@ -232,13 +232,13 @@ impl SharePartitions {
     pub(crate) fn age_locks(self: &Arc<Self>, advanced_ms: i64) {
         self.advanced_ms.fetch_max(advanced_ms, Ordering::Relaxed);
         self.expire();
-        self.alarm_changed.notify_one();
+        self.timer_changed.notify_one();
     }
 
     fn expire(self: &Arc<Self>) {
         let now_ms = self.now_ms();
         loop {
-            let due = self.alarms.lock().pop_due(now_ms);
+            let due = self.timers.lock().pop_due(now_ms);
             let Some(key) = due else { return };
             let Some(partition) = self.get(&key) else { continue };
 
@@ -260,37 +260,37 @@ impl SharePartitions {
     /// Sets the timer for the next lock expiry.
     fn arm(&self, partition: &SharePartition, records: &InFlight) {
         let Some(at) = records.next_expiry_ms() else { return };
-        let mut alarms = self.alarms.lock();
-        let is_first = alarms.next_ms().is_none_or(|next| at < next);
-        alarms.set(partition.key.clone(), at);
-        drop(alarms);
+        let mut timers = self.timers.lock();
+        let is_first = timers.next_ms().is_none_or(|next| at < next);
+        timers.set(partition.key.clone(), at);
+        drop(timers);
         if is_first {
-            self.alarm_changed.notify_one();
+            self.timer_changed.notify_one();
         }
     }
 
     /// Returns the share partition if it is already loaded.
     pub(crate) fn get(&self, key: &ShareKey) -> Option<Arc<SharePartition>> {
         let partition = self.open.get(&key.group)?.get(&(key.topic, key.partition))?.get()?.clone();
-        self.follow_settings(&partition);
+        self.refresh_limits(&partition);
         Some(partition)
     }
 
     /// Returns the share partition, loading it first if necessary.
     pub(crate) async fn load(self: &Arc<Self>, key: &ShareKey) -> Result<Arc<SharePartition>, ErrorCode> {
-        let place = (key.topic, key.partition);
-        let cell = self.open.entry(key.group.clone()).or_default().entry(place).or_default().clone();
+        let topic_partition = (key.topic, key.partition);
+        let cell = self.open.entry(key.group.clone()).or_default().entry(topic_partition).or_default().clone();
         let loaded = cell.get_or_try_init(|| self.initialize(key)).await.cloned();
 
         if loaded.is_err() {
             self.open.remove_if_mut(&key.group, |_, open| {
-                if open.get(&place).is_some_and(|cell| !cell.initialized()) {
-                    open.remove(&place);
+                if open.get(&topic_partition).is_some_and(|cell| !cell.initialized()) {
+                    open.remove(&topic_partition);
                 }
                 open.is_empty()
             });
         }
-        loaded.inspect(|partition| self.follow_settings(partition))
+        loaded.inspect(|partition| self.refresh_limits(partition))
     }
 
     /// Builds a share partition from the state that the share coordinator has persisted.
@@ -386,14 +386,14 @@ impl SharePartitions {
         partition: &Arc<SharePartition>,
         from: i64,
         batches: &[FetchedBatch],
-        wanted: &Wanted,
+        acquisition: &Wanted,
     ) -> Vec<AcquiredRange> {
-        let lock = self.lock(&wanted.member, wanted.lock_ms);
+        let lock = self.lock(&acquisition.member, acquisition.lock_ms);
         let mut records = partition.records.lock();
         let Some(in_flight) = &mut *records else { return Vec::new() };
 
         let start = in_flight.start();
-        let acquired = in_flight.acquire(from, batches, &lock, wanted.portion);
+        let acquired = in_flight.acquire(from, batches, &lock, acquisition.portion);
         self.arm(partition, in_flight);
 
         if acquired.is_empty() && in_flight.start() > start {
@@ -560,7 +560,7 @@ impl SharePartitions {
     /// Writes dead-letter records until none is left or the share partition is unloaded. Any that remain are
     /// written when the share partition is next loaded.
     async fn archive(&self, partition: &SharePartition) {
-        let _turn = partition.archiving.lock().await;
+        let _guard = partition.archiving.lock().await;
         let (mut pause, mut has_warned) = (ARCHIVING_BACKOFF.0, false);
         loop {
             let Some(letters) = partition.records.lock().as_ref().and_then(InFlight::dead_letters) else {
@@ -644,17 +644,17 @@ impl SharePartitions {
         self.forget_of(&key.group, |partition| *partition == (key.topic, key.partition));
     }
 
-    fn forget_of(&self, group: &str, is_meant: impl Fn(&TopicPartition) -> bool) {
-        self.open.remove_if_mut(group, |_, open| !forget_in(open, is_meant));
+    fn forget_of(&self, group: &str, is_selected: impl Fn(&TopicPartition) -> bool) {
+        self.open.remove_if_mut(group, |_, open| !forget_in(open, is_selected));
     }
 }
 
 /// The share partitions of one group, loaded or being loaded.
-type OfGroup = HashMap<TopicPartition, Arc<OnceCell<Arc<SharePartition>>>>;
+type GroupPartitions = HashMap<TopicPartition, Arc<OnceCell<Arc<SharePartition>>>>;
 
 /// Unloads the matching partitions of a group. Returns whether the group still has any partitions.
-fn forget_in(open: &mut OfGroup, is_meant: impl Fn(&TopicPartition) -> bool) -> bool {
-    for (_, cell) in open.extract_if(|partition, _| is_meant(partition)) {
+fn forget_in(open: &mut GroupPartitions, is_selected: impl Fn(&TopicPartition) -> bool) -> bool {
+    for (_, cell) in open.extract_if(|partition, _| is_selected(partition)) {
         if let Some(partition) = cell.get() {
             partition.records.lock().take();
             partition.waiters.wake_all();

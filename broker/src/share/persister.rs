@@ -54,7 +54,7 @@ impl Persister {
     ) -> Result<PartitionState, ErrorCode> {
         let (deadline, mut backoff) = (Instant::now() + COORDINATOR_TIMEOUT, RETRY_BACKOFF.0);
         loop {
-            let response = self.ask_once(key, request).await;
+            let response = self.send_once(key, request).await;
             let is_retriable = matches!(
                 response,
                 Err(ErrorCode::NOT_COORDINATOR
@@ -71,7 +71,7 @@ impl Persister {
         }
     }
 
-    async fn ask_once(&self, key: &ShareKey, request: &StateRequest) -> Result<PartitionState, ErrorCode> {
+    async fn send_once(&self, key: &ShareKey, request: &StateRequest) -> Result<PartitionState, ErrorCode> {
         match self.leader(key).await? {
             broker if broker == self.peers.node_id => self.coordinator.ask(key, request).await,
             broker => {

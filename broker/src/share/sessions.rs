@@ -61,7 +61,7 @@ struct Session {
 pub(crate) struct ShareSessions {
     /// `group.share.max.share.sessions`.
     limit: usize,
-    refusal_warnings: LogPause,
+    rejection_warnings: LogPause,
     open: Mutex<BTreeMap<Member, Session>>,
     /// The number of the next session. A number is never used again.
     next_number: AtomicU64,
@@ -89,7 +89,7 @@ impl ShareSessions {
         (
             Self {
                 limit,
-                refusal_warnings: LogPause::default(),
+                rejection_warnings: LogPause::default(),
                 open: Mutex::default(),
                 next_number: AtomicU64::new(0),
                 abandoned,
@@ -115,7 +115,7 @@ impl ShareSessions {
 
             open.remove(&member);
             if open.len() >= self.limit {
-                if self.refusal_warnings.is_over(tokio::time::Instant::now()) {
+                if self.rejection_warnings.is_over(tokio::time::Instant::now()) {
                     tracing::warn!(
                         "Refusing a share session: group.share.max.share.sessions is {}",
                         self.limit

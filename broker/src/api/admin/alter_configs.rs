@@ -91,14 +91,14 @@ pub(crate) fn screen_legacy(
         let set = |config: &'_ protocol::messages::alter_configs_request::AlterableConfig| {
             (config.name.to_string(), config.value.as_ref().map(|value| value.to_string()))
         };
-        let wanted: Vec<(String, Option<String>)> = request.resources[i].configs.iter().map(set).collect();
-        let alterations: Vec<Alteration<'_>> = wanted
+        let properties: Vec<(String, Option<String>)> = request.resources[i].configs.iter().map(set).collect();
+        let alterations: Vec<Alteration<'_>> = properties
             .iter()
             .map(|(name, value)| Alteration { name, operation: Operation::Set, value: value.as_deref() })
             .collect();
         alter::check_form(&alterations)?;
         check_resource(image, broker, resources[i], |_| {
-            Ok(wanted.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect())
+            Ok(properties.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect())
         })
     })
 }
@@ -110,7 +110,7 @@ fn screen(
 ) -> Vec<Verdict> {
     let mut counts = HashMap::new();
     resources.iter().for_each(|resource| *counts.entry(resource).or_insert(0) += 1);
-    let verdict = |i: usize| {
+    let screen_one = |i: usize| {
         let (kind, name) = resources[i];
         if matches!(ResourceType::from_code(kind), Some(ResourceType::Broker | ResourceType::BrokerLogger))
             && let Some(error) = access.config_error(acl::Operation::AlterConfigs, kind, name)
@@ -123,7 +123,7 @@ fn screen(
         check(i)
     };
     (0..resources.len())
-        .map(|i| verdict(i).unwrap_or_else(|e| Verdict::Refused(e.code(), e.to_string())))
+        .map(|i| screen_one(i).unwrap_or_else(|e| Verdict::Refused(e.code(), e.to_string())))
         .collect()
 }
 
@@ -132,7 +132,7 @@ fn check_resource(
     image: &MetadataImage,
     Checking { node_id, fixed, .. }: Checking<'_>,
     (code, name): (i8, &str),
-    all: impl FnOnce(&dyn Overrides) -> Result<BTreeMap<String, String>, ConfigError>,
+    new_properties: impl FnOnce(&dyn Overrides) -> Result<BTreeMap<String, String>, ConfigError>,
 ) -> Result<Verdict, ConfigError> {
     match ResourceType::from_code(code) {
         Some(ResourceType::Topic | ResourceType::ClientMetrics | ResourceType::Group) => Ok(Verdict::Forward),
@@ -142,10 +142,10 @@ fn check_resource(
             let cluster = resources.get(&ConfigResource::cluster_default());
             let layers = Layers { broker: &broker, cluster: &cluster, fixed };
             let current = image.configs.of(&ConfigResource { kind: code, name: name.to_owned() });
-            let all = all(&current)?;
-            alter::broker_change(node_id, name, &all, &layers)?;
+            let new_properties = new_properties(&current)?;
+            alter::broker_change(node_id, name, &new_properties, &layers)?;
             // Certificates cannot be set for all brokers at once.
-            Ok(if name.is_empty() { Verdict::Forward } else { Verdict::IfStoresFit(all) })
+            Ok(if name.is_empty() { Verdict::Forward } else { Verdict::IfStoresFit(new_properties) })
         }
         Some(ResourceType::BrokerLogger) | None => {
             Err(ConfigError::Request(format!("Unknown resource type {code}")))
@@ -160,11 +160,11 @@ pub(crate) fn reassemble(
     screened: Screened,
     mut decided: BTreeMap<(i8, String), (i16, Option<String>)>,
 ) -> Vec<(i16, Option<String>)> {
-    let answer = |(resource, refused): (&(i8, String), Option<(i16, String)>)| match refused {
+    let result_of = |(resource, local_result): (&(i8, String), Option<(i16, String)>)| match local_result {
         Some((code, message)) => (code, Some(message).filter(|_| code != 0)),
         None => decided.remove(resource).unwrap_or((ErrorCode::UNKNOWN_SERVER_ERROR.code(), None)),
     };
-    resources.iter().zip(screened).map(answer).collect()
+    resources.iter().zip(screened).map(result_of).collect()
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use crate::replica::manager::ReplicaManager;
 
 /// The length of the longest folder name on Linux. To a topic's name,
 /// Kafka adds `-<partition>`, and for a move `.<32 digits>-future`.
-const MAX_FOLDER_NAME: usize = 255;
+const MAX_DIR_NAME: usize = 255;
 const FUTURE_SUFFIX: usize = 1 + 32 + "-future".len();
 
 /// Returns a result for each partition, in the order of the request.
@@ -30,7 +30,7 @@ pub(crate) fn handle(
     for dir in &request.dirs {
         for topic in &dir.topics {
             let partitions = topic.partitions.iter().map(|partition| {
-                let result = block_in_place(|| place(replicas, &dir.path, &topic.name, *partition));
+                let result = block_in_place(|| assign_dir(replicas, &dir.path, &topic.name, *partition));
                 AlterReplicaLogDirPartitionResult::default()
                     .with_partition_index(*partition)
                     .with_error_code(result.err().unwrap_or(ErrorCode::NONE).code())
@@ -49,22 +49,22 @@ pub(crate) fn handle(
     AlterReplicaLogDirsResponse::default().with_results(results)
 }
 
-fn place(replicas: &ReplicaManager, path: &str, topic: &str, partition: i32) -> Result<(), ErrorCode> {
-    if topic.len() + 1 + partition.to_string().len() + FUTURE_SUFFIX > MAX_FOLDER_NAME {
+fn assign_dir(replicas: &ReplicaManager, path: &str, topic: &str, partition: i32) -> Result<(), ErrorCode> {
+    if topic.len() + 1 + partition.to_string().len() + FUTURE_SUFFIX > MAX_DIR_NAME {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     let dirs = replicas.dirs();
-    let at = dirs.iter().position(|dir| dir.absolute_path() == path).ok_or(ErrorCode::LOG_DIR_NOT_FOUND)?;
-    if dirs[at].is_offline() {
+    let dir_index = dirs.iter().position(|dir| dir.absolute_path() == path).ok_or(ErrorCode::LOG_DIR_NOT_FOUND)?;
+    if dirs[dir_index].is_offline() {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
-    let is_there = replicas.by_name(topic, partition).is_ok_and(|hosted| hosted.log_dir() == at);
-    if dirs[at].is_cordoned() && !is_there {
+    let is_there = replicas.by_name(topic, partition).is_ok_and(|hosted| hosted.log_dir() == dir_index);
+    if dirs[dir_index].is_cordoned() && !is_there {
         return Err(ErrorCode::INVALID_REPLICA_ASSIGNMENT);
     }
     let hosted = replicas.by_name(topic, partition).map_err(|code| {
         // The topic may be created later.
-        replicas.prefer_dir(topic, partition, at);
+        replicas.prefer_dir(topic, partition, dir_index);
         match code {
             // Clients of this API expect Kafka's older code.
             ErrorCode::NOT_LEADER_OR_FOLLOWER => ErrorCode::REPLICA_NOT_AVAILABLE,
@@ -74,10 +74,10 @@ fn place(replicas: &ReplicaManager, path: &str, topic: &str, partition: i32) -> 
     if hosted.is_offline() {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
-    match replicas.begin_move(&hosted, at) {
+    match replicas.begin_move(&hosted, dir_index) {
         Ok(()) => Ok(()),
         Err(error) => {
-            replicas.io_failed(at, &error);
+            replicas.io_failed(dir_index, &error);
             Err(ErrorCode::KAFKA_STORAGE_ERROR)
         }
     }

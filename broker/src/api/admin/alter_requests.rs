@@ -50,7 +50,7 @@ impl ConfigChanges {
     }
 
     /// Opens the stores that the verdicts depend on.
-    async fn settle(&self, verdicts: Vec<Verdict>) -> Screened {
+    async fn finish_screening(&self, verdicts: Vec<Verdict>) -> Screened {
         let mut screened = Vec::with_capacity(verdicts.len());
         for verdict in verdicts {
             screened.push(match verdict {
@@ -76,12 +76,12 @@ impl ConfigChanges {
             &advertised::changed(&image, node_id, fixed, &changed).unwrap_or_default(),
         )?;
 
-        let now = alter::merged(&image.configs.of(&ConfigResource::broker(node_id)), &[]);
-        certificates::check(&self.listeners, fixed, now, changed).await
+        let current = alter::merged(&image.configs.of(&ConfigResource::broker(node_id)), &[]);
+        certificates::check(&self.listeners, fixed, current, changed).await
     }
 
     /// Test libraries connect as soon as they have changed the address, so the response waits until Metadata has it.
-    async fn addresses_are_known(&self, before: &MetadataImage) {
+    async fn wait_for_addresses(&self, before: &MetadataImage) {
         let node_id = self.settings.node_id;
         let values = alter::merged(&self.metadata.image().configs.of(&ConfigResource::broker(node_id)), &[]);
         if let Some(addresses) = advertised::changed(before, node_id, &self.settings.properties, &values) {
@@ -94,12 +94,12 @@ impl ConfigChanges {
 }
 
 /// The controller hears of a cordon from the next heartbeat. The client waits for that, so that its next topic respects it.
-async fn cordon_is_known(node_id: i32, metadata: &MetadataCache, replicas: &ReplicaManager) {
+async fn wait_for_cordon(node_id: i32, metadata: &MetadataCache, replicas: &ReplicaManager) {
     let known = metadata.wait_until(|image| {
         let broker = image.cluster.broker(node_id);
-        let told = broker.map(|broker| broker.cordoned_directories.clone().unwrap_or_default());
+        let registered = broker.map(|broker| broker.cordoned_directories.clone().unwrap_or_default());
         !image.features.metadata_version().is_cordoned_log_dirs_supported()
-            || told.is_none_or(|told| told == replicas.cordoned_dirs())
+            || registered.is_none_or(|registered| registered == replicas.cordoned_dirs())
     });
     let _ = tokio::time::timeout(Duration::from_secs(2), known).await;
 }
@@ -113,21 +113,21 @@ macro_rules! alter {
             let broker = Checking { node_id, fixed, access: &client.access };
             let before = parts.metadata.image();
             let verdicts = $screen(&before, broker, &request);
-            let screened = parts.settle(verdicts).await;
+            let screened = parts.finish_screening(verdicts).await;
             let ConfigChanges { controller, metadata, replicas, .. } = &parts;
             let names = request.resources.iter().map(|r| (r.resource_type, r.resource_name.to_string()));
             let names: Vec<(i8, String)> = names.collect();
-            let mut rest = request;
-            let mut refused = screened.iter().map(Option::is_some);
-            rest.resources.retain(|_| !refused.next().unwrap_or_default());
+            let mut forwarded = request;
+            let mut has_result = screened.iter().map(Option::is_some);
+            forwarded.resources.retain(|_| !has_result.next().unwrap_or_default());
             let mut decided = BTreeMap::new();
             let origin = client.access.requester().cloned().map_or(Origin::Broker, Origin::Client);
-            if !rest.resources.is_empty() {
-                match send(&**controller, origin, client.version, &client.client_id, &rest).await {
+            if !forwarded.resources.is_empty() {
+                match send(&**controller, origin, client.version, &client.client_id, &forwarded).await {
                     Ok((response, committed_offset)) => {
                         metadata.wait_for(committed_offset).await;
-                        cordon_is_known(node_id, metadata, replicas).await;
-                        parts.addresses_are_known(&before).await;
+                        wait_for_cordon(node_id, metadata, replicas).await;
+                        parts.wait_for_addresses(&before).await;
                         decided.extend(response.responses.into_iter().map(|r| {
                             let name = (r.resource_type, r.resource_name.to_string());
                             (name, (r.error_code, r.error_message.map(|m| m.to_string())))

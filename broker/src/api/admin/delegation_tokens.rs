@@ -32,9 +32,9 @@ where
     Q: TokenRequest + Encodable,
 {
     let version = client.version;
-    let by = client.access.requester().map(|requester| (*requester.principal).clone()).unwrap_or_default();
-    let Some(requester) = client.access.requester().cloned().filter(|_| may_ask(&by)) else {
-        return request.refused(version, &by, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
+    let principal = client.access.requester().map(|requester| (*requester.principal).clone()).unwrap_or_default();
+    let Some(requester) = client.access.requester().cloned().filter(|_| may_ask(&principal)) else {
+        return request.refused(version, &principal, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
     };
     let TokenChanges { controller, metadata } = parts;
     match send(&*controller, Origin::Client(requester), version, &client.client_id, &request).await {
@@ -42,7 +42,7 @@ where
             metadata.wait_for(committed_offset).await;
             response
         }
-        Err(error) => request.refused(version, &by, error.code()),
+        Err(error) => request.refused(version, &principal, error.code()),
     }
 }
 

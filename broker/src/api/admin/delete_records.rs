@@ -48,9 +48,9 @@ pub(crate) async fn handle(
         Deletion::Done(_) => None,
     };
     let log_dirs = deletions.iter().filter_map(log_dir).collect();
-    let late = block_in_place(|| replicas.persist_log_starts(&log_dirs));
+    let unpersisted_dirs = block_in_place(|| replicas.persist_log_starts(&log_dirs));
     for deletion in &mut deletions {
-        if log_dir(deletion).is_some_and(|at| late.contains(&at)) {
+        if log_dir(deletion).is_some_and(|at| unpersisted_dirs.contains(&at)) {
             // A crash could bring the records back. The client tries again.
             *deletion = Deletion::Done(Err(ErrorCode::KAFKA_STORAGE_ERROR));
         }
@@ -89,7 +89,7 @@ async fn wait_for_replicas(cache: &MetadataCache, deletions: &mut [Deletion], de
         Deletion::Begun(partition, _) => Some(partition.waiters.add(&wait, WaitsFor::LogStarts)),
         Deletion::Done(_) => None,
     });
-    let _places: Vec<_> = begun.collect();
+    let _registrations: Vec<_> = begun.collect();
     loop {
         for deletion in deletions.iter_mut() {
             let Deletion::Begun(partition, target) = deletion else { continue };

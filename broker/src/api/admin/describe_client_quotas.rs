@@ -57,7 +57,7 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<String, Match>, (Erro
         if !["ip", "user", "client-id"].contains(&kind) {
             return Err((ErrorCode::UNSUPPORTED_VERSION, format!("Unsupported entity type {kind}")));
         }
-        let wanted = match (component.match_type, &component._match) {
+        let name_match = match (component.match_type, &component._match) {
             (0, Some(name)) => Match::Exact(Some(name.to_string())),
             (0, None) => {
                 return invalid(
@@ -74,7 +74,7 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<String, Match>, (Erro
             }
             (other, _) => return invalid(format!("Unknown match type {other}")),
         };
-        filter.insert(kind.to_owned(), wanted);
+        filter.insert(kind.to_owned(), name_match);
     }
     if filter.contains_key("ip") && filter.len() > 1 {
         return invalid(
@@ -88,10 +88,10 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<String, Match>, (Erro
 
 fn matches(entity: &QuotaEntity, filter: &BTreeMap<String, Match>, strict: bool) -> bool {
     let parts = entity.parts();
-    let has = |(kind, wanted): (&String, &Match)| {
+    let has = |(kind, name_match): (&String, &Match)| {
         let part = parts.iter().find(|(other, _)| other == kind);
-        part.is_some_and(|(_, name)| match wanted {
-            Match::Exact(wanted) => wanted == name,
+        part.is_some_and(|(_, name)| match name_match {
+            Match::Exact(expected) => expected == name,
             Match::Specified => true,
         })
     };

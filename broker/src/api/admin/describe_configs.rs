@@ -12,17 +12,17 @@ use crate::metadata_cache::MetadataCache;
 use crate::metadata_source::zookeeper::ZkMetadata;
 
 pub(crate) async fn handle(
-    told: Option<ZkMetadata>,
+    source: Option<ZkMetadata>,
     metadata: Arc<MetadataCache>,
     settings: Arc<SettingsSource>,
     request: DescribeConfigsRequest,
 ) -> DescribeConfigsResponse {
-    if let Some(told) = told {
+    if let Some(source) = source {
         let resources = request.resources.iter().map(|resource| ConfigResource {
             kind: resource.resource_type,
             name: resource.resource_name.to_string(),
         });
-        let offset = told.refresh(resources).await;
+        let offset = source.refresh(resources).await;
         metadata.wait_for(offset).await;
     }
     settings.describe(&metadata.image(), &request)

@@ -50,10 +50,10 @@ async fn describe_all(
     version: i16,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
-    let wanted: Option<HashMap<String, HashSet<i32>>> = request.topics.map(|topics| {
+    let requested: Option<HashMap<String, HashSet<i32>>> = request.topics.map(|topics| {
         topics.into_iter().map(|t| (t.topic.0.to_string(), t.partitions.into_iter().collect())).collect()
     });
-    let is_wanted = |name: &TopicPartition| match &wanted {
+    let is_requested = |name: &TopicPartition| match &requested {
         None => true,
         Some(topics) => topics.get(&*name.topic).is_some_and(|ids| ids.contains(&name.partition)),
     };
@@ -65,19 +65,19 @@ async fn describe_all(
     let partitions: Vec<_> = replicas.all().into_iter().map(|p| (p.log_dir(), p)).collect();
     let (moves, unclaimed) = (replicas.moves(), replicas.unclaimed());
     let mut results = Vec::new();
-    for (at, dir) in replicas.dirs().iter().enumerate() {
+    for (dir_index, dir) in replicas.dirs().iter().enumerate() {
         let described = loop {
-            stall_wait::wait_briefly_for_dir(&replicas, at).await;
-            let coming = moves.iter().filter(|m| m.to == at && is_wanted(&m.partition.name));
+            stall_wait::wait_briefly_for_dir(&replicas, dir_index).await;
+            let incoming = moves.iter().filter(|m| m.to == dir_index && is_requested(&m.partition.name));
             let here =
-                partitions.iter().filter(|(home, p)| *home == at && is_wanted(&p.name)).map(|(_, p)| p);
-            let unclaimed = unclaimed.iter().filter(|log| log.log_dir == at && is_wanted(&log.name));
-            let described = describe(dir, here, coming, unclaimed, version);
+                partitions.iter().filter(|(home, p)| *home == dir_index && is_requested(&p.name)).map(|(_, p)| p);
+            let unclaimed = unclaimed.iter().filter(|log| log.log_dir == dir_index && is_requested(&log.name));
+            let described = describe(dir, here, incoming, unclaimed, version);
             // The disk may have become slow after the wait. The request
             // then waits again, until the disk counts as hanging.
             if described.is_some()
                 || dir.is_offline()
-                || replicas.stall_detector().stalled_for(at) >= HUNG_AFTER
+                || replicas.stall_detector().stalled_for(dir_index) >= HUNG_AFTER
             {
                 break described;
             }
@@ -101,7 +101,7 @@ fn offline(path: String) -> DescribeLogDirsResult {
 fn describe<'a>(
     dir: &DirState,
     partitions: impl Iterator<Item = &'a Arc<Partition>>,
-    coming: impl Iterator<Item = &'a Arc<Move>>,
+    incoming: impl Iterator<Item = &'a Arc<Move>>,
     unclaimed: impl Iterator<Item = &'a UnclaimedLog>,
     version: i16,
 ) -> Option<DescribeLogDirsResult> {
@@ -128,7 +128,7 @@ fn describe<'a>(
                 .with_partition_size(i64::try_from(log.size).unwrap_or(i64::MAX)),
         );
     }
-    for moving in coming {
+    for moving in incoming {
         let (size, end) = moving.size_and_end();
         let log_end = moving.partition.log_end_offset();
         topics.entry(moving.partition.name.topic.clone()).or_default().push(

@@ -15,15 +15,15 @@ use crate::api::metadata::NO_AUTHORIZED_OPERATIONS;
 use crate::cluster::auto_topics;
 use crate::metadata_cache::is_internal;
 
-/// Returns one page with at most `most_partitions` partitions.
+/// Returns one page with at most `max_partitions` partitions.
 pub(crate) fn handle(
     image: &MetadataImage,
-    most_partitions: i32,
+    max_partitions: i32,
     access: &Access,
     request: &DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
-    if let Some(refused) = refuse_cursor(request) {
-        return refused;
+    if let Some(error_response) = reject_invalid_cursor(request) {
+        return error_response;
     }
     let mut names: Vec<StrBytes> = if request.topics.is_empty() {
         image.topics.iter().map(|t| t.name.clone()).collect()
@@ -41,7 +41,7 @@ pub(crate) fn handle(
         Some(cursor) => (Some(cursor.topic_name.0.clone()), cursor.partition_index.max(0)),
         None => (None, 0),
     };
-    let mut left = request.response_partition_limit.clamp(1, most_partitions.max(1));
+    let mut left = request.response_partition_limit.clamp(1, max_partitions.max(1));
     let mut response = DescribeTopicPartitionsResponse::default();
     for name in names {
         if from_topic.as_ref().is_some_and(|from| name < *from) {
@@ -78,19 +78,19 @@ pub(crate) fn handle(
 }
 
 /// Refuses a cursor whose topic is not in the request, or whose partition is negative.
-fn refuse_cursor(request: &DescribeTopicPartitionsRequest) -> Option<DescribeTopicPartitionsResponse> {
+fn reject_invalid_cursor(request: &DescribeTopicPartitionsRequest) -> Option<DescribeTopicPartitionsResponse> {
     let cursor = request.cursor.as_ref()?;
-    let asked = request.topics.is_empty() || request.topics.iter().any(|t| t.name == cursor.topic_name);
-    if asked && cursor.partition_index >= 0 {
+    let is_requested = request.topics.is_empty() || request.topics.iter().any(|t| t.name == cursor.topic_name);
+    if is_requested && cursor.partition_index >= 0 {
         return None;
     }
-    let refused = request.topics.iter().map(|topic| {
+    let rejected = request.topics.iter().map(|topic| {
         DescribeTopicPartitionsResponseTopic::default()
             .with_error_code(ErrorCode::INVALID_REQUEST.code())
             .with_name(Some(topic.name.clone()))
             .with_topic_authorized_operations(NO_AUTHORIZED_OPERATIONS)
     });
-    Some(DescribeTopicPartitionsResponse::default().with_topics(refused.collect()))
+    Some(DescribeTopicPartitionsResponse::default().with_topics(rejected.collect()))
 }
 
 fn missing(access: &Access, name: StrBytes) -> DescribeTopicPartitionsResponseTopic {

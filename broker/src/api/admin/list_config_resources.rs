@@ -28,14 +28,14 @@ pub(crate) fn handle(
     client: &Client,
     request: &ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
-    let wanted = |kind: &ResourceType| match client.version {
+    let is_requested = |kind: &ResourceType| match client.version {
         0 => *kind == ResourceType::ClientMetrics,
         _ => request.resource_types.is_empty() || request.resource_types.contains(&kind.code()),
     };
     if request.resource_types.iter().any(|code| ResourceType::from_code(*code).is_none()) {
         return ListConfigResourcesResponse::default().with_error_code(ErrorCode::UNSUPPORTED_VERSION.code());
     }
-    let resources = TYPES.into_iter().filter(wanted).flat_map(|kind| {
+    let resources = TYPES.into_iter().filter(is_requested).flat_map(|kind| {
         names(image, client, kind).into_iter().map(move |name| {
             ConfigResource::default()
                 .with_resource_name(StrBytes::from_string(name))

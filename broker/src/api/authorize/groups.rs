@@ -41,11 +41,11 @@ pub(crate) fn offset_commit(
 ) -> Checked<OffsetCommitResponse> {
     let is_member = access.may(Operation::Read, Resource::group(&request.group_id));
     let code = if is_member { TOPIC } else { GROUP };
-    let refused = split_off(&mut request.topics, |topic| {
+    let denied = split_off(&mut request.topics, |topic| {
         is_member && access.may_each(Operation::Read, Resource::topic(&topic.name), topic.partitions.len())
     });
     Checked::partly(move |response: &mut OffsetCommitResponse| {
-        fill!(response, code, topics[t in refused] {
+        fill!(response, code, topics[t in denied] {
             name = t.name;
             partitions[p in t.partitions] { partition_index = p.partition_index; code; };
         };);
@@ -61,11 +61,11 @@ pub(crate) fn offset_delete(
     if !access.may(Operation::Delete, Resource::group(&request.group_id)) {
         return Checked::Refused(OffsetDeleteResponse::default().with_error_code(GROUP));
     }
-    let refused = split_off(&mut request.topics, |topic| {
+    let denied = split_off(&mut request.topics, |topic| {
         access.may_each(Operation::Read, Resource::topic(&topic.name), topic.partitions.len())
     });
     Checked::partly(move |response: &mut OffsetDeleteResponse| {
-        fill!(response, TOPIC, topics[t in refused] {
+        fill!(response, TOPIC, topics[t in denied] {
             name = t.name;
             partitions[p in t.partitions] { partition_index = p.partition_index; code; };
         };);
@@ -78,10 +78,10 @@ pub(crate) fn delete_groups(
     _version: i16,
     request: &mut DeleteGroupsRequest,
 ) -> Checked<DeleteGroupsResponse> {
-    let refused =
+    let denied =
         split_off(&mut request.groups_names, |id| access.may(Operation::Delete, Resource::group(id)));
     Checked::partly(move |response: &mut DeleteGroupsResponse| {
-        fill!(response, GROUP, results[id in refused] { group_id = id; code; };);
+        fill!(response, GROUP, results[id in denied] { group_id = id; code; };);
     })
 }
 
@@ -91,13 +91,13 @@ pub(crate) fn describe_groups(
     _version: i16,
     request: &mut DescribeGroupsRequest,
 ) -> Checked<DescribeGroupsResponse> {
-    let refused = split_off(&mut request.groups, |id| access.may(Operation::Describe, Resource::group(id)));
+    let denied = split_off(&mut request.groups, |id| access.may(Operation::Describe, Resource::group(id)));
     let access = access.clone();
     Checked::partly(move |response: &mut DescribeGroupsResponse| {
         for group in response.groups.iter_mut().filter(|group| group.authorized_operations != i32::MIN) {
             group.authorized_operations = access.operations(Resource::group(&group.group_id));
         }
-        fill!(response, GROUP, groups[id in refused] { group_id = id; code; };);
+        fill!(response, GROUP, groups[id in denied] { group_id = id; code; };);
     })
 }
 
@@ -154,7 +154,7 @@ macro_rules! described_groups {
         |$group:ident| $topics:expr, $hidden:literal;) => {
         $(#[$doc])*
         pub(crate) fn $name(access: &Access, _version: i16, request: &mut $request) -> Checked<$response> {
-            let refused = metadata::authorizer::split_off(&mut request.group_ids, |id| {
+            let denied = metadata::authorizer::split_off(&mut request.group_ids, |id| {
                 access.may(Operation::Describe, Resource::group(id))
             });
             let access = access.clone();
@@ -172,7 +172,7 @@ macro_rules! described_groups {
                         $group.authorized_operations = access.operations(Resource::group(&$group.group_id));
                     }
                 }
-                fill!(response, GROUP, groups[id in refused] { group_id = id; code; };);
+                fill!(response, GROUP, groups[id in denied] { group_id = id; code; };);
             })
         }
     };
@@ -214,19 +214,19 @@ pub(crate) fn find_coordinator(
     if version < 4 {
         return whole(may(&request.key), || {
             let message = message.filter(|_| version >= 1);
-            let nowhere = FindCoordinatorResponse::default().with_node_id(BrokerId(-1)).with_port(-1);
-            nowhere.with_error_code(code).with_error_message(message)
+            let no_node = FindCoordinatorResponse::default().with_node_id(BrokerId(-1)).with_port(-1);
+            no_node.with_error_code(code).with_error_message(message)
         });
     }
-    let refused = split_off(&mut request.coordinator_keys, may).into_iter().map(move |key| {
-        let nowhere = find_coordinator_response::Coordinator::default()
+    let denied = split_off(&mut request.coordinator_keys, may).into_iter().map(move |key| {
+        let no_node = find_coordinator_response::Coordinator::default()
             .with_key(key)
             .with_node_id(BrokerId(-1))
             .with_port(-1);
-        nowhere.with_error_code(code).with_error_message(message.clone())
+        no_node.with_error_code(code).with_error_message(message.clone())
     });
     if request.coordinator_keys.is_empty() {
-        return Checked::Refused(FindCoordinatorResponse::default().with_coordinators(refused.collect()));
+        return Checked::Refused(FindCoordinatorResponse::default().with_coordinators(denied.collect()));
     }
-    Checked::partly(move |response: &mut FindCoordinatorResponse| response.coordinators.extend(refused))
+    Checked::partly(move |response: &mut FindCoordinatorResponse| response.coordinators.extend(denied))
 }

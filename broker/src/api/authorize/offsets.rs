@@ -44,14 +44,14 @@ fn of_one_group(
 ) -> Checked<OffsetFetchResponse> {
     let topics = request.topics.as_mut();
     if !may_see(access, &request.group_id) {
-        let mut refused = OffsetFetchResponse::default();
+        let mut denied = OffsetFetchResponse::default();
         // Version 1 has an error code only in each partition.
         if version == 1 {
-            add_denied!(refused, GROUP, topics.into_iter().flatten());
+            add_denied!(denied, GROUP, topics.into_iter().flatten());
         } else {
-            refused.error_code = GROUP;
+            denied.error_code = GROUP;
         }
-        return Checked::Refused(refused);
+        return Checked::Refused(denied);
     }
     let Some(topics) = topics else {
         let access = access.clone();
@@ -59,16 +59,16 @@ fn of_one_group(
             response.topics.retain(|topic| may_see_topic(&access, &topic.name, topic.partitions.len()));
         });
     };
-    let refused = split_off(topics, |t| may_see_topic(access, &t.name, t.partition_indexes.len()));
+    let denied = split_off(topics, |t| may_see_topic(access, &t.name, t.partition_indexes.len()));
     Checked::partly(move |response: &mut OffsetFetchResponse| {
         if response.error_code == 0 {
-            add_denied!(response, TOPIC, refused);
+            add_denied!(response, TOPIC, denied);
         }
     })
 }
 
 fn of_groups(access: &Access, request: &mut OffsetFetchRequest) -> Checked<OffsetFetchResponse> {
-    let refused = split_off(&mut request.groups, |group| may_see(access, &group.group_id));
+    let denied = split_off(&mut request.groups, |group| may_see(access, &group.group_id));
     // For each group that is left: the topics that the client may not see. `None`: it asks for all topics.
     let hidden: Vec<Option<Vec<_>>> = request
         .groups
@@ -87,6 +87,6 @@ fn of_groups(access: &Access, request: &mut OffsetFetchRequest) -> Checked<Offse
                 Some(_) => {}
             }
         }
-        fill!(response, GROUP, groups[g in refused] { group_id = g.group_id; code; };);
+        fill!(response, GROUP, groups[g in denied] { group_id = g.group_id; code; };);
     })
 }

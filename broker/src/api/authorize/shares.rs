@@ -43,7 +43,7 @@ pub(crate) fn describe_share_group_offsets(
     request: &mut DescribeShareGroupOffsetsRequest,
 ) -> Checked<DescribeShareGroupOffsetsResponse> {
     let may_see = |name: &str| access.may(Operation::Describe, Resource::topic(name));
-    let refused = split_off(&mut request.groups, |group| {
+    let denied = split_off(&mut request.groups, |group| {
         access.may(Operation::Describe, Resource::group(&group.group_id))
     });
     // For each group that is left: the topics that the client may not see. `None`: it asks for all topics.
@@ -63,7 +63,7 @@ pub(crate) fn describe_share_group_offsets(
                 partitions[p in t.partitions] { partition_index = p; start_offset = -1; code; };
             };);
         }
-        fill!(response, GROUP, groups[g in refused] { group_id = g.group_id; code; };);
+        fill!(response, GROUP, groups[g in denied] { group_id = g.group_id; code; };);
     })
 }
 
@@ -76,11 +76,11 @@ pub(crate) fn alter_share_group_offsets(
     if !access.may(Operation::Read, Resource::group(&request.group_id)) {
         return Checked::Refused(AlterShareGroupOffsetsResponse::default().with_error_code(GROUP));
     }
-    let refused = split_off(&mut request.topics, |topic| {
+    let denied = split_off(&mut request.topics, |topic| {
         access.may(Operation::Read, Resource::topic(&topic.topic_name))
     });
     let mut errors = AlterShareGroupOffsetsResponse::default();
-    fill!(errors, TOPIC, responses[t in refused] {
+    fill!(errors, TOPIC, responses[t in denied] {
         topic_name = t.topic_name;
         partitions[p in t.partitions] { partition_index = p.partition_index; code; };
     };);
@@ -101,11 +101,11 @@ pub(crate) fn delete_share_group_offsets(
     if !access.may(Operation::Delete, Resource::group(&request.group_id)) {
         return Checked::Refused(DeleteShareGroupOffsetsResponse::default().with_error_code(GROUP));
     }
-    let refused = split_off(&mut request.topics, |topic| {
+    let denied = split_off(&mut request.topics, |topic| {
         access.may(Operation::Read, Resource::topic(&topic.topic_name))
     });
     Checked::partly(move |response: &mut DeleteShareGroupOffsetsResponse| {
-        fill!(response, TOPIC, responses[t in refused] { topic_name = t.topic_name; code; };);
+        fill!(response, TOPIC, responses[t in denied] { topic_name = t.topic_name; code; };);
     })
 }
 

@@ -13,11 +13,11 @@ pub(crate) fn list_offsets(
     _version: i16,
     request: &mut ListOffsetsRequest,
 ) -> Checked<ListOffsetsResponse> {
-    let refused = split_off(&mut request.topics, |topic| {
+    let denied = split_off(&mut request.topics, |topic| {
         access.may_each(Operation::Describe, Resource::topic(&topic.name), topic.partitions.len())
     });
     Checked::partly(move |response: &mut ListOffsetsResponse| {
-        fill!(response, TOPIC, topics[t in refused] {
+        fill!(response, TOPIC, topics[t in denied] {
             name = t.name;
             partitions[p in t.partitions] { partition_index = p.partition_index; code; };
         };);
@@ -30,11 +30,11 @@ pub(crate) fn delete_records(
     _version: i16,
     request: &mut DeleteRecordsRequest,
 ) -> Checked<DeleteRecordsResponse> {
-    let refused = split_off(&mut request.topics, |topic| {
+    let denied = split_off(&mut request.topics, |topic| {
         access.may_each(Operation::Delete, Resource::topic(&topic.name), topic.partitions.len())
     });
     Checked::partly(move |response: &mut DeleteRecordsResponse| {
-        fill!(response, TOPIC, topics[t in refused] {
+        fill!(response, TOPIC, topics[t in denied] {
             name = t.name;
             partitions[p in t.partitions] { partition_index = p.partition_index; low_watermark = -1; code; };
         };);
@@ -50,11 +50,11 @@ pub(crate) fn offset_for_leader_epoch(
     if access.may_also(Operation::ClusterAction, Resource::CLUSTER) {
         return Checked::Allowed;
     }
-    let refused = split_off(&mut request.topics, |topic| {
+    let denied = split_off(&mut request.topics, |topic| {
         access.may_each(Operation::Describe, Resource::topic(&topic.topic), topic.partitions.len())
     });
     Checked::partly(move |response: &mut OffsetForLeaderEpochResponse| {
-        fill!(response, TOPIC, topics[t in refused] {
+        fill!(response, TOPIC, topics[t in denied] {
             topic = t.topic;
             partitions[p in t.partitions] { partition = p.partition; code; };
         };);
@@ -67,11 +67,11 @@ pub(crate) fn describe_producers(
     _version: i16,
     request: &mut DescribeProducersRequest,
 ) -> Checked<DescribeProducersResponse> {
-    let refused = split_off(&mut request.topics, |topic| {
+    let denied = split_off(&mut request.topics, |topic| {
         access.may_each(Operation::Read, Resource::topic(&topic.name), topic.partition_indexes.len())
     });
     Checked::partly(move |response: &mut DescribeProducersResponse| {
-        fill!(response, TOPIC, topics[t in refused] {
+        fill!(response, TOPIC, topics[t in denied] {
             name = t.name;
             partitions[p in t.partition_indexes] { partition_index = p; code; };
         };);

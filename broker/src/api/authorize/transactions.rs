@@ -38,12 +38,12 @@ pub(crate) fn add_offsets_to_txn(
     _version: i16,
     request: &mut AddOffsetsToTxnRequest,
 ) -> Checked<AddOffsetsToTxnResponse> {
-    let refused = |code| Checked::Refused(AddOffsetsToTxnResponse::default().with_error_code(code));
+    let denied = |code| Checked::Refused(AddOffsetsToTxnResponse::default().with_error_code(code));
     if !access.may(Operation::Write, Resource::transactional_id(&request.transactional_id)) {
-        return refused(TRANSACTIONAL_ID);
+        return denied(TRANSACTIONAL_ID);
     }
     if !access.may(Operation::Read, Resource::group(&request.group_id)) {
-        return refused(GROUP);
+        return denied(GROUP);
     }
     Checked::Allowed
 }
@@ -98,11 +98,11 @@ pub(crate) fn txn_offset_commit(
         (true, false) => GROUP,
         (true, true) => TOPIC,
     };
-    let refused = split_off(&mut request.topics, |topic| {
+    let denied = split_off(&mut request.topics, |topic| {
         is_member && access.may_each(Operation::Read, Resource::topic(&topic.name), topic.partitions.len())
     });
     Checked::partly(move |response: &mut TxnOffsetCommitResponse| {
-        fill!(response, code, topics[t in refused] {
+        fill!(response, code, topics[t in denied] {
             name = t.name;
             partitions[p in t.partitions] { partition_index = p.partition_index; code; };
         };);
@@ -136,7 +136,7 @@ pub(crate) fn describe_transactions(
     _version: i16,
     request: &mut DescribeTransactionsRequest,
 ) -> Checked<DescribeTransactionsResponse> {
-    let refused = split_off(&mut request.transactional_ids, |id| {
+    let denied = split_off(&mut request.transactional_ids, |id| {
         access.may(Operation::Describe, Resource::transactional_id(id))
     });
     let access = access.clone();
@@ -146,7 +146,7 @@ pub(crate) fn describe_transactions(
                 .topics
                 .retain(|topic| access.may_also(Operation::Describe, Resource::topic(&topic.topic)));
         }
-        fill!(response, TRANSACTIONAL_ID, transaction_states[id in refused] { transactional_id = id; code; };);
+        fill!(response, TRANSACTIONAL_ID, transaction_states[id in denied] { transactional_id = id; code; };);
     })
 }
 

@@ -23,11 +23,11 @@ use crate::api::call::Client;
 use crate::context::Context;
 
 /// The epoch of a member that joins.
-const JOINS: i32 = 0;
+const JOIN_EPOCH: i32 = 0;
 /// The epoch of a member that leaves.
-const LEAVES: i32 = -1;
+const LEAVE_EPOCH: i32 = -1;
 /// The epoch of a static member that will come back.
-const AWAY: i32 = -2;
+const STATIC_LEAVE_EPOCH: i32 = -2;
 
 /// Whether this cluster serves the protocol of KIP-848.
 pub(crate) fn is_on(broker: &Context) -> bool {
@@ -45,33 +45,33 @@ pub(crate) fn handle(
         true => check(&request, client.version, &broker.groups.config().assignors),
         false => Err(ErrorCode::UNSUPPORTED_VERSION.into()),
     };
-    if let Err(refused) = checked.and_then(|()| name_member(&mut request)) {
-        return Reply::ready(refusal(refused));
+    if let Err(error) = checked.and_then(|()| generate_member_id(&mut request)) {
+        return Reply::ready(error_response(error));
     }
-    let answer = broker.groups.consumer_heartbeat((client.context(), &client.access), &request);
-    if request.member_epoch == AWAY {
+    let reply = broker.groups.consumer_heartbeat((client.context(), &client.access), &request);
+    if request.member_epoch == STATIC_LEAVE_EPOCH {
         broker.groups.note_connection(&request.group_id, &request.member_id, None);
     }
-    answer.map(|answer| answer.unwrap_or_else(refusal))
+    reply.map(|result| result.unwrap_or_else(error_response))
 }
 
-fn refuse(error: ErrorCode, message: &str) -> Refused {
+fn rejection(error: ErrorCode, message: &str) -> Refused {
     Refused { error, message: message.to_owned() }
 }
 
-fn refusal(refused: Refused) -> ConsumerGroupHeartbeatResponse {
-    let message = Some(refused.message).filter(|message| !message.is_empty());
+fn error_response(failure: Refused) -> ConsumerGroupHeartbeatResponse {
+    let message = Some(failure.message).filter(|message| !message.is_empty());
     ConsumerGroupHeartbeatResponse::default()
-        .with_error_code(refused.error.code())
+        .with_error_code(failure.error.code())
         .with_error_message(message.as_deref().map(wire_text))
 }
 
 /// Gives an id to a member of version 0 that has none.
-fn name_member(request: &mut ConsumerGroupHeartbeatRequest) -> Result<(), Refused> {
+fn generate_member_id(request: &mut ConsumerGroupHeartbeatRequest) -> Result<(), Refused> {
     if request.member_id.is_empty() {
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(|_| {
-            refuse(
+            rejection(
                 ErrorCode::UNKNOWN_SERVER_ERROR,
                 "Cannot generate a member id: the random number generator failed.",
             )
@@ -89,12 +89,12 @@ fn check(
     assignors: &[Assignor],
 ) -> Result<(), Refused> {
     let epoch = request.member_epoch;
-    let needs_id = version >= 1 || epoch > JOINS || epoch == LEAVES;
+    let needs_id = version >= 1 || epoch > JOIN_EPOCH || epoch == LEAVE_EPOCH;
     let is_blank = |text: &str| text.trim().is_empty();
     let is_set_to_blank =
         |text: &Option<protocol::StrBytes>| text.as_ref().is_some_and(|text| is_blank(text));
     let has_topics = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
-    let wrong = if needs_id && is_blank(&request.member_id) {
+    let problem = if needs_id && is_blank(&request.member_id) {
         "The member id is empty."
     } else if is_blank(&request.group_id) {
         "GroupId can't be empty."
@@ -102,28 +102,28 @@ fn check(
         "The instance id is empty."
     } else if is_set_to_blank(&request.rack_id) {
         "The rack id is empty."
-    } else if epoch == JOINS && request.rebalance_timeout_ms == -1 {
+    } else if epoch == JOIN_EPOCH && request.rebalance_timeout_ms == -1 {
         "A member that joins must send its rebalance timeout."
-    } else if epoch == JOINS && request.topic_partitions.as_ref().is_none_or(|owned| !owned.is_empty()) {
+    } else if epoch == JOIN_EPOCH && request.topic_partitions.as_ref().is_none_or(|owned| !owned.is_empty()) {
         "A member that joins must send an empty list of partitions."
-    } else if epoch == JOINS && !has_topics {
+    } else if epoch == JOIN_EPOCH && !has_topics {
         "A member that joins must send its topics or a regular expression for them."
-    } else if epoch == AWAY && request.instance_id.is_none() {
+    } else if epoch == STATIC_LEAVE_EPOCH && request.instance_id.is_none() {
         "Only a static member (one with an instance id) can leave temporarily."
-    } else if epoch < AWAY {
+    } else if epoch < STATIC_LEAVE_EPOCH {
         "The member epoch is invalid."
     } else {
         ""
     };
-    if !wrong.is_empty() {
-        return Err(refuse(ErrorCode::INVALID_REQUEST, wrong));
+    if !problem.is_empty() {
+        return Err(rejection(ErrorCode::INVALID_REQUEST, problem));
     }
     match &request.server_assignor {
         Some(name) if !assignors.iter().any(|assignor| assignor.name() == name.as_str()) => {
             let names: Vec<&str> = assignors.iter().map(|assignor| assignor.name()).collect();
             let message =
                 format!("The assignor {name} is not supported. Supported assignors: {}.", names.join(", "));
-            Err(refuse(ErrorCode::UNSUPPORTED_ASSIGNOR, &message))
+            Err(rejection(ErrorCode::UNSUPPORTED_ASSIGNOR, &message))
         }
         _ => Ok(()),
     }

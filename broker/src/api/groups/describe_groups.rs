@@ -45,11 +45,11 @@ pub(crate) fn handle(
     let with_operations = version >= 3 && request.include_authorized_operations;
     let mut repeats = Repeats::new();
     let described = request.groups.into_iter().map(|group_id| {
-        let answered = match repeats.allow(group_id.clone()) {
+        let result = match repeats.allow(group_id.clone()) {
             true => groups.describe(&group_id),
             false => Err((ErrorCode::INVALID_REQUEST, None)),
         };
-        let group = match answered {
+        let group = match result {
             Ok(group) => described(version, &group),
             Err((ErrorCode::GROUP_ID_NOT_FOUND, message)) => {
                 let dead = DescribedGroup::default().with_group_state("Dead".into());

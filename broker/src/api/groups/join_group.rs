@@ -23,19 +23,19 @@ pub(crate) fn handle(
     request: JoinGroupRequest,
 ) -> Reply<JoinGroupResponse> {
     let member_id: Arc<str> = request.member_id.as_str().into();
-    let refuse = |error| Reply::ready(response(version, JoinReply::error(member_id.clone(), error)));
+    let reject = |error| Reply::ready(response(version, JoinReply::error(member_id.clone(), error)));
     if request.group_id.is_empty() {
-        return refuse(ErrorCode::INVALID_GROUP_ID);
+        return reject(ErrorCode::INVALID_GROUP_ID);
     }
     let config = groups.config();
     if !(config.min_session_timeout_ms..=config.max_session_timeout_ms).contains(&request.session_timeout_ms)
     {
-        return refuse(ErrorCode::INVALID_SESSION_TIMEOUT);
+        return reject(ErrorCode::INVALID_SESSION_TIMEOUT);
     }
     let instance_id: Option<Arc<str>> = request.group_instance_id.as_ref().map(|id| id.as_str().into());
     let mut random = [0; 16];
     if getrandom::fill(&mut random).is_err() {
-        return refuse(ErrorCode::UNKNOWN_SERVER_ERROR);
+        return reject(ErrorCode::UNKNOWN_SERVER_ERROR);
     }
     let unique = uuid::Builder::from_random_bytes(random).into_uuid();
     let join = JoinRequest {

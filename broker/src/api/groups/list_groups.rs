@@ -18,10 +18,10 @@ pub(crate) fn handle(
         Ok(listed) => listed,
         Err(error) => return Reply::ready(ListGroupsResponse::default().with_error_code(error.code())),
     };
-    let wanted = |group: &&group::ListedGroup| {
+    let matches_filters = |group: &&group::ListedGroup| {
         passes(&request.states_filter, group.state) && passes(&request.types_filter, group.group_type)
     };
-    let groups = listed.iter().filter(wanted).map(|group| {
+    let groups = listed.iter().filter(matches_filters).map(|group| {
         let listed = ListedGroup::default()
             .with_group_id(GroupId(wire_text(&group.group_id)))
             .with_protocol_type(wire_text(&group.protocol_type));

@@ -20,12 +20,12 @@ pub(crate) fn handle(
 ) -> Reply<OffsetCommitResponse> {
     let mut offsets = Vec::new();
     let mut codes = Vec::new();
-    let mut any_topic = false;
+    let mut any_exists = false;
     for topic in &request.topics {
         let count = groups.topics().partition_count(&topic.name);
         for partition in &topic.partitions {
             let exists = count.is_some_and(|count| (0..count).contains(&partition.partition_index));
-            any_topic |= exists;
+            any_exists |= exists;
             let metadata = partition.committed_metadata.as_ref().map_or("", |text| text.as_str());
             let code = if !exists {
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
@@ -38,7 +38,7 @@ pub(crate) fn handle(
             codes.push(code);
         }
     }
-    if !any_topic {
+    if !any_exists {
         return Reply::ready(response(&request, codes));
     }
     let commit = CommitRequest {

@@ -26,10 +26,10 @@ pub(crate) fn handle(
     if version >= 8 {
         return fetch_many(groups, request);
     }
-    let asked: Option<Vec<(&str, &[i32])>> = request.topics.as_ref().map(|topics| {
+    let requested: Option<Vec<(&str, &[i32])>> = request.topics.as_ref().map(|topics| {
         topics.iter().map(|topic| (topic.name.as_str(), topic.partition_indexes.as_slice())).collect()
     });
-    let fetched = groups.fetch(&request.group_id, asked.as_deref(), request.require_stable);
+    let fetched = groups.fetch(&request.group_id, requested.as_deref(), request.require_stable);
     fetched.map(move |fetched| match fetched {
         Ok(topics) => OffsetFetchResponse::default().with_topics(topics.into_iter().map(old_topic).collect()),
         Err(error) if version >= 2 => OffsetFetchResponse::default().with_error_code(error.code()),
@@ -39,13 +39,13 @@ pub(crate) fn handle(
 
 /// The error codes of a response. Before version 8 there is one code for the
 /// whole response, later one for each group. Each partition has a code too.
-pub(crate) fn error_codes(answer: &OffsetFetchResponse) -> impl Iterator<Item = i16> {
-    let old = answer.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
-    let groups = answer.groups.iter().flat_map(|group| {
+pub(crate) fn error_codes(response: &OffsetFetchResponse) -> impl Iterator<Item = i16> {
+    let old = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
+    let groups = response.groups.iter().flat_map(|group| {
         let partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
         once(group.error_code).chain(partitions.map(|partition| partition.error_code))
     });
-    once(answer.error_code).chain(old).chain(groups)
+    once(response.error_code).chain(old).chain(groups)
 }
 
 fn fetch_many(groups: &GroupCoordinator, request: OffsetFetchRequest) -> Reply<OffsetFetchResponse> {
@@ -55,10 +55,10 @@ fn fetch_many(groups: &GroupCoordinator, request: OffsetFetchRequest) -> Reply<O
         .into_iter()
         .map(|group| {
             if !repeats.allow(group.group_id.clone()) {
-                let refused = new_group(Err(ErrorCode::INVALID_REQUEST));
-                return Reply::ready(refused.with_group_id(group.group_id));
+                let rejected = new_group(Err(ErrorCode::INVALID_REQUEST));
+                return Reply::ready(rejected.with_group_id(group.group_id));
             }
-            let asked: Option<Vec<(&str, &[i32])>> = group.topics.as_ref().map(|topics| {
+            let requested: Option<Vec<(&str, &[i32])>> = group.topics.as_ref().map(|topics| {
                 topics.iter().map(|topic| (topic.name.as_str(), topic.partition_indexes.as_slice())).collect()
             });
             if let Some(member_id) = &group.member_id
@@ -66,7 +66,7 @@ fn fetch_many(groups: &GroupCoordinator, request: OffsetFetchRequest) -> Reply<O
             {
                 return Reply::ready(new_group(Err(error)).with_group_id(group.group_id));
             }
-            let fetched = groups.fetch(&group.group_id, asked.as_deref(), request.require_stable);
+            let fetched = groups.fetch(&group.group_id, requested.as_deref(), request.require_stable);
             fetched.map(move |fetched| new_group(fetched).with_group_id(group.group_id))
         })
         .collect();

@@ -60,30 +60,30 @@ pub(crate) fn handle(
     }
     let (groups, topics) = (broker.groups.clone(), broker.auto_topics.clone());
     let tags = (client.version >= 1).then(|| required_tags(broker, &request.group_id)).flatten();
-    let answered = async move {
+    let result = async move {
         let beat = beat?.await?;
         if beat.missing.is_empty() {
             return Ok(beat);
         }
         let failure = match may_create(&client.access, &beat.missing) {
-            Err(refused) => Some(format!("Unauthorized to CREATE on topics {}.", refused.join(", "))),
+            Err(denied) => Some(format!("Unauthorized to CREATE on topics {}.", denied.join(", "))),
             Ok(()) => {
                 let missing = beat.missing.into_iter().map(creatable).collect();
                 let max_wait =
                     CREATE_TOPICS_TIMEOUT.min(millis(beat.response.heartbeat_interval_ms.into()) / 4);
                 // If it takes longer, the members get their tasks with a later heartbeat.
-                let refused = timeout(max_wait, topics.create_or_explain(client.asker(), missing)).await;
-                creation_failure(&refused.unwrap_or_default())
+                let rejected = timeout(max_wait, topics.create_or_explain(client.asker(), missing)).await;
+                creation_failure(&rejected.unwrap_or_default())
             }
         };
         let mut beat = groups.streams_heartbeat(client.context(), &request, IfMissing::GoOn).await?;
-        if let Some(why) = failure {
-            tell_refusal(&mut beat.response, &why);
+        if let Some(reason) = failure {
+            add_creation_failure(&mut beat.response, &reason);
         }
         Ok(beat)
     };
     async move {
-        answered.await.map_or_else(refusal, |StreamsHeartbeat { mut response, member, .. }| {
+        result.await.map_or_else(error_response, |StreamsHeartbeat { mut response, member, .. }| {
             let status = tags.zip(member).and_then(|(tags, member)| missing_tags(tags, &member.client_tags));
             response.status.get_or_insert_default().extend(status);
             response
@@ -111,9 +111,9 @@ fn missing_tags(required: Vec<String>, tags: &[KeyValue]) -> Option<Status> {
     (!missing.is_empty()).then_some(Status { status_code: MISSING_CLIENT_TAGS, status_detail })
 }
 
-fn refusal(refused: Refused) -> StreamsGroupHeartbeatResponse {
-    let error_message = Some(refused.message).filter(|message| !message.is_empty());
-    let error_code = refused.error.code();
+fn error_response(rejection: Refused) -> StreamsGroupHeartbeatResponse {
+    let error_message = Some(rejection.message).filter(|message| !message.is_empty());
+    let error_code = rejection.error.code();
     StreamsGroupHeartbeatResponse { error_code, error_message, ..Default::default() }
 }
 
@@ -122,25 +122,25 @@ fn may_create(access: &Access, missing: &[StreamsTopicInfo]) -> Result<(), Vec<S
     if access.may_also(Operation::Create, Resource::CLUSTER) {
         return Ok(());
     }
-    let refused = missing.iter().filter(|topic| !access.may(Operation::Create, Resource::topic(&topic.name)));
-    let refused: Vec<String> = refused.map(|topic| topic.name.clone()).collect();
-    if refused.is_empty() { Ok(()) } else { Err(refused) }
+    let denied = missing.iter().filter(|topic| !access.may(Operation::Create, Resource::topic(&topic.name)));
+    let denied: Vec<String> = denied.map(|topic| topic.name.clone()).collect();
+    if denied.is_empty() { Ok(()) } else { Err(denied) }
 }
 
 /// The controller's reasons for the first few topics that it has refused. A reason may quote a value of any length.
-fn creation_failure(refused: &[CreatableTopicResult]) -> Option<String> {
-    let reasons = refused.iter().take(3).map(|topic| {
+fn creation_failure(rejected: &[CreatableTopicResult]) -> Option<String> {
+    let reasons = rejected.iter().take(3).map(|topic| {
         let reason = topic.error_message.as_deref().unwrap_or(ErrorCode(topic.error_code).name());
         format!("{} ({reason:.1000})", topic.name.as_str())
     });
-    (!refused.is_empty()).then(|| format!("Creation failed: {}.", reasons.collect::<Vec<_>>().join(", ")))
+    (!rejected.is_empty()).then(|| format!("Creation failed: {}.", reasons.collect::<Vec<_>>().join(", ")))
 }
 
 /// Adds to the status why the topics are still missing.
-fn tell_refusal(response: &mut StreamsGroupHeartbeatResponse, why: &str) {
+fn add_creation_failure(response: &mut StreamsGroupHeartbeatResponse, reason: &str) {
     let mut all = response.status.iter_mut().flatten();
     if let Some(status) = all.find(|status| status.status_code == MISSING_INTERNAL_TOPICS) {
-        status.status_detail = format!("{}; {why}", status.status_detail);
+        status.status_detail = format!("{}; {reason}", status.status_detail);
     }
 }
 
@@ -161,8 +161,8 @@ fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refused> {
     let has_some = |tasks: &Option<Vec<_>>| tasks.as_ref().is_some_and(|tasks| !tasks.is_empty());
     let tasks = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
     let parts = request.topology.iter().flat_map(|topology| &topology.subtopologies);
-    let (joins, told) = (request.member_epoch == 0, tasks.iter().filter(|tasks| tasks.is_some()).count());
-    let wrong = if parts.into_iter().any(|part| !part.source_topic_regex.is_empty()) {
+    let (joins, reported_lists) = (request.member_epoch == 0, tasks.iter().filter(|tasks| tasks.is_some()).count());
+    let problem = if parts.into_iter().any(|part| !part.source_topic_regex.is_empty()) {
         "Regular expressions for source topics are not supported yet."
     } else if request.member_id.trim().is_empty() {
         "MemberId can't be empty."
@@ -182,23 +182,23 @@ fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refused> {
         "InstanceId can't be null."
     } else if request.member_epoch < -2 {
         "MemberEpoch is invalid."
-    } else if told != 0 && told != tasks.len() {
+    } else if reported_lists != 0 && reported_lists != tasks.len() {
         "If one task-type is non-null, all must be non-null."
     } else if !joins && request.topology.is_some() {
         "Topology can only be provided when (re-)joining."
     } else {
         ""
     };
-    if !wrong.is_empty() {
-        return Err(Refused { error: ErrorCode::INVALID_REQUEST, message: wrong.to_owned() });
+    if !problem.is_empty() {
+        return Err(Refused { error: ErrorCode::INVALID_REQUEST, message: problem.to_owned() });
     }
     request.topology.as_ref().map_or(Ok(()), check_topology)
 }
 
 /// Checks the names of the topics, and that nobody else decides about the changelogs.
 fn check_topology(topology: &Topology) -> Result<(), Refused> {
-    let named = |wrong: &dyn Fn(&str) -> bool| -> Option<String> {
-        let names: Vec<&str> = topics_of(topology).filter(|name| wrong(name)).collect();
+    let named = |is_invalid: &dyn Fn(&str) -> bool| -> Option<String> {
+        let names: Vec<&str> = topics_of(topology).filter(|name| is_invalid(name)).collect();
         (!names.is_empty()).then(|| names.join(","))
     };
     let mut changelogs = topology.subtopologies.iter().flat_map(|part| &part.state_changelog_topics);

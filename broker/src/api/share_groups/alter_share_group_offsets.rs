@@ -26,10 +26,10 @@ pub(crate) fn handle(
     let (groups, shares) = (broker.groups.clone(), broker.shares.clone());
     async move {
         if !is_on {
-            return refusal(ErrorCode::UNSUPPORTED_VERSION);
+            return error_response(ErrorCode::UNSUPPORTED_VERSION);
         }
         if request.group_id.is_empty() {
-            return refusal(ErrorCode::INVALID_GROUP_ID);
+            return error_response(ErrorCode::INVALID_GROUP_ID);
         }
         let id = |name: &str| image.topics.by_name(name).map(|topic| topic.id);
         let mut offsets: BTreeMap<(Uuid, i32), i64> = BTreeMap::new();
@@ -43,21 +43,21 @@ pub(crate) fn handle(
         let partitions: Partitions = offsets.keys().copied().collect();
         let state_epoch = match groups.alter_share_offsets(&request.group_id, &partitions).await {
             Ok(epoch) => epoch,
-            Err(error) => return refusal(error),
+            Err(error) => return error_response(error),
         };
         let group: Arc<str> = request.group_id.as_str().into();
         // Only a new state can be without a start.
         let unset = offsets.iter().filter(|(_, start_offset)| **start_offset < 0);
         let deletions: Vec<_> = unset.map(|(partition, _)| (*partition, StateRequest::Delete)).collect();
         let deleted = ask_all(&shares, &group, deletions.into_iter()).await;
-        let questions = offsets.into_iter().map(|(partition, start_offset)| {
+        let requests = offsets.into_iter().map(|(partition, start_offset)| {
             (partition, StateRequest::Initialize { state_epoch, start_offset })
         });
-        let mut done: BTreeMap<_, _> = ask_all(&shares, &group, questions).await.into_iter().collect();
+        let mut done: BTreeMap<_, _> = ask_all(&shares, &group, requests).await.into_iter().collect();
         done.extend(deleted.into_iter().filter(|(_, deleted)| deleted.is_err()));
-        let begun: Partitions = done.iter().filter(|(_, done)| done.is_ok()).map(|(key, _)| *key).collect();
-        if let Err(error) = groups.share_states_begun(&group, &begun, true).await {
-            return refusal(error);
+        let initialized: Partitions = done.iter().filter(|(_, done)| done.is_ok()).map(|(key, _)| *key).collect();
+        if let Err(error) = groups.share_states_begun(&group, &initialized, true).await {
+            return error_response(error);
         }
         let topics = request.topics.into_iter().map(|topic| {
             let topic_id = id(&topic.topic_name);
@@ -82,7 +82,7 @@ pub(crate) fn handle(
     }
 }
 
-fn refusal(error: ErrorCode) -> AlterShareGroupOffsetsResponse {
+fn error_response(error: ErrorCode) -> AlterShareGroupOffsetsResponse {
     AlterShareGroupOffsetsResponse::default().with_error_code(error.code()).with_error_message(message(error))
 }
 

@@ -23,17 +23,17 @@ pub(crate) fn handle(
     let (groups, shares) = (broker.groups.clone(), broker.shares.clone());
     async move {
         if !is_on {
-            return refusal(ErrorCode::UNSUPPORTED_VERSION);
+            return error_response(ErrorCode::UNSUPPORTED_VERSION);
         }
         if request.group_id.is_empty() {
-            return refusal(ErrorCode::INVALID_GROUP_ID);
+            return error_response(ErrorCode::INVALID_GROUP_ID);
         }
         let id = |name: &str| image.topics.by_name(name).map(|topic| topic.id);
-        let wanted: BTreeSet<Uuid> =
+        let requested: BTreeSet<Uuid> =
             request.topics.iter().filter_map(|topic| id(&topic.topic_name)).collect();
-        let done = match delete_states(&groups, &shares, &request.group_id, Some(&wanted)).await {
+        let done = match delete_states(&groups, &shares, &request.group_id, Some(&requested)).await {
             Ok(done) => done,
-            Err(error) => return refusal(error),
+            Err(error) => return error_response(error),
         };
         let topics = request.topics.into_iter().map(|topic| {
             let topic_id = id(&topic.topic_name);
@@ -72,19 +72,19 @@ async fn delete_states(
     topics: Option<&BTreeSet<Uuid>>,
 ) -> Result<BTreeMap<Uuid, ErrorCode>, ErrorCode> {
     let partitions = groups.delete_share_states(group_id, topics).await?;
-    let questions = partitions.iter().map(|partition| (partition, StateRequest::Delete));
-    let answers = ask_all(shares, &group_id.into(), questions).await;
+    let requests = partitions.iter().map(|partition| (partition, StateRequest::Delete));
+    let results = ask_all(shares, &group_id.into(), requests).await;
     let mut done: BTreeMap<Uuid, ErrorCode> = BTreeMap::new();
-    for ((topic, _), answer) in answers {
+    for ((topic, _), result) in results {
         let worst = done.entry(topic).or_default();
-        *worst = answer.err().unwrap_or(*worst);
+        *worst = result.err().unwrap_or(*worst);
     }
     let deleted = done.iter().filter(|(_, error)| **error == ErrorCode::NONE).map(|(topic, _)| *topic);
     groups.share_states_deleted(group_id, &deleted.collect()).await?;
     Ok(done)
 }
 
-fn refusal(error: ErrorCode) -> DeleteShareGroupOffsetsResponse {
+fn error_response(error: ErrorCode) -> DeleteShareGroupOffsetsResponse {
     DeleteShareGroupOffsetsResponse::default()
         .with_error_code(error.code())
         .with_error_message(Some(StrBytes::from_static_str(error.message())))

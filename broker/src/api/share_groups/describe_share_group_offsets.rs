@@ -54,16 +54,16 @@ pub(crate) fn handle(
         let mut described = Vec::with_capacity(request.groups.len());
         for group in request.groups {
             let id = group.group_id.clone();
-            let answer = match is_on {
+            let result = match is_on {
                 true => sources.describe(group).await,
                 false => Err(ErrorCode::UNSUPPORTED_VERSION),
             };
-            let answer = answer.unwrap_or_else(|error| DescribeShareGroupOffsetsResponseGroup {
+            let result = result.unwrap_or_else(|error| DescribeShareGroupOffsetsResponseGroup {
                 error_code: error.code(),
                 error_message: Some(error.message().to_owned()),
                 ..Default::default()
             });
-            described.push(DescribeShareGroupOffsetsResponseGroup { group_id: id, ..answer });
+            described.push(DescribeShareGroupOffsetsResponseGroup { group_id: id, ..result });
         }
         DescribeShareGroupOffsetsResponse { throttle_time_ms: 0, groups: described }
     }
@@ -76,11 +76,11 @@ impl Sources {
         group: DescribeShareGroupOffsetsRequestGroup,
     ) -> Result<DescribeShareGroupOffsetsResponseGroup, ErrorCode> {
         let topics = &self.image.topics;
-        let (wanted, unknown): (BTreeSet<TopicPartition>, Vec<_>) = match group.topics {
+        let (selected, unknown): (BTreeSet<TopicPartition>, Vec<_>) = match group.topics {
             None => (self.groups.share_partitions(&group.group_id)?.iter().collect(), Vec::new()),
-            Some(asked) => {
+            Some(requested) => {
                 let (known, unknown): (Vec<_>, Vec<_>) =
-                    asked.into_iter().partition(|topic| topics.by_name(&topic.topic_name).is_some());
+                    requested.into_iter().partition(|topic| topics.by_name(&topic.topic_name).is_some());
                 let of = |topic: DescribeShareGroupOffsetsRequestTopic| {
                     let id = topics.by_name(&topic.topic_name).map(|topic| topic.id).unwrap_or_default();
                     topic.partitions.into_iter().map(move |partition| (id, partition))
@@ -89,15 +89,15 @@ impl Sources {
             }
         };
         let id: Arc<str> = group.group_id.into();
-        let questions = wanted.into_iter().map(|partition| (partition, StateRequest::Summary));
-        let answers = ask_all(&self.shares, &id, questions).await;
+        let requests = selected.into_iter().map(|partition| (partition, StateRequest::Summary));
+        let states = ask_all(&self.shares, &id, requests).await;
         let ends = match self.has_lag {
-            true => self.ends(&answers).await,
+            true => self.ends(&states).await,
             false => Ends::new(),
         };
         let mut described: Vec<DescribeShareGroupOffsetsResponseTopic> =
-            unknown.into_iter().map(no_topic).collect();
-        for ((topic_id, partition), state) in answers {
+            unknown.into_iter().map(unknown_topic).collect();
+        for ((topic_id, partition), state) in states {
             let Some(topic) = topics.by_id(topic_id) else { continue };
             let unknown = PartitionState { start_offset: UNKNOWN, finished: -1, ..PartitionState::default() };
             let state = state.unwrap_or(unknown);
@@ -133,22 +133,22 @@ impl Sources {
                 continue;
             };
             let key = (TopicName(topic.name.clone()), *index);
-            match self.end_here(*topic_id, *index) {
+            match self.local_end(*topic_id, *index) {
                 Some(end) => drop(ends.insert(key, end)),
                 None => elsewhere.entry(partition.leader).or_default().push(key),
             }
         }
-        let mut asked = JoinSet::new();
+        let mut lookups = JoinSet::new();
         for (leader, partitions) in elsewhere {
             let shares = self.shares.clone();
-            asked.spawn(async move { shares.persister().ends(leader, &partitions).await });
+            lookups.spawn(async move { shares.persister().ends(leader, &partitions).await });
         }
-        ends.extend(asked.join_all().await.into_iter().flatten());
+        ends.extend(lookups.join_all().await.into_iter().flatten());
         ends
     }
 
     /// The end of a partition that this broker leads.
-    fn end_here(&self, topic: Uuid, partition: i32) -> Option<i64> {
+    fn local_end(&self, topic: Uuid, partition: i32) -> Option<i64> {
         let partition = self.replicas.by_id(topic, partition).ok()?;
         let is_leader = partition.enter_soon().is_some_and(|state| state.is_leader());
         is_leader.then(|| partition.high_watermark())
@@ -160,7 +160,7 @@ fn lag(end: i64, state: &PartitionState) -> i64 {
     (end - state.start_offset - i64::from(state.finished)).max(0)
 }
 
-fn no_topic(topic: DescribeShareGroupOffsetsRequestTopic) -> DescribeShareGroupOffsetsResponseTopic {
+fn unknown_topic(topic: DescribeShareGroupOffsetsRequestTopic) -> DescribeShareGroupOffsetsResponseTopic {
     let partition = |index| DescribeShareGroupOffsetsResponsePartition {
         partition_index: index,
         start_offset: UNKNOWN,

@@ -51,16 +51,16 @@ pub(crate) fn handle(
         Ok((begin(&shares, &member, lock_ms, acks), member, lock_ms))
     });
     async move {
-        let (answers, member, lock_ms) = match begun {
+        let (results, member, lock_ms) = match begun {
             Ok(begun) => begun,
-            Err(error) => return refusal(error),
+            Err(error) => return error_response(error),
         };
-        let answers = answers.await;
+        let results = results.await;
         if epoch == FINAL_EPOCH {
             shares.end_session(&member, None);
         }
         let mut topics: Vec<ShareAcknowledgeTopicResponse> = Vec::new();
-        for ((topic_id, partition), error) in answers {
+        for ((topic_id, partition), error) in results {
             let result = PartitionData {
                 partition_index: partition,
                 error_code: error.code.code(),
@@ -81,7 +81,7 @@ pub(crate) fn handle(
     }
 }
 
-fn refusal(error: ErrorCode) -> ShareAcknowledgeResponse {
+fn error_response(error: ErrorCode) -> ShareAcknowledgeResponse {
     ShareAcknowledgeResponse { error_code: error.code(), ..ShareAcknowledgeResponse::default() }
 }
 
@@ -131,15 +131,15 @@ pub(crate) fn begin(
     });
     let begun: Vec<_> = begun.collect();
     async move {
-        let mut answers = Vec::with_capacity(begun.len());
+        let mut results = Vec::with_capacity(begun.len());
         for (partition, done) in begun {
             let done = match done {
                 Ok(done) => done.await,
                 Err(error) => Err(error.into()),
             };
-            answers.push((partition, done.err().unwrap_or_default()));
+            results.push((partition, done.err().unwrap_or_default()));
         }
-        answers
+        results
     }
 }
 

@@ -44,7 +44,7 @@ use crate::wire::TopicKey;
 const EXACT: i8 = 1;
 
 /// How many partitions that do not exist a session keeps. This broker may be about to hear of them.
-const UNKNOWN_PARTITIONS: usize = 1_000;
+const MAX_UNKNOWN_PARTITIONS: usize = 1_000;
 
 /// A fetch in progress.
 struct ShareFetch {
@@ -55,7 +55,7 @@ struct ShareFetch {
     min_bytes: usize,
     /// The request opens a session. The response then names the partitions that have nothing too.
     is_first: bool,
-    wanted: Wanted,
+    acquisition: Wanted,
     deadline: Instant,
     wait: Arc<Wait>,
 }
@@ -87,7 +87,7 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED) => {
             let wait = Wait::for_bytes(0);
             connection.kept.wait = Some(wait.clone());
-            return refuse_session(correlation_id, request.max_wait_ms, wait);
+            return reject_session(correlation_id, request.max_wait_ms, wait);
         }
         Err(error) => {
             refuse(correlation_id, error, out);
@@ -99,7 +99,7 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     }
     let forbidden = forbidden(ctx, &access, &mut partitions);
     refuse_unreadable(&ctx.metadata.image(), &access, &mut acks);
-    let most_bytes = match ctx.client_quotas.is_on() {
+    let max_response_bytes = match ctx.client_quotas.is_on() {
         true => {
             let client_id = header.client_id(frame).unwrap_or_default();
             let client = Consumer { user: &connection.principal.name, client_id: &client_id };
@@ -107,8 +107,8 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         }
         false => MAX_ANSWER_BYTES,
     };
-    let fetch = ShareFetch::new(ctx, &request, member, partitions, most_bytes);
-    let acknowledged = begin(&ctx.shares, &fetch.member, fetch.wanted.lock_ms, acks);
+    let fetch = ShareFetch::new(ctx, &request, member, partitions, max_response_bytes);
+    let acknowledged = begin(&ctx.shares, &fetch.member, fetch.acquisition.lock_ms, acks);
     let is_last = request.share_session_epoch == FINAL_EPOCH;
     connection.kept.wait = Some(fetch.wait.clone());
     let listener = connection.listener.clone();
@@ -124,13 +124,13 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         found.iter().for_each(|found| count(&fetch.ctx, &found.read));
         let mut out = Outbox::new();
         let leaders = fetch.ctx.metadata.leaders(&listener);
-        encode(&leaders, (correlation_id, fetch.wanted.lock_ms), &found, &acknowledged, &mut out);
+        encode(&leaders, (correlation_id, fetch.acquisition.lock_ms), &found, &acknowledged, &mut out);
         Some(out)
     }))
 }
 
 /// Responds that there is no room for a session. The response is delayed, because clients retry at once.
-fn refuse_session(correlation_id: i32, max_wait_ms: i32, wait: Arc<Wait>) -> RequestOutcome {
+fn reject_session(correlation_id: i32, max_wait_ms: i32, wait: Arc<Wait>) -> RequestOutcome {
     RequestOutcome::Exclusive(Box::pin(async move {
         // The wait ends early if the connection closes.
         let _ = tokio::time::timeout(millis(max_wait_ms.into()), wait.woken()).await;
@@ -185,12 +185,12 @@ fn open_session(
 }
 
 fn has_too_many_unknown(ctx: &Context, partitions: &[TopicPartition]) -> bool {
-    partitions.len() > UNKNOWN_PARTITIONS && {
+    partitions.len() > MAX_UNKNOWN_PARTITIONS && {
         let image = ctx.metadata.image();
         let is_known = |(id, index): &TopicPartition| {
             image.topics.by_id(*id).is_some_and(|topic| topic.partition(*index).is_some())
         };
-        partitions.iter().filter(|partition| !is_known(partition)).count() > UNKNOWN_PARTITIONS
+        partitions.iter().filter(|partition| !is_known(partition)).count() > MAX_UNKNOWN_PARTITIONS
     }
 }
 
@@ -212,11 +212,11 @@ impl ShareFetch {
         request: &ShareFetchRequest,
         member: Member,
         partitions: Vec<TopicPartition>,
-        most_bytes: usize,
+        max_response_bytes: usize,
     ) -> Self {
         let config = ctx.shares.group_config(&ctx.metadata.image(), &member.group);
         let bytes = |n: i32| usize::try_from(n).unwrap_or(0);
-        let max_bytes = bytes(request.max_bytes).min(bytes(ctx.settings().fetch_max_bytes)).min(most_bytes);
+        let max_bytes = bytes(request.max_bytes).min(bytes(ctx.settings().fetch_max_bytes)).min(max_response_bytes);
         let bound = match config.is_read_committed {
             true => ReadBound::LastStableOffset,
             false => ReadBound::HighWatermark,
@@ -230,7 +230,7 @@ impl ShareFetch {
             limits: Limits { max_bytes, bound, version: 0, follower: None, rack: None, wants_records: true },
             min_bytes: bytes(request.min_bytes).min(max_bytes),
             is_first: request.share_session_epoch == INITIAL_EPOCH,
-            wanted: Wanted {
+            acquisition: Wanted {
                 member: member.id.clone(),
                 portion: match request.share_acquire_mode {
                     EXACT => Portion { records, is_exact: true, range: i64::MAX },
@@ -292,7 +292,7 @@ impl ShareFetch {
             // A share partition that was unloaded never gets records again. The next fetch finds out why.
             let has_news = found.iter().any(Found::is_news)
                 || opened.iter().any(|(_, partition)| partition.is_unloaded());
-            let is_late =
+            let must_respond =
                 has_news || self.min_bytes == 0 || wait.is_ended() || Instant::now() >= self.deadline;
             let read = self.read(opened).await;
             if wait.is_abandoned() {
@@ -301,12 +301,12 @@ impl ShareFetch {
             }
             let bytes: usize = read.iter().map(|(_, _, read)| read.len()).sum();
             let has_enough = bytes >= self.min_bytes || read.iter().any(|(_, _, read)| read.is_urgent());
-            if has_enough || is_late {
+            if has_enough || must_respond {
                 let mut has_moved = false;
                 for (partition, from, read) in read {
                     has_moved |= self.take(&partition, from, read, found);
                 }
-                if is_late || found.iter().any(Found::is_news) {
+                if must_respond || found.iter().any(Found::is_news) {
                     return;
                 }
                 if has_moved {
@@ -360,13 +360,13 @@ impl ShareFetch {
         &self,
         opened: &[(TopicPartition, Arc<SharePartition>)],
     ) -> Vec<(Arc<SharePartition>, i64, ReadResult)> {
-        let places = opened.iter().filter_map(|(key, partition)| {
+        let positions = opened.iter().filter_map(|(key, partition)| {
             let from = partition.next_offset().ok().flatten()?;
             Some((*key, partition.clone(), from))
         });
-        let places: Vec<_> = places.collect();
-        let part = self.limits.max_bytes / places.len().max(1);
-        let requests = places.iter().map(|((topic, partition), _, from)| PartitionRequest {
+        let positions: Vec<_> = positions.collect();
+        let part = self.limits.max_bytes / positions.len().max(1);
+        let requests = positions.iter().map(|((topic, partition), _, from)| PartitionRequest {
             key: (TopicKey::Id(*topic), *partition),
             current_leader_epoch: -1,
             fetch_offset: *from,
@@ -376,7 +376,7 @@ impl ShareFetch {
         });
         let requests: Vec<_> = requests.collect();
         let read = read_loaded(&self.ctx, &requests, &self.limits).await;
-        places.into_iter().zip(read).map(|((_, partition, from), read)| (partition, from, read)).collect()
+        positions.into_iter().zip(read).map(|((_, partition, from), read)| (partition, from, read)).collect()
     }
 
     /// Takes records of one partition for the member. Returns whether the group can go on there at once:
@@ -395,14 +395,14 @@ impl ShareFetch {
                 .is_ok_and(|start| self.ctx.shares.log_starts_at(partition, start));
         }
         let taken: i64 = found.iter().map(Found::records).sum();
-        let mut wanted = self.wanted.clone();
-        wanted.portion.records -= taken;
+        let mut acquisition = self.acquisition.clone();
+        acquisition.portion.records -= taken;
         if read.error != ErrorCode::NONE {
             found.push(Found { read, acquired: Vec::new() });
             return false;
         }
         let Some(slice) = &read.slice else { return false };
-        let batches = match scan::batches(slice, from, wanted.portion.records, read.aborted.as_deref()) {
+        let batches = match scan::batches(slice, from, acquisition.portion.records, read.aborted.as_deref()) {
             Ok(batches) => batches,
             Err(error) => {
                 let error =
@@ -411,11 +411,11 @@ impl ShareFetch {
                 return false;
             }
         };
-        if batches.is_empty() || wanted.portion.records <= 0 {
+        if batches.is_empty() || acquisition.portion.records <= 0 {
             return false;
         }
         let fetched: Vec<_> = batches.iter().map(|batch| batch.offsets).collect();
-        let acquired = self.ctx.shares.acquire(partition, from, &fetched, &wanted);
+        let acquired = self.ctx.shares.acquire(partition, from, &fetched, &acquisition);
         if acquired.is_empty() {
             return true;
         }

@@ -32,8 +32,8 @@ pub(crate) fn is_on(broker: &Context) -> bool {
 fn switched_off() -> Refused {
     const REMEDY: &str = "Share groups are disabled in this cluster, because upgrading does not enable new features. Run \
          `kafka-features --bootstrap-server HOST:PORT upgrade --feature share.version=1`";
-    static TOLD: LazyLock<LogPause> = LazyLock::new(LogPause::default);
-    if TOLD.is_over(Instant::now()) {
+    static WARNINGS: LazyLock<LogPause> = LazyLock::new(LogPause::default);
+    if WARNINGS.is_over(Instant::now()) {
         tracing::warn!("A share consumer was refused. {REMEDY}");
     }
     Refused { error: ErrorCode::UNSUPPORTED_VERSION, message: REMEDY.to_owned() }
@@ -53,16 +53,16 @@ pub(crate) fn handle(
     let beat = checked.map(|()| broker.groups.share_heartbeat(client.context(), &request));
     let (groups, shares) = (broker.groups.clone(), broker.shares.clone());
     async move {
-        let answered = match beat {
+        let result = match beat {
             Ok(beat) => beat.await,
-            Err(refused) => Err(refused),
+            Err(rejection) => Err(rejection),
         };
-        match answered {
+        match result {
             Ok(beat) if beat.initialize.is_empty() => beat.response,
             Ok(Heartbeat { response, initialize, added, epoch }) => {
                 let group: Arc<str> = request.group_id.as_str().into();
                 let begun =
-                    tokio::spawn(begin_states(groups.clone(), shares, group, epoch, initialize, added));
+                    tokio::spawn(initialize_states(groups.clone(), shares, group, epoch, initialize, added));
                 let max_wait = STATE_INIT_TIMEOUT.min(millis(response.heartbeat_interval_ms.into()) / 4);
                 if timeout(max_wait, begun).await.is_err() {
                     return response;
@@ -87,7 +87,7 @@ pub(crate) fn handle(
 }
 
 /// Lets the share coordinator begin the states of new partitions, and tells the group.
-async fn begin_states(
+async fn initialize_states(
     groups: Arc<GroupCoordinator>,
     shares: Arc<SharePartitions>,
     group: Arc<str>,
@@ -125,33 +125,33 @@ pub(crate) async fn ask_all(
     group: &Arc<str>,
     requests: impl Iterator<Item = ((Uuid, i32), StateRequest)>,
 ) -> Vec<((Uuid, i32), Result<PartitionState, ErrorCode>)> {
-    let mut asked = JoinSet::new();
+    let mut tasks = JoinSet::new();
     for ((topic, partition), request) in requests {
         let (shares, key) = (shares.clone(), ShareKey { group: group.clone(), topic, partition });
-        asked.spawn(async move { ((topic, partition), shares.persister().ask(&key, &request).await) });
+        tasks.spawn(async move { ((topic, partition), shares.persister().ask(&key, &request).await) });
     }
-    let mut answers = asked.join_all().await;
-    answers.sort_by_key(|(partition, _)| *partition);
-    answers
+    let mut results = tasks.join_all().await;
+    results.sort_by_key(|(partition, _)| *partition);
+    results
 }
 
 /// Checks the fields that every group asks for.
 fn check(request: &ShareGroupHeartbeatRequest) -> Result<(), Refused> {
-    let refuse =
+    let reject =
         |message: &str| Err(Refused { error: ErrorCode::INVALID_REQUEST, message: message.to_owned() });
     if request.member_id.trim().is_empty() {
-        return refuse("MemberId can't be empty.");
+        return reject("MemberId can't be empty.");
     }
     if request.group_id.trim().is_empty() {
-        return refuse("GroupId can't be empty.");
+        return reject("GroupId can't be empty.");
     }
     if request.rack_id.as_ref().is_some_and(|rack| rack.trim().is_empty()) {
-        return refuse("RackId can't be empty.");
+        return reject("RackId can't be empty.");
     }
     let has_topics = request.subscribed_topic_names.as_ref().is_some_and(|names| !names.is_empty());
     match request.member_epoch {
-        0 if !has_topics => refuse("SubscribedTopicNames must be set in first request."),
-        ..=-2 => refuse("MemberEpoch is invalid."),
+        0 if !has_topics => reject("SubscribedTopicNames must be set in first request."),
+        ..=-2 => reject("MemberEpoch is invalid."),
         _ => Ok(()),
     }
 }

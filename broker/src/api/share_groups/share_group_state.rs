@@ -18,36 +18,36 @@ use protocol::messages::{
     read_share_group_state_response,
 };
 
-/// Passes each partition of a request to the coordinator, and collects the results. `$ask` turns the partition of the
+/// Passes each partition of a request to the coordinator, and collects the results. `$to_request` turns the partition of the
 /// request into a question, and `$fill` writes the state into the result.
-macro_rules! answer_each {
+macro_rules! handle_each {
     (
         $coordinator:ident, $request:ident => $response:ty, $topic:ty, $result:ty,
-        |$partition:ident| $ask:expr, |$filled:ident, $state:ident| $fill:block
+        |$partition:ident| $to_request:expr, |$filled:ident, $state:ident| $fill:block
     ) => {{
         let group: Arc<str> = Arc::from(&*$request.group_id);
         let topics = $request.topics.iter().filter(|_| !group.is_empty());
-        let asked =
+        let pending =
             topics.flat_map(|topic| topic.partitions.iter().map(|partition| (topic.topic_id, partition)));
-        let asked = asked.map(|(topic, $partition)| {
+        let pending = pending.map(|(topic, $partition)| {
             let key = ShareKey { group: group.clone(), topic, partition: $partition.partition };
-            let answer = match $ask {
-                Some(question) => $coordinator.ask(&key, &question),
+            let reply = match $to_request {
+                Some(state_request) => $coordinator.ask(&key, &state_request),
                 None => coordinator::Reply::ready(Err(ErrorCode::INVALID_REQUEST)),
             };
-            (key, answer)
+            (key, reply)
         });
-        let asked: Vec<_> = asked.collect();
+        let pending: Vec<_> = pending.collect();
         async move {
             let mut topics: Vec<$topic> = Vec::new();
-            for (key, answer) in asked {
-                let answer = answer.await;
-                let error = answer.as_ref().err().copied().unwrap_or_default();
+            for (key, reply) in pending {
+                let reply = reply.await;
+                let error = reply.as_ref().err().copied().unwrap_or_default();
                 let mut $filled = <$result>::default();
                 $filled.partition = key.partition;
                 $filled.error_code = error.code();
-                $filled.error_message = answer.is_err().then(|| error.message().into());
-                let $state: PartitionState = answer.unwrap_or_default();
+                $filled.error_message = reply.is_err().then(|| error.message().into());
+                let $state: PartitionState = reply.unwrap_or_default();
                 $fill
                 match topics.last_mut().filter(|topic| topic.topic_id == key.topic) {
                     Some(topic) => topic.partitions.push($filled),
@@ -70,7 +70,7 @@ pub(crate) fn initialize(
     coordinator: &ShareCoordinator,
     request: &InitializeShareGroupStateRequest,
 ) -> impl Future<Output = InitializeShareGroupStateResponse> + use<> {
-    answer_each!(
+    handle_each!(
         coordinator, request => InitializeShareGroupStateResponse,
         initialize_share_group_state_response::InitializeStateResult,
         initialize_share_group_state_response::PartitionResult,
@@ -94,7 +94,7 @@ pub(crate) fn read(
             .with_delivery_state(batch.delivery_state)
             .with_delivery_count(batch.delivery_count)
     };
-    answer_each!(
+    handle_each!(
         coordinator, request => ReadShareGroupStateResponse,
         read_share_group_state_response::ReadStateResult,
         read_share_group_state_response::PartitionResult,
@@ -111,7 +111,7 @@ pub(crate) fn write(
     coordinator: &ShareCoordinator,
     request: &WriteShareGroupStateRequest,
 ) -> impl Future<Output = WriteShareGroupStateResponse> + use<> {
-    answer_each!(
+    handle_each!(
         coordinator, request => WriteShareGroupStateResponse,
         write_share_group_state::WriteStateResult,
         write_share_group_state::PartitionResult,
@@ -134,7 +134,7 @@ pub(crate) fn delete(
     coordinator: &ShareCoordinator,
     request: &DeleteShareGroupStateRequest,
 ) -> impl Future<Output = DeleteShareGroupStateResponse> + use<> {
-    answer_each!(
+    handle_each!(
         coordinator, request => DeleteShareGroupStateResponse,
         delete_share_group_state_response::DeleteStateResult,
         delete_share_group_state_response::PartitionResult,
@@ -148,7 +148,7 @@ pub(crate) fn read_summary(
     coordinator: &ShareCoordinator,
     request: &ReadShareGroupStateSummaryRequest,
 ) -> impl Future<Output = ReadShareGroupStateSummaryResponse> + use<> {
-    answer_each!(
+    handle_each!(
         coordinator, request => ReadShareGroupStateSummaryResponse,
         read_share_group_state_summary::ReadStateSummaryResult,
         read_share_group_state_summary::PartitionResult,

@@ -16,15 +16,15 @@ pub(crate) fn handle(
     version: i16,
     request: &AddOffsetsToTxnRequest,
 ) -> Reply<AddOffsetsToTxnResponse> {
-    let answer = move |error: ErrorCode| {
+    let response = move |error: ErrorCode| {
         AddOffsetsToTxnResponse::default().with_error_code(fenced_for(version, 2, error).code())
     };
     if request.transactional_id.is_empty() {
-        return Reply::ready(answer(ErrorCode::INVALID_REQUEST));
+        return Reply::ready(response(ErrorCode::INVALID_REQUEST));
     }
     let partition = groups.partition_for(&request.group_id);
     let partitions = Partitions::from([(OFFSETS_TOPIC.into(), [partition].into())]);
     let producer = Producer { id: request.producer_id.0, epoch: request.producer_epoch };
-    let by = Adding { producer, version: TransactionVersion::V1, may_wait: true };
-    transactions.add(&request.transactional_id, by, &partitions).map(answer)
+    let sender = Adding { producer, version: TransactionVersion::V1, may_wait: true };
+    transactions.add(&request.transactional_id, sender, &partitions).map(response)
 }

@@ -27,28 +27,28 @@ pub(crate) fn handle(
     request: AddPartitionsToTxnRequest,
 ) -> Reply<AddPartitionsToTxnResponse> {
     if version >= 4 {
-        let answers =
-            request.transactions.into_iter().map(|asked| answered(transactions, image, version, asked));
-        return Reply::all(answers.collect())
+        let replies =
+            request.transactions.into_iter().map(|requested| add_or_verify(transactions, image, version, requested));
+        return Reply::all(replies.collect())
             .map(|results| AddPartitionsToTxnResponse::default().with_results_by_transaction(results));
     }
-    let asked = AddPartitionsToTxnTransaction::default()
+    let requested = AddPartitionsToTxnTransaction::default()
         .with_transactional_id(request.v3_and_below_transactional_id)
         .with_producer_id(request.v3_and_below_producer_id)
         .with_producer_epoch(request.v3_and_below_producer_epoch)
         .with_topics(request.v3_and_below_topics);
-    answered(transactions, image, version, asked).map(|result| {
+    add_or_verify(transactions, image, version, requested).map(|result| {
         AddPartitionsToTxnResponse::default().with_results_by_topic_v3_and_below(result.topic_results)
     })
 }
 
-fn answered(
+fn add_or_verify(
     transactions: &TransactionCoordinator,
     image: &MetadataImage,
     version: i16,
-    asked: AddPartitionsToTxnTransaction,
+    requested: AddPartitionsToTxnTransaction,
 ) -> Reply<AddPartitionsToTxnResult> {
-    let AddPartitionsToTxnTransaction { transactional_id, producer_id, producer_epoch, topics, .. } = asked;
+    let AddPartitionsToTxnTransaction { transactional_id, producer_id, producer_epoch, topics, .. } = requested;
     let exists = |topic: &str, partition: i32| {
         image.topics.by_name(topic).is_some_and(|topic| topic.partition(partition).is_some())
     };
@@ -67,7 +67,7 @@ fn answered(
         return Reply::ready(result.with_topic_results(results(&topics, |_, _| ErrorCode::INVALID_REQUEST)));
     }
     let producer = Producer { id: producer_id.0, epoch: producer_epoch };
-    if asked.verify_only {
+    if requested.verify_only {
         let known = transactions.verify(&transactional_id, producer);
         return Reply::ready(result.with_topic_results(results(&topics, |topic, partition| match &known {
             Ok(transaction) if transaction.has(topic, partition) => ErrorCode::NONE,
@@ -79,9 +79,9 @@ fn answered(
     for topic in &topics {
         partitions.entry(topic.name.as_str().into()).or_default().extend(&topic.partitions);
     }
-    let used = if version >= 5 { TransactionVersion::V2 } else { TransactionVersion::V1 };
-    let by = Adding { producer, version: used, may_wait: version <= 3 };
-    transactions.add(&transactional_id, by, &partitions).map(move |error| {
+    let transaction_version = if version >= 5 { TransactionVersion::V2 } else { TransactionVersion::V1 };
+    let sender = Adding { producer, version: transaction_version, may_wait: version <= 3 };
+    transactions.add(&transactional_id, sender, &partitions).map(move |error| {
         let error = fenced_for(version, 2, error);
         result.with_topic_results(results(&topics, |_, _| error))
     })
@@ -105,11 +105,11 @@ fn results(
 }
 
 /// The error codes of a response, for each partition.
-pub(crate) fn error_codes(answer: &AddPartitionsToTxnResponse) -> impl Iterator<Item = i16> {
-    let by_transaction = answer.results_by_transaction.iter().flat_map(|result| &result.topic_results);
-    std::iter::once(answer.error_code).chain(
+pub(crate) fn error_codes(response: &AddPartitionsToTxnResponse) -> impl Iterator<Item = i16> {
+    let by_transaction = response.results_by_transaction.iter().flat_map(|result| &result.topic_results);
+    std::iter::once(response.error_code).chain(
         by_transaction
-            .chain(&answer.results_by_topic_v3_and_below)
+            .chain(&response.results_by_topic_v3_and_below)
             .flat_map(|topic| &topic.results_by_partition)
             .map(|partition| partition.partition_error_code),
     )

@@ -26,10 +26,10 @@ pub(crate) fn handle(
                 .iter()
                 .map(|index| {
                     let response = PartitionResponse::default().with_partition_index(*index);
-                    if let Err(refused) = validate_topic_name(&topic.name.0) {
+                    if let Err(invalid_name) = validate_topic_name(&topic.name.0) {
                         return response
-                            .with_error_code(refused.code())
-                            .with_error_message(Some(StrBytes::from_string(refused.to_string())));
+                            .with_error_code(invalid_name.code())
+                            .with_error_message(Some(StrBytes::from_string(invalid_name.to_string())));
                     }
                     if !repeats.allow((topic.name.as_str(), *index)) {
                         return response.with_error_code(ErrorCode::INVALID_REQUEST.code());

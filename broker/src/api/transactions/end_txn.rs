@@ -17,7 +17,7 @@ pub(crate) async fn handle(
     version: i16,
     request: EndTxnRequest,
 ) -> EndTxnResponse {
-    match ended(&transactions, &ids, version, &request).await {
+    match end_transaction(&transactions, &ids, version, &request).await {
         Ok(_) if version < 5 => EndTxnResponse::default(),
         Ok(next) => {
             EndTxnResponse::default().with_producer_id(ProducerId(next.id)).with_producer_epoch(next.epoch)
@@ -26,7 +26,7 @@ pub(crate) async fn handle(
     }
 }
 
-async fn ended(
+async fn end_transaction(
     transactions: &TransactionCoordinator,
     ids: &Arc<ProducerIds>,
     version: i16,

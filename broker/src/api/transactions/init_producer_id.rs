@@ -16,7 +16,7 @@ pub(crate) async fn handle(
     version: i16,
     request: InitProducerIdRequest,
 ) -> InitProducerIdResponse {
-    match begun(&transactions, &ids, request).await {
+    match init_producer(&transactions, &ids, request).await {
         Ok(producer) => InitProducerIdResponse::default()
             .with_producer_id(ProducerId(producer.id))
             .with_producer_epoch(producer.epoch),
@@ -27,13 +27,13 @@ pub(crate) async fn handle(
     }
 }
 
-async fn begun(
+async fn init_producer(
     transactions: &TransactionCoordinator,
     ids: &Arc<ProducerIds>,
     request: InitProducerIdRequest,
 ) -> Result<Producer, ErrorCode> {
-    let given = Producer { id: request.producer_id.0, epoch: request.producer_epoch };
-    if (given.id < 0) != (given.epoch < 0) {
+    let current = Producer { id: request.producer_id.0, epoch: request.producer_epoch };
+    if (current.id < 0) != (current.epoch < 0) {
         return Err(ErrorCode::INVALID_REQUEST);
     }
     let Some(transactional_id) = &request.transactional_id else {
@@ -46,7 +46,7 @@ async fn begun(
     if timeout_ms <= 0 || timeout_ms > transactions.max_timeout_ms() {
         return Err(ErrorCode::INVALID_TRANSACTION_TIMEOUT);
     }
-    let mut init = Init { timeout_ms, expected: (given.id >= 0).then_some(given), fresh_id: None };
+    let mut init = Init { timeout_ms, expected: (current.id >= 0).then_some(current), fresh_id: None };
     loop {
         match transactions.init(transactional_id, init).await {
             Answer::Done(producer) => return Ok(producer),

@@ -60,14 +60,14 @@ pub(crate) async fn handle(
 
 /// One code for each partition of the request: whether its offset can be committed.
 fn codes(groups: &GroupCoordinator, request: &TxnOffsetCommitRequest) -> Vec<ErrorCode> {
-    let longest = groups.config().offset_metadata_max;
+    let max_metadata_len = groups.config().offset_metadata_max;
     let of_topic = request.topics.iter().flat_map(|topic| {
         let count = groups.topics().partition_count(&topic.name).unwrap_or(0);
         topic.partitions.iter().map(move |partition| {
             let metadata = partition.committed_metadata.as_ref().map_or("", |text| text.as_str());
             if !(0..count).contains(&partition.partition_index) {
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
-            } else if metadata.encode_utf16().count() > longest {
+            } else if metadata.encode_utf16().count() > max_metadata_len {
                 ErrorCode::OFFSET_METADATA_TOO_LARGE
             } else {
                 ErrorCode::NONE
@@ -80,12 +80,12 @@ fn codes(groups: &GroupCoordinator, request: &TxnOffsetCommitRequest) -> Vec<Err
 /// The partitions of `__consumer_offsets` on this broker, with what it needs to check a transaction.
 pub(crate) struct OffsetsLog {
     replicas: Arc<ReplicaManager>,
-    checks: Arc<TransactionVerifier>,
+    verifier: Arc<TransactionVerifier>,
 }
 
 impl OffsetsLog {
     pub(crate) fn of(broker: &Context) -> Self {
-        Self { replicas: broker.replicas.clone(), checks: broker.verifier.clone() }
+        Self { replicas: broker.replicas.clone(), verifier: broker.verifier.clone() }
     }
 
     /// The proof that the transaction may write to a partition. Asks the transaction's coordinator if necessary.
@@ -102,20 +102,20 @@ impl OffsetsLog {
             producer_id: request.producer_id.0,
             producer_epoch: request.producer_epoch,
         };
-        let retries = self.checks.retries(protocol);
-        let (guard, answered) = loop {
-            let guard = self.checks.begin(&partition, &transaction, NO_SEQUENCE, protocol);
+        let retries = self.verifier.retries(protocol);
+        let (guard, codes) = loop {
+            let guard = self.verifier.begin(&partition, &transaction, NO_SEQUENCE, protocol);
             let guard = guard.map_err(write_error)?;
             if guard.is_none_or(|guard| guard == VerificationGuard::NONE) {
                 return Ok(guard);
             }
-            let answered = self.checks.ask(transaction.clone(), vec![partition.name.clone()], protocol).await;
-            if !retries.is_asking_again(&answered) {
-                break (guard, answered);
+            let codes = self.verifier.ask(transaction.clone(), vec![partition.name.clone()], protocol).await;
+            if !retries.is_asking_again(&codes) {
+                break (guard, codes);
             }
             retries.pause().await;
         };
-        match answered.first() {
+        match codes.first() {
             Some(&ErrorCode::NONE) => Ok(protocol.guard_after_answer(guard)),
             // Old producers do not know this error. They try again after the other one.
             Some(&ErrorCode::NETWORK_EXCEPTION) | None => Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
@@ -133,7 +133,7 @@ async fn commit(
 ) -> Result<(), ErrorCode> {
     let all = request.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |p| (topic, p)));
     let valid = all.zip(codes).filter(|(_, code)| **code == ErrorCode::NONE);
-    let offset = |partition: &TxnOffsetCommitRequestPartition| match version {
+    let leader_epoch = |partition: &TxnOffsetCommitRequestPartition| match version {
         2.. => partition.committed_leader_epoch,
         _ => -1,
     };
@@ -141,7 +141,7 @@ async fn commit(
         topic: &topic.name.0,
         partition: partition.partition_index,
         offset: partition.committed_offset,
-        leader_epoch: offset(partition),
+        leader_epoch: leader_epoch(partition),
         metadata: partition.committed_metadata.as_ref().map_or("", |text| text.as_str()),
     });
     let commit = CommitRequest {

@@ -37,38 +37,38 @@ pub(crate) async fn handle(
     request: WriteTxnMarkersRequest,
 ) -> WriteTxnMarkersResponse {
     let deadline = Instant::now() + limit;
-    let mut writing = Writing { replicas, groups, ack: None };
+    let mut writer = MarkerWriter { replicas, groups, ack: None };
     let mut written = Vec::new();
     for marker in &request.markers {
-        let decided = decided(marker);
+        let decided = to_marker(marker);
         for topic in &marker.topics {
             for index in &topic.partition_indexes {
-                let outcome = writing.write(decided, &topic.name, *index);
+                let outcome = writer.write(decided, &topic.name, *index);
                 written.push((marker.producer_id, &topic.name, *index, outcome));
             }
         }
     }
-    if let Some(ack) = writing.ack {
+    if let Some(ack) = writer.ack {
         // What is not committed in time gets a timeout error below.
         let _ = timeout_at(deadline, ack.settled()).await;
     }
-    let mut answers = Responsive::default();
+    let mut results = ResponseBuilder::default();
     for (producer, topic, index, outcome) in written {
         let code = match outcome {
-            Written::Refused(error) => error,
+            Written::Rejected(error) => error,
             Written::Committed => ErrorCode::NONE,
-            Written::Waits(place) => place.verdict().unwrap_or(ErrorCode::REQUEST_TIMED_OUT),
+            Written::Waits(pending) => pending.verdict().unwrap_or(ErrorCode::REQUEST_TIMED_OUT),
             Written::InGroup(reply) => match timeout_at(deadline, reply).await {
-                Ok(ended) => ended.err().map_or(ErrorCode::NONE, of_group),
+                Ok(ended) => ended.err().map_or(ErrorCode::NONE, from_group_error),
                 Err(_) => ErrorCode::REQUEST_TIMED_OUT,
             },
         };
-        answers.add(producer, topic, index, code);
+        results.add(producer, topic, index, code);
     }
-    answers.response()
+    results.response()
 }
 
-fn decided(marker: &WritableTxnMarker) -> TransactionMarker {
+fn to_marker(marker: &WritableTxnMarker) -> TransactionMarker {
     TransactionMarker {
         producer_id: marker.producer_id,
         producer_epoch: marker.producer_epoch,
@@ -79,7 +79,7 @@ fn decided(marker: &WritableTxnMarker) -> TransactionMarker {
 }
 
 /// A transaction coordinator does not know the errors of group coordinators. NOT_LEADER_OR_FOLLOWER makes it try again.
-fn of_group(error: ErrorCode) -> ErrorCode {
+fn from_group_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::COORDINATOR_NOT_AVAILABLE
         | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
@@ -90,28 +90,28 @@ fn of_group(error: ErrorCode) -> ErrorCode {
 
 /// The state of one marker in one partition.
 enum Written {
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
     Committed,
     Waits(AckPlace),
     InGroup(Reply<Result<(), ErrorCode>>),
 }
 
-struct Writing {
+struct MarkerWriter {
     replicas: Arc<ReplicaManager>,
     groups: Arc<GroupCoordinator>,
     /// `None` until a marker has to wait for its commit.
     ack: Option<Arc<PendingAck>>,
 }
 
-impl Writing {
+impl MarkerWriter {
     fn write(&mut self, marker: TransactionMarker, topic: &str, index: i32) -> Written {
         if topic == OFFSETS_TOPIC {
             return Written::InGroup(self.groups.end_transaction(index, marker));
         }
         match self.append(marker, topic, index) {
-            Ok(Some(place)) => Written::Waits(place),
+            Ok(Some(pending)) => Written::Waits(pending),
             Ok(None) => Written::Committed,
-            Err(error) => Written::Refused(error),
+            Err(error) => Written::Rejected(error),
         }
     }
 
@@ -129,7 +129,7 @@ impl Writing {
         let settings = partition.settings();
         let args = settings.validate_args(&partition.name, now_ms);
         validate(&mut batch, &ValidateArgs { origin: AppendOrigin::Coordinator, ..args })
-            .map_err(|refused| refused.code())?;
+            .map_err(|error| error.code())?;
         append_for_all(&self.replicas, &partition, &mut batch, marker.origin(), now_ms, &mut self.ack)
     }
 }
@@ -137,9 +137,9 @@ impl Writing {
 /// The results by producer and topic. Requests may have several markers of a producer, but coordinators read only one
 /// result for each.
 #[derive(Default)]
-struct Responsive(BTreeMap<i64, BTreeMap<String, Vec<WritableTxnMarkerPartitionResult>>>);
+struct ResponseBuilder(BTreeMap<i64, BTreeMap<String, Vec<WritableTxnMarkerPartitionResult>>>);
 
-impl Responsive {
+impl ResponseBuilder {
     fn add(&mut self, producer_id: i64, topic: &str, index: i32, code: ErrorCode) {
         let result = WritableTxnMarkerPartitionResult { partition_index: index, error_code: code.code() };
         self.0.entry(producer_id).or_default().entry(topic.to_owned()).or_default().push(result);

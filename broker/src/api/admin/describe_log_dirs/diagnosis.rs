@@ -93,7 +93,7 @@ fn unreachable_peers(ctx: &Context) -> impl Future<Output = Vec<Peer>> + use<> {
     let (zookeeper, has_acls) = (ctx.zk_metadata.clone(), ctx.authorizer.is_some());
 
     async move {
-        let mut tries = JoinSet::new();
+        let mut probes = JoinSet::new();
         for id in ids.into_iter().filter(|id| *id != peers.node_id) {
             // An address that two brokers advertise responds, but cannot lead to both.
             let own = endpoints.iter().find(|endpoint| endpoint.node_id == id);
@@ -101,7 +101,7 @@ fn unreachable_peers(ctx: &Context) -> impl Future<Output = Vec<Peer>> + use<> {
                 .iter()
                 .filter(|other| own.is_some_and(|own| (&own.host, own.port) == (&other.host, other.port)));
             let (is_unique, peers) = (users.count() == 1, peers.clone());
-            tries.spawn(async move {
+            probes.spawn(async move {
                 (
                     Peer::Broker(id),
                     is_unique && timeout(TIMEOUT, can_follow(&peers, id, has_acls)).await == Ok(true),
@@ -109,10 +109,10 @@ fn unreachable_peers(ctx: &Context) -> impl Future<Output = Vec<Peer>> + use<> {
             });
         }
         if let Some(zookeeper) = zookeeper {
-            tries.spawn(async move { (Peer::ZooKeeper, zookeeper.responds().await) });
+            probes.spawn(async move { (Peer::ZooKeeper, zookeeper.responds().await) });
         }
 
-        let results = tries.join_all().await.into_iter();
+        let results = probes.join_all().await.into_iter();
         results.filter(|(_, has_responded)| !has_responded).map(|(peer, _)| peer).collect()
     }
 }

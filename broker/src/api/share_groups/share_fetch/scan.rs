@@ -15,12 +15,12 @@ pub(super) struct FoundBatch {
     len: usize,
 }
 
-/// The batches of a slice, until they have `most` records from `from` on. Batches of `aborted` transactions are void, and so are
+/// The batches of a slice, until they have `max_records` records from `from` on. Batches of `aborted` transactions are void, and so are
 /// markers, which no member needs.
 pub(super) fn batches(
     slice: &LogSlice,
     from: i64,
-    most: i64,
+    max_records: i64,
     aborted: Option<&[AbortedTxn]>,
 ) -> io::Result<Vec<FoundBatch>> {
     let mut found: Vec<FoundBatch> = Vec::new();
@@ -39,7 +39,7 @@ pub(super) fn batches(
         let offsets = FetchedBatch { first: header.base_offset, last: header.last_offset(), is_void };
         found.push(FoundBatch { offsets, position, len: header.size() });
         position += header.size() as u64;
-        if header.next_offset() - from >= most {
+        if header.next_offset() - from >= max_records {
             break;
         }
     }
