@@ -1,4 +1,4 @@
-//! The APIs for administrators that a broker serves itself. It forwards the others to the controller.
+//! The admin APIs that a broker handles or validates itself. It forwards the other admin APIs to the controller.
 
 pub(crate) mod alter_configs;
 pub(crate) mod alter_replica_log_dirs;

@@ -1,9 +1,9 @@
 //! Authorizes requests, with one function for each API, named in the table of [`crate::api`].
 //!
-//! A function removes the unauthorized parts from the request, and adds the errors to the response afterwards. So
-//! the handlers know nothing of ACLs. Produce, Fetch, Metadata and those that describe topics ask [`Access`] themselves.
+//! Each function removes the unauthorized parts from the request, and adds their errors to the response afterwards, so
+//! most handlers need not know about ACLs. Produce, Fetch, Metadata and the APIs that describe topics use [`Access`] directly.
 //!
-//! Source: Kafka's `KafkaApis`.
+//! The required permissions follow Kafka's `KafkaApis`.
 //!
 //! Invariants:
 //! - Nothing is opened, compiled or stored for a request before it is authorized. That is why the broker, not only the
@@ -35,15 +35,15 @@ const GROUP: i16 = ErrorCode::GROUP_AUTHORIZATION_FAILED.code();
 const CLUSTER: i16 = ErrorCode::CLUSTER_AUTHORIZATION_FAILED.code();
 const TRANSACTIONAL_ID: i16 = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.code();
 
-/// A function of this module: the sender of the request, the version of the request, and the request.
+/// An authorization function. Its arguments are the client's permissions, the request version and the request.
 pub(crate) type Check<Req, Res> = fn(&Access, i16, &mut Req) -> Checked<Res>;
 
-/// For a request that is allowed or refused as a whole.
+/// Allows or denies a request as a whole. `denied` builds the error response.
 fn whole<R>(is_allowed: bool, denied: impl FnOnce() -> R) -> Checked<R> {
     if is_allowed { Checked::Allowed } else { Checked::Refused(denied()) }
 }
 
-/// Functions for requests that need one permission. The error is at the top of the response.
+/// Defines authorization functions for requests that need one permission, and have a top-level error code.
 macro_rules! one_permission {
     ($($(#[$doc:meta])* $name:ident($request:ty) -> $response:ty: $operation:ident,
         |$parameter:ident| $resource:expr, $code:ident;)+) => {$(

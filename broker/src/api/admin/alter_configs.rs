@@ -1,15 +1,15 @@
-//! AlterConfigs (key 33), versions 0-2, and IncrementalAlterConfigs (key 44), versions
-//! 0-1 (KIP-339): the checks of the broker before the controller gets the request.
+//! AlterConfigs (key 33), versions 0-2, and IncrementalAlterConfigs (key 44), versions 0-1 (KIP-339): the
+//! validation that the broker does before it forwards the request to the controller.
 //!
-//! - Nothing is checked for a broker resource before the client is authorized: the checks open files, and their errors
+//! - A broker resource is authorized before it is validated, because validation opens files, and its errors
 //!   reveal details of this node. The controller authorizes all other resources, because its ACLs are newer.
-//! - If a request names a resource twice, both entries fail. The same applies
-//!   to a key that is named twice, and to a null value for a key that is set.
-//! - A change to a broker's configuration must be valid for this
-//!   broker. A request for another broker's id is refused here.
-//! - A new keystore must fit the listener. That is left to the caller ([`Verdict::IfStoresFit`]): no file is opened here.
-//! - The request to the controller does not contain the refused resources.
-//!   The response has both the controller's results and the refusals.
+//! - If a request names a resource twice, both entries fail. A resource also fails if it names a property
+//!   twice, or sets a property to null.
+//! - A change to a broker's configuration must be valid for this broker. A request for another broker's id
+//!   is rejected.
+//! - A new keystore must work with its listener. This module opens no files, so it leaves that check to the
+//!   caller ([`Verdict::IfStoresFit`]).
+//! - Rejected resources are not forwarded. The response merges their errors with the controller's results.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -20,33 +20,33 @@ use metadata::image::{ConfigResource, MetadataImage};
 use protocol::messages::{AlterConfigsRequest, IncrementalAlterConfigsRequest};
 use protocol::{ErrorCode, acl};
 
-/// What this broker makes of one resource of a request.
+/// The result of this broker's validation of one resource.
 #[derive(Debug)]
 pub(crate) enum Verdict {
-    /// The controller decides.
+    /// Forward the resource to the controller.
     Forward,
-    /// The controller decides, if the listeners can take the stores that this broker would have with these keys.
+    /// Forward the resource if the listeners can use the keystores and truststores that these properties specify.
     IfStoresFit(BTreeMap<String, String>),
-    /// This broker has made the change itself: the levels of loggers are not stored.
+    /// This broker has already applied the change. Logger levels are not persisted, so they need no controller.
     Done,
-    /// The error code and the message.
+    /// The resource is rejected with this error code and message.
     Refused(i16, String),
 }
 
-/// One entry per resource of a request, in order: this broker's own response, or `None` if the controller decides.
+/// One entry per resource, in request order: this broker's error code and message, or `None` if the resource is forwarded.
 pub(crate) type Screened = Vec<Option<(i16, String)>>;
 
-/// The broker that checks a request.
+/// The context in which this broker validates a request.
 #[derive(Clone, Copy)]
 pub(crate) struct Checking<'a> {
     pub(crate) node_id: i32,
-    /// The properties from its start.
+    /// The broker's static configuration.
     pub(crate) fixed: &'a StaticConfig,
-    /// What the client may do.
+    /// The client's permissions.
     pub(crate) access: &'a Access,
 }
 
-/// Checks an incremental request.
+/// Validates each resource of an IncrementalAlterConfigs request.
 pub(crate) fn screen_incremental(
     image: &MetadataImage,
     broker: Checking<'_>,
@@ -55,6 +55,7 @@ pub(crate) fn screen_incremental(
     let resources: Vec<(i8, &str)> =
         request.resources.iter().map(|r| (r.resource_type, r.resource_name.as_str())).collect();
     screen(broker.access, &resources, |i| {
+        // Decode the operations, and check the rules that apply to every resource type.
         let resource = &request.resources[i];
         let mut alterations = Vec::with_capacity(resource.configs.len());
         for config in &resource.configs {
@@ -67,11 +68,15 @@ pub(crate) fn screen_incremental(
             });
         }
         alter::check_form(&alterations)?;
+
+        // Logger levels exist only in this process, so change them here instead of forwarding them.
         if resource.resource_type == ResourceType::BrokerLogger.code() {
             let altered = net::logging::levels::alter(broker.node_id, resource, request.validate_only);
             return Ok(altered
                 .map_or_else(|(code, message)| Verdict::Refused(code.code(), message), |()| Verdict::Done));
         }
+
+        // The request has only the changes, so validate a broker's properties with the changes applied.
         check_resource(image, broker, resources[i], |current| {
             let changes = alter::incremental(ResourceType::Broker, current, &alterations)?;
             Ok(alter::merged(current, &changes))
@@ -79,7 +84,7 @@ pub(crate) fn screen_incremental(
     })
 }
 
-/// Checks a legacy request.
+/// Validates each resource of an AlterConfigs request.
 pub(crate) fn screen_legacy(
     image: &MetadataImage,
     broker: Checking<'_>,
@@ -88,6 +93,7 @@ pub(crate) fn screen_legacy(
     let resources: Vec<(i8, &str)> =
         request.resources.iter().map(|r| (r.resource_type, r.resource_name.as_str())).collect();
     screen(broker.access, &resources, |i| {
+        // Express the properties as Set operations, so that the checks of the incremental API apply.
         let set = |config: &'_ protocol::messages::alter_configs_request::AlterableConfig| {
             (config.name.to_string(), config.value.as_ref().map(|value| value.to_string()))
         };
@@ -97,12 +103,15 @@ pub(crate) fn screen_legacy(
             .map(|(name, value)| Alteration { name, operation: Operation::Set, value: value.as_deref() })
             .collect();
         alter::check_form(&alterations)?;
+
+        // This API replaces all properties of a resource, so the current ones are ignored.
         check_resource(image, broker, resources[i], |_| {
             Ok(properties.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect())
         })
     })
 }
 
+/// Runs the checks that both APIs share, and then calls `check` with the index of each resource that passed.
 fn screen(
     access: &Access,
     resources: &[(i8, &str)],
@@ -110,24 +119,29 @@ fn screen(
 ) -> Vec<Verdict> {
     let mut counts = HashMap::new();
     resources.iter().for_each(|resource| *counts.entry(resource).or_insert(0) += 1);
+
     let screen_one = |i: usize| {
+        // Authorize first, so that an unauthorized client learns nothing about this node from validation errors.
         let (kind, name) = resources[i];
         if matches!(ResourceType::from_code(kind), Some(ResourceType::Broker | ResourceType::BrokerLogger))
             && let Some(error) = access.config_error(acl::Operation::AlterConfigs, kind, name)
         {
             return Ok(Verdict::Refused(error.code(), error.message().to_owned()));
         }
+
+        // Two entries for one resource could contradict each other, so neither is applied.
         if counts[&resources[i]] > 1 {
             return Err(ConfigError::Request("Each resource must appear at most once.".to_owned()));
         }
         check(i)
     };
+
     (0..resources.len())
         .map(|i| screen_one(i).unwrap_or_else(|e| Verdict::Refused(e.code(), e.to_string())))
         .collect()
 }
 
-/// Checks one resource. `all` computes the new settings of a broker resource from its current settings.
+/// Validates one resource. For a broker resource, `new_properties` computes its new dynamic properties from the current ones.
 fn check_resource(
     image: &MetadataImage,
     Checking { node_id, fixed, .. }: Checking<'_>,
@@ -137,6 +151,7 @@ fn check_resource(
     match ResourceType::from_code(code) {
         Some(ResourceType::Topic | ResourceType::ClientMetrics | ResourceType::Group) => Ok(Verdict::Forward),
         Some(ResourceType::Broker) => {
+            // Validate the new properties together with the cluster-wide defaults and the static configuration.
             let resources = &image.configs.resources;
             let broker = resources.get(&ConfigResource::broker(node_id));
             let cluster = resources.get(&ConfigResource::cluster_default());
@@ -144,7 +159,8 @@ fn check_resource(
             let current = image.configs.of(&ConfigResource { kind: code, name: name.to_owned() });
             let new_properties = new_properties(&current)?;
             alter::broker_change(node_id, name, &new_properties, &layers)?;
-            // Certificates cannot be set for all brokers at once.
+
+            // An empty name means the cluster-wide defaults. Keystores cannot be set there, so no files need checking.
             Ok(if name.is_empty() { Verdict::Forward } else { Verdict::IfStoresFit(new_properties) })
         }
         Some(ResourceType::BrokerLogger) | None => {
@@ -153,8 +169,8 @@ fn check_resource(
     }
 }
 
-/// Merges the controller's results with the refusals. The controller has results only
-/// for resources that were not refused. A missing result becomes UNKNOWN_SERVER_ERROR.
+/// Merges this broker's results with the controller's (`decided`), in request order. A forwarded resource
+/// for which the controller returned no result gets UNKNOWN_SERVER_ERROR.
 pub(crate) fn reassemble(
     resources: &[(i8, String)],
     screened: Screened,

@@ -3,8 +3,8 @@
 //! - If the replica is already in the directory, there is nothing to do.
 //! - If the replica is in another directory, it moves in the background
 //!   (`log_dir_moves.rs`). DescribeLogDirs shows the progress.
-//! - If this broker does not have the replica yet, it will create it in this directory
-//!   later. The response is then REPLICA_NOT_AVAILABLE, as Kafka's clients expect.
+//! - If this broker does not have the replica yet, it records the directory, and uses it when it creates the
+//!   replica. The response is then REPLICA_NOT_AVAILABLE, as Kafka's clients expect.
 
 use protocol::ErrorCode;
 use protocol::messages::alter_replica_log_dirs_response::{
@@ -16,8 +16,8 @@ use tokio::task::block_in_place;
 
 use crate::replica::manager::ReplicaManager;
 
-/// The length of the longest folder name on Linux. To a topic's name,
-/// Kafka adds `-<partition>`, and for a move `.<32 digits>-future`.
+/// The maximum length of a directory name on Linux. A replica's directory is named `<topic>-<partition>`,
+/// followed by `.<32 digits>-future` during a move.
 const MAX_DIR_NAME: usize = 255;
 const FUTURE_SUFFIX: usize = 1 + 32 + "-future".len();
 
@@ -29,6 +29,7 @@ pub(crate) fn handle(
     let mut results: Vec<AlterReplicaLogDirTopicResult> = Vec::new();
     for dir in &request.dirs {
         for topic in &dir.topics {
+            // Starting a move creates files, which must not block the other tasks of this worker.
             let partitions = topic.partitions.iter().map(|partition| {
                 let result = block_in_place(|| assign_dir(replicas, &dir.path, &topic.name, *partition));
                 AlterReplicaLogDirPartitionResult::default()
@@ -36,6 +37,8 @@ pub(crate) fn handle(
                     .with_error_code(result.err().unwrap_or(ErrorCode::NONE).code())
             });
             let partitions: Vec<_> = partitions.collect();
+
+            // The request is grouped by directory, but the response by topic, so merge a topic's results.
             match results.iter_mut().find(|result| result.topic_name == topic.name) {
                 Some(result) => result.partitions.extend(partitions),
                 None => results.push(
@@ -49,10 +52,15 @@ pub(crate) fn handle(
     AlterReplicaLogDirsResponse::default().with_results(results)
 }
 
+/// Starts moving a replica to the log directory `path`, or records that directory for a future replica.
 fn assign_dir(replicas: &ReplicaManager, path: &str, topic: &str, partition: i32) -> Result<(), ErrorCode> {
+    // The name of the copy has a suffix. If that makes it too long, creating the copy would fail, and the
+    // I/O error would take the log directory offline.
     if topic.len() + 1 + partition.to_string().len() + FUTURE_SUFFIX > MAX_DIR_NAME {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
+
+    // The destination must be online. A cordoned directory accepts no new replicas, but keeps those it has.
     let dirs = replicas.dirs();
     let dir_index = dirs.iter().position(|dir| dir.absolute_path() == path).ok_or(ErrorCode::LOG_DIR_NOT_FOUND)?;
     if dirs[dir_index].is_offline() {
@@ -62,11 +70,12 @@ fn assign_dir(replicas: &ReplicaManager, path: &str, topic: &str, partition: i32
     if dirs[dir_index].is_cordoned() && !is_there {
         return Err(ErrorCode::INVALID_REPLICA_ASSIGNMENT);
     }
+
     let hosted = replicas.by_name(topic, partition).map_err(|code| {
-        // The topic may be created later.
+        // The replica may be created later, and should then go to this directory.
         replicas.prefer_dir(topic, partition, dir_index);
         match code {
-            // Clients of this API expect Kafka's older code.
+            // Clients of this API expect the older error code.
             ErrorCode::NOT_LEADER_OR_FOLLOWER => ErrorCode::REPLICA_NOT_AVAILABLE,
             _ => code,
         }
@@ -74,6 +83,9 @@ fn assign_dir(replicas: &ReplicaManager, path: &str, topic: &str, partition: i32
     if hosted.is_offline() {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
+
+    // The data is copied in the background. Only creating the copy can fail here, so an error counts against the
+    // destination directory.
     match replicas.begin_move(&hosted, dir_index) {
         Ok(()) => Ok(()),
         Err(error) => {

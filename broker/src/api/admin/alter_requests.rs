@@ -1,7 +1,7 @@
 //! Sends AlterConfigs and IncrementalAlterConfigs to the controller.
 //!
-//! The broker first refuses the changes that it can check itself ([`crate::api::admin::alter_configs`]). The
-//! controller decides about the others. The response has every resource of the request, in the same order.
+//! The broker first validates the changes as far as it can ([`crate::api::admin::alter_configs`]), and forwards
+//! those that pass. The response has every resource of the request, in the same order.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ use crate::context::Context;
 use crate::metadata_cache::MetadataCache;
 use crate::replica::manager::ReplicaManager;
 
-/// The parts of the broker that a change of configurations needs.
+/// The broker components that are needed to change configurations.
 pub(crate) struct ConfigChanges {
     settings: Arc<SettingsSource>,
     listeners: Vec<ListenerStores>,
@@ -49,7 +49,7 @@ impl ConfigChanges {
         }
     }
 
-    /// Opens the stores that the verdicts depend on.
+    /// Completes the validation by checking the listeners of each resource that needs it, which may open keystores.
     async fn finish_screening(&self, verdicts: Vec<Verdict>) -> Screened {
         let mut screened = Vec::with_capacity(verdicts.len());
         for verdict in verdicts {
@@ -66,7 +66,8 @@ impl ConfigChanges {
         screened
     }
 
-    /// Checks the addresses and stores in this broker's new values.
+    /// Checks that no other broker advertises this broker's new addresses, and that the listeners can use the new
+    /// keystores and truststores.
     async fn check_listeners(&self, changed: BTreeMap<String, String>) -> Result<(), String> {
         let (image, node_id, fixed) =
             (self.metadata.image(), self.settings.node_id, &self.settings.properties);
@@ -80,20 +81,22 @@ impl ConfigChanges {
         certificates::check(&self.listeners, fixed, current, changed).await
     }
 
-    /// Test libraries connect as soon as they have changed the address, so the response waits until Metadata has it.
+    /// If `advertised.listeners` has changed, waits until Metadata responses have the new addresses. Test
+    /// libraries connect as soon as they get the response to the change.
     async fn wait_for_addresses(&self, before: &MetadataImage) {
         let node_id = self.settings.node_id;
         let values = alter::merged(&self.metadata.image().configs.of(&ConfigResource::broker(node_id)), &[]);
         if let Some(addresses) = advertised::changed(before, node_id, &self.settings.properties, &values) {
             let known =
                 self.metadata.wait_until(|image| advertised::are_registered(image, node_id, &addresses));
-            // The change is stored either way, and takes effect once there is a controller.
+            // A timeout is not an error: the change is stored, and takes effect once a controller is available.
             let _ = tokio::time::timeout(Duration::from_secs(10), known).await;
         }
     }
 }
 
-/// The controller hears of a cordon from the next heartbeat. The client waits for that, so that its next topic respects it.
+/// Waits briefly until the metadata has this broker's cordoned directories. The controller only learns of them
+/// from the next heartbeat, and could otherwise ignore the cordon for a topic that the client creates right away.
 async fn wait_for_cordon(node_id: i32, metadata: &MetadataCache, replicas: &ReplicaManager) {
     let known = metadata.wait_until(|image| {
         let broker = image.cluster.broker(node_id);
@@ -104,42 +107,52 @@ async fn wait_for_cordon(node_id: i32, metadata: &MetadataCache, replicas: &Repl
     let _ = tokio::time::timeout(Duration::from_secs(2), known).await;
 }
 
-/// The two requests differ only in their types.
+/// Defines the handler of one of the two APIs, which differ only in their types and their validation function.
 macro_rules! alter {
     ($(#[$doc:meta])* $name:ident, $screen:ident, $request:ty, $response:ty, $result:ty) => {
         $(#[$doc])*
         pub(crate) async fn $name(parts: ConfigChanges, client: Client, request: $request) -> $response {
+            // Validate on this broker first. Only this broker has the static configuration and the keystores.
             let (node_id, fixed) = (parts.settings.node_id, &*parts.settings.properties);
             let broker = Checking { node_id, fixed, access: &client.access };
             let before = parts.metadata.image();
             let verdicts = $screen(&before, broker, &request);
             let screened = parts.finish_screening(verdicts).await;
+
+            // Forward only the resources that have no result yet. Keep all names, to restore the order afterwards.
             let ConfigChanges { controller, metadata, replicas, .. } = &parts;
             let names = request.resources.iter().map(|r| (r.resource_type, r.resource_name.to_string()));
             let names: Vec<(i8, String)> = names.collect();
             let mut forwarded = request;
             let mut has_result = screened.iter().map(Option::is_some);
             forwarded.resources.retain(|_| !has_result.next().unwrap_or_default());
+
+            // Send the request on behalf of the client, so that the controller can authorize it.
             let mut decided = BTreeMap::new();
             let origin = client.access.requester().cloned().map_or(Origin::Broker, Origin::Client);
             if !forwarded.resources.is_empty() {
                 match send(&**controller, origin, client.version, &client.client_id, &forwarded).await {
                     Ok((response, committed_offset)) => {
+                        // Wait until the change is visible, so that the client can rely on it after the response.
                         metadata.wait_for(committed_offset).await;
                         wait_for_cordon(node_id, metadata, replicas).await;
                         parts.wait_for_addresses(&before).await;
+
                         decided.extend(response.responses.into_iter().map(|r| {
                             let name = (r.resource_type, r.resource_name.to_string());
                             (name, (r.error_code, r.error_message.map(|m| m.to_string())))
                         }));
                     }
                     Err(e) => {
+                        // The response has no top-level error code, so report the failure for each resource.
                         let code = e.code().code();
                         let failed = names.iter().cloned().map(|name| (name, (code, Some(e.to_string()))));
                         decided.extend(failed);
                     }
                 }
             }
+
+            // Merge the local results with the controller's, in request order.
             let results = reassemble(&names, screened, decided).into_iter().zip(&names);
             let results = results.map(|((code, message), (kind, name))| {
                 <$result>::default()
@@ -154,7 +167,7 @@ macro_rules! alter {
 }
 
 alter!(
-    /// IncrementalAlterConfigs: changes the keys that the request names.
+    /// IncrementalAlterConfigs: changes only the properties that the request names.
     incremental,
     screen_incremental,
     IncrementalAlterConfigsRequest,
@@ -163,7 +176,7 @@ alter!(
 );
 
 alter!(
-    /// AlterConfigs: replaces all settings of a resource.
+    /// AlterConfigs: replaces all dynamic properties of a resource.
     legacy,
     screen_legacy,
     AlterConfigsRequest,

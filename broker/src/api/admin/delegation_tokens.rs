@@ -1,7 +1,7 @@
 //! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken (keys 38 to 41), KIP-48.
 //!
-//! The controller changes tokens. This broker first checks how the client has authenticated: a controller of Apache Kafka
-//! does not.
+//! The controller creates, renews and expires tokens. Before forwarding such a request, the broker checks how the
+//! client authenticated, because an Apache Kafka controller does not check that.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::cluster::controller_channel::{ControllerChannel, Origin, send};
 use crate::context::Context;
 use crate::metadata_cache::MetadataCache;
 
-/// The parts of the broker that a change of a token needs.
+/// The broker components that are needed to change a token.
 pub(crate) struct TokenChanges {
     controller: Arc<dyn ControllerChannel>,
     metadata: Arc<MetadataCache>,
@@ -26,16 +26,19 @@ impl TokenChanges {
     }
 }
 
-/// Lets the controller change a token.
+/// Forwards a request that creates, renews or expires a token to the controller.
 pub(crate) async fn change<Q>(parts: TokenChanges, client: Client, request: Q) -> Q::Response
 where
     Q: TokenRequest + Encodable,
 {
+    // The client must have authenticated, and not with a token.
     let version = client.version;
     let principal = client.access.requester().map(|requester| (*requester.principal).clone()).unwrap_or_default();
     let Some(requester) = client.access.requester().cloned().filter(|_| may_ask(&principal)) else {
         return request.refused(version, &principal, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
     };
+
+    // Respond only after this broker has applied the change, so that a new token works here at once.
     let TokenChanges { controller, metadata } = parts;
     match send(&*controller, Origin::Client(requester), version, &client.client_id, &request).await {
         Ok((response, committed_offset)) => {
@@ -46,7 +49,7 @@ where
     }
 }
 
-/// Shows the tokens that the client may see.
+/// Returns the tokens that the client is authorized to describe.
 pub(crate) fn describe(
     ctx: &Context,
     client: &Client,

@@ -1,4 +1,4 @@
-//! DeleteRecords (key 21), versions 0-2: raises the log start of partitions (KIP-107).
+//! DeleteRecords (key 21), versions 0-2: advances the log start offset of partitions (KIP-107).
 
 use std::sync::Arc;
 
@@ -21,18 +21,21 @@ const INVALID_LOW_WATERMARK: i64 = -1;
 
 /// The state of the deletion in one partition of the request.
 enum Deletion {
-    /// This broker has removed the records. The other replicas must follow.
+    /// The leader has advanced its log start to this offset, and is waiting for the followers to do the same.
     Begun(Arc<Partition>, i64),
+    /// The deletion has ended with this low watermark or error.
     Done(Result<i64, ErrorCode>),
 }
 
-/// Responds when every live replica has the new log start, or after the timeout of the request.
+/// Deletes records. Responds when every live replica has the new log start offset, or when the request times out.
 pub(crate) async fn handle(
     replicas: Arc<ReplicaManager>,
     metadata: Arc<MetadataCache>,
     request: DeleteRecordsRequest,
 ) -> DeleteRecordsResponse {
     let deadline = Instant::now() + crate::clock::millis(i64::from(request.timeout_ms));
+
+    // Advance the log start offsets in memory. If a disk is stalled, first give it a moment to recover.
     let mut deletions = Vec::new();
     for topic in &request.topics {
         for p in &topic.partitions {
@@ -43,6 +46,8 @@ pub(crate) async fn handle(
             );
         }
     }
+
+    // Persist the new offsets before responding. Doing so for all partitions at once takes one write per directory.
     let log_dir = |deletion: &Deletion| match deletion {
         Deletion::Begun(partition, _) => Some(partition.log_dir()),
         Deletion::Done(_) => None,
@@ -51,11 +56,15 @@ pub(crate) async fn handle(
     let unpersisted_dirs = block_in_place(|| replicas.persist_log_starts(&log_dirs));
     for deletion in &mut deletions {
         if log_dir(deletion).is_some_and(|at| unpersisted_dirs.contains(&at)) {
-            // A crash could bring the records back. The client tries again.
+            // The offset is not on disk, so a crash could bring the records back. This error makes the client retry.
             *deletion = Deletion::Done(Err(ErrorCode::KAFKA_STORAGE_ERROR));
         }
     }
+
+    // A follower may become the leader, so the deletion is complete only when the followers have applied it too.
     wait_for_replicas(&metadata, &mut deletions, deadline).await;
+
+    // `deletions` is in request order. A deletion that is still waiting has timed out, but is not undone.
     let mut deletions = deletions.into_iter();
     let mut response = DeleteRecordsResponse::default();
     for topic in request.topics {
@@ -83,6 +92,7 @@ pub(crate) async fn handle(
 
 /// Waits until no deletion is in the state `Begun`, or until the deadline.
 async fn wait_for_replicas(cache: &MetadataCache, deletions: &mut [Deletion], deadline: Instant) {
+    // Register before the first check, so that no follower's progress is missed between the check and the wait.
     let wait = Wait::for_log_starts();
     let mut metadata = cache.changed();
     let begun = deletions.iter().filter_map(|deletion| match deletion {
@@ -90,7 +100,9 @@ async fn wait_for_replicas(cache: &MetadataCache, deletions: &mut [Deletion], de
         Deletion::Done(_) => None,
     });
     let _registrations: Vec<_> = begun.collect();
+
     loop {
+        // A deletion ends when the low watermark reaches its target, or on an error such as a leader change.
         for deletion in deletions.iter_mut() {
             let Deletion::Begun(partition, target) = deletion else { continue };
             match low_watermark(cache, partition) {
@@ -101,15 +113,17 @@ async fn wait_for_replicas(cache: &MetadataCache, deletions: &mut [Deletion], de
         if deletions.iter().all(|deletion| matches!(deletion, Deletion::Done(_))) {
             return;
         }
+
         tokio::select! {
             () = wait.woken() => {}
-            // If a replica's broker dies, the request does not wait for that replica any more.
+            // The low watermark ignores fenced brokers, so a metadata change can also complete a deletion.
             _ = metadata.changed() => {}
             () = tokio::time::sleep_until(deadline) => return,
         }
     }
 }
 
+/// Returns the lowest log start offset among the live replicas of a partition that this broker leads.
 fn low_watermark(metadata: &MetadataCache, partition: &Partition) -> Result<i64, ErrorCode> {
     if partition.is_offline() {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
@@ -131,6 +145,7 @@ fn delete(
     index: i32,
     offset: i64,
 ) -> Result<(Arc<Partition>, i64), ErrorCode> {
+    // The coordinators rebuild their state from the internal topics, so clients must not truncate those.
     if is_internal(topic) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
@@ -138,15 +153,19 @@ fn delete(
     if partition.is_offline() {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
+
+    // Validate and advance under one lock, so that the leadership cannot change in between.
     let mut state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     let target = target(&state, offset, partition.high_watermark())?;
     state.log.advance_log_start(target);
     drop(state);
+
+    // Followers learn the new offset from a Fetch response, so complete their parked fetches now.
     partition.waiters.complete_follower_fetches();
     Ok((partition, target))
 }
 
-/// The new log start offset, if records below `offset` are removed.
+/// Validates a request to delete the records below `offset`, and returns the new log start offset.
 fn target(state: &PartitionState, offset: i64, high_watermark: i64) -> Result<i64, ErrorCode> {
     if !state.is_leader() {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -154,6 +173,8 @@ fn target(state: &PartitionState, offset: i64, high_watermark: i64) -> Result<i6
     if state.settings.log.cleanup_compact && !state.settings.log.cleanup_delete {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
+
+    // Only committed records can be deleted.
     let target = if offset == HIGH_WATERMARK { high_watermark } else { offset };
     if target < 0 || target > high_watermark {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);

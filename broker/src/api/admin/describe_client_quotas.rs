@@ -19,7 +19,7 @@ enum Match {
     Specified,
 }
 
-/// Responds from the metadata of this broker.
+/// Returns the quotas that match the request's filter, from this broker's metadata image.
 pub(crate) fn handle(
     image: &MetadataImage,
     request: &DescribeClientQuotasRequest,
@@ -33,6 +33,8 @@ pub(crate) fn handle(
                 .with_entries(None);
         }
     };
+
+    // Each matching entity becomes one entry, with all of its quotas.
     let found = image.quotas.iter().filter(|(entity, _)| matches(entity, &filter, request.strict));
     let entries = found.map(|(entity, values)| {
         let value = |(key, value): (&String, &f64)| {
@@ -43,10 +45,12 @@ pub(crate) fn handle(
     DescribeClientQuotasResponse::default().with_entries(Some(entries.collect()))
 }
 
+/// Validates the components of a filter, and indexes them by entity type.
 fn filter(components: &[ComponentData]) -> Result<BTreeMap<String, Match>, (ErrorCode, String)> {
     let invalid = |message: String| Err((ErrorCode::INVALID_REQUEST, message));
     let mut filter = BTreeMap::new();
     for component in components {
+        // Each component must name a different, known entity type.
         let kind = component.entity_type.as_str();
         if kind.is_empty() {
             return invalid("Invalid empty entity type.".to_owned());
@@ -57,6 +61,8 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<String, Match>, (Erro
         if !["ip", "user", "client-id"].contains(&kind) {
             return Err((ErrorCode::UNSUPPORTED_VERSION, format!("Unsupported entity type {kind}")));
         }
+
+        // The match types are 0 (an exact name), 1 (the default entity) and 2 (any name). Only type 0 takes a name.
         let name_match = match (component.match_type, &component._match) {
             (0, Some(name)) => Match::Exact(Some(name.to_string())),
             (0, None) => {
@@ -76,6 +82,8 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<String, Match>, (Erro
         };
         filter.insert(kind.to_owned(), name_match);
     }
+
+    // An IP quota has no user or client id, so such a combination could never match.
     if filter.contains_key("ip") && filter.len() > 1 {
         return invalid(
             "Invalid entity filter component combination. IP filter component should not be used with user or \

@@ -7,16 +7,18 @@ use protocol::{ErrorCode, StrBytes};
 use crate::api::Client;
 use crate::metadata_cache::MetadataCache;
 
-/// The endpoint type of a broker listener.
+/// The values of `endpoint_type`.
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-/// Lists the brokers that have the listener of this request.
+/// Lists the brokers that have an address for the listener on which the request arrived.
 pub(crate) fn handle(
     metadata: &MetadataCache,
     client: &Client,
     request: &DescribeClusterRequest,
 ) -> DescribeClusterResponse {
+    // A broker listener describes only brokers. Separate error codes let the client distinguish an unknown
+    // endpoint type from a connection to the wrong kind of node.
     if client.version >= 1 && !matches!(request.endpoint_type, BROKERS | CONTROLLERS) {
         return DescribeClusterResponse::default()
             .with_error_code(ErrorCode::UNSUPPORTED_ENDPOINT_TYPE.code())
@@ -32,6 +34,8 @@ pub(crate) fn handle(
                 "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER",
             )));
     }
+
+    // Omit brokers that the client cannot use: those without this listener, and fenced ones unless requested.
     let image = metadata.image();
     let brokers = image
         .cluster
@@ -50,6 +54,7 @@ pub(crate) fn handle(
             )
         })
         .collect();
+
     DescribeClusterResponse::default()
         .with_endpoint_type(BROKERS)
         .with_cluster_id(StrBytes::from_string(metadata.cluster_id.clone()))

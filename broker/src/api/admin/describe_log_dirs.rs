@@ -1,5 +1,5 @@
-//! DescribeLogDirs (key 35), versions 1-5: v3 top-level error, v4 volume sizes (KIP-827). `minikafka cluster` asks for
-//! some [additions](protocol::diagnosis).
+//! DescribeLogDirs (key 35), versions 1-5: v3 top-level error, v4 volume sizes (KIP-827). `minikafka cluster` also
+//! requests [optional fields](protocol::diagnosis) that are specific to minikafka.
 
 mod diagnosis;
 
@@ -42,14 +42,14 @@ pub(crate) fn handle(
     }
 }
 
-/// Returns the sizes of partitions, by directory. A directory is only reported as cordoned if the metadata version lets the
-/// controller know of that.
+/// Returns the sizes of partitions, by directory.
 async fn describe_all(
     replicas: Arc<ReplicaManager>,
     metadata_version: MetadataVersion,
     version: i16,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
+    // A null topic list means all partitions.
     let requested: Option<HashMap<String, HashSet<i32>>> = request.topics.map(|topics| {
         topics.into_iter().map(|t| (t.topic.0.to_string(), t.partitions.into_iter().collect())).collect()
     });
@@ -57,13 +57,19 @@ async fn describe_all(
         None => true,
         Some(topics) => topics.get(&*name.topic).is_some_and(|ids| ids.contains(&name.partition)),
     };
+
+    // The size comes from the open log, so first open the logs that are still unopened.
     if replicas.has_unopened() {
         let replicas = replicas.clone();
         blocking(move || replicas.open_unopened(|| true)).await;
     }
-    // Read once for all directories, so that every partition is listed in exactly one directory.
+
+    // Read each partition's directory only once, so that a partition that is being moved has exactly one current
+    // directory in the response.
     let partitions: Vec<_> = replicas.all().into_iter().map(|p| (p.log_dir(), p)).collect();
     let (moves, unclaimed) = (replicas.moves(), replicas.unclaimed());
+
+    // Describe each directory. A directory that has failed or hangs is reported as offline.
     let mut results = Vec::new();
     for (dir_index, dir) in replicas.dirs().iter().enumerate() {
         let described = loop {
@@ -73,8 +79,8 @@ async fn describe_all(
                 partitions.iter().filter(|(home, p)| *home == dir_index && is_requested(&p.name)).map(|(_, p)| p);
             let unclaimed = unclaimed.iter().filter(|log| log.log_dir == dir_index && is_requested(&log.name));
             let described = describe(dir, here, incoming, unclaimed, version);
-            // The disk may have become slow after the wait. The request
-            // then waits again, until the disk counts as hanging.
+
+            // The disk may have stalled after the wait above. In that case retry, until it is considered hung.
             if described.is_some()
                 || dir.is_offline()
                 || replicas.stall_detector().stalled_for(dir_index) >= HUNG_AFTER
@@ -84,7 +90,11 @@ async fn describe_all(
         };
         results.push(described.unwrap_or_else(|| offline(dir.absolute_path())));
     }
+
+    // Configured directories that could not be opened at startup are offline too.
     results.extend(replicas.unreadable_dirs.iter().cloned().map(offline));
+
+    // Report a directory as cordoned only if the metadata version lets the controller know about cordons.
     for result in &mut results {
         result.is_cordoned &= metadata_version.is_cordoned_log_dirs_supported();
     }
@@ -111,6 +121,8 @@ fn describe<'a>(
     if dir.is_offline() {
         return None;
     }
+
+    // List the replicas. If a replica's lock is not available in time, give up on the whole directory.
     let mut topics: HashMap<Arc<str>, Vec<DescribeLogDirsPartition>> = HashMap::new();
     for partition in partitions {
         let size = partition.enter_soon()?.log.size();
@@ -120,7 +132,8 @@ fn describe<'a>(
                 .with_partition_size(i64::try_from(size).unwrap_or(i64::MAX)),
         );
     }
-    // As in Kafka, a log is listed even if the controller has not mentioned it.
+
+    // As in Kafka, also list logs that are on disk although the metadata does not assign them to this broker.
     for log in unclaimed {
         topics.entry(log.name.topic.clone()).or_default().push(
             DescribeLogDirsPartition::default()
@@ -128,6 +141,8 @@ fn describe<'a>(
                 .with_partition_size(i64::try_from(log.size).unwrap_or(i64::MAX)),
         );
     }
+
+    // A replica that is moving to this directory is listed as a future replica. Its lag shows the progress.
     for moving in incoming {
         let (size, end) = moving.size_and_end();
         let log_end = moving.partition.log_end_offset();
@@ -139,6 +154,7 @@ fn describe<'a>(
                 .with_is_future_key(true),
         );
     }
+
     let result = result.with_topics(
         topics
             .into_iter()

@@ -25,6 +25,8 @@ pub(crate) fn handle(
     if let Some(error_response) = reject_invalid_cursor(request) {
         return error_response;
     }
+
+    // An empty list means all topics. The cursor holds a topic name, so every page must use the same order.
     let mut names: Vec<StrBytes> = if request.topics.is_empty() {
         image.topics.iter().map(|t| t.name.clone()).collect()
     } else {
@@ -32,11 +34,15 @@ pub(crate) fn handle(
     };
     names.sort();
     names.dedup();
+
+    // Remove the topics that the client may not describe. A denial is logged normally only if the client named the topic.
     let is_all = request.topics.is_empty();
     let forbidden = split_off(&mut names, |name| match is_all {
         true => access.may_also(Operation::Describe, Resource::topic(name)),
         false => access.may(Operation::Describe, Resource::topic(name)),
     });
+
+    // Fill the page, starting at the cursor. It holds at least one partition, so that the client always makes progress.
     let (from_topic, from_partition) = match &request.cursor {
         Some(cursor) => (Some(cursor.topic_name.0.clone()), cursor.partition_index.max(0)),
         None => (None, 0),
@@ -47,16 +53,22 @@ pub(crate) fn handle(
         if from_topic.as_ref().is_some_and(|from| name < *from) {
             continue;
         }
+
+        // If the previous topic filled the page exactly, the next page starts with this topic.
         let first = if Some(&name) == from_topic.as_ref() { from_partition } else { 0 };
         if left == 0 {
             response.next_cursor =
                 Some(Cursor::default().with_topic_name(TopicName(name)).with_partition_index(first));
             break;
         }
+
+        // A missing topic gets an error, and does not count toward the limit.
         let Some(topic) = image.topics.by_name(&name) else {
             response.topics.push(missing(access, name));
             continue;
         };
+
+        // If the topic does not fit, the next page starts at its first omitted partition.
         let (page, next) = describe(image, topic, first, &mut left);
         let page = page.with_topic_authorized_operations(access.operations(Resource::topic(&topic.name)));
         response.topics.push(page);
@@ -66,6 +78,8 @@ pub(crate) fn handle(
             break;
         }
     }
+
+    // Report unauthorized topics only if the client named them. Otherwise the errors would reveal their names.
     if !is_all {
         response.topics.extend(forbidden.into_iter().map(|name| {
             DescribeTopicPartitionsResponseTopic::default()
@@ -77,7 +91,7 @@ pub(crate) fn handle(
     response
 }
 
-/// Refuses a cursor whose topic is not in the request, or whose partition is negative.
+/// Returns an error response if the cursor's topic is not in the request, or its partition is negative.
 fn reject_invalid_cursor(request: &DescribeTopicPartitionsRequest) -> Option<DescribeTopicPartitionsResponse> {
     let cursor = request.cursor.as_ref()?;
     let is_requested = request.topics.is_empty() || request.topics.iter().any(|t| t.name == cursor.topic_name);
@@ -106,7 +120,8 @@ fn missing(access: &Access, name: StrBytes) -> DescribeTopicPartitionsResponseTo
         .with_name(Some(TopicName(name)))
 }
 
-/// Describes one topic from partition `first` on. If the page is full, also returns the next partition.
+/// Describes a topic's partitions, starting at `first`, and subtracts their number from `left`. If the page fills
+/// up, also returns the first partition that did not fit.
 fn describe(
     image: &MetadataImage,
     topic: &TopicImage,
@@ -122,6 +137,8 @@ fn describe(
             break;
         }
         *left -= 1;
+
+        // Do not send clients to a leader that is fenced or not registered.
         let live = image.cluster.broker(p.leader).is_some_and(|b| !b.fenced);
         let error = if live { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE };
         partitions.push(
@@ -137,6 +154,7 @@ fn describe(
                 .with_offline_replicas(ids(&image.cluster.offline_replicas(p))),
         );
     }
+
     let page = DescribeTopicPartitionsResponseTopic::default()
         .with_name(Some(TopicName(topic.name.clone())))
         .with_topic_id(topic.id)

@@ -1,7 +1,7 @@
 //! DescribeUserScramCredentials (key 50), version 0 (KIP-554).
 //!
-//! The response has the mechanism and the iterations of each user, and nothing
-//! from the password. A missing or empty list of users means all users.
+//! The response has each user's mechanisms and iteration counts, but nothing that is derived from the password.
+//! A null or empty list of users means all users.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use protocol::messages::describe_user_scram_credentials_response::{
 use protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 use protocol::{ErrorCode, StrBytes};
 
-/// Responds from the metadata of this broker.
+/// Describes credentials from this broker's metadata image.
 pub(crate) fn handle(
     image: &MetadataImage,
     request: &DescribeUserScramCredentialsRequest,
@@ -28,11 +28,15 @@ pub(crate) fn handle(
     DescribeUserScramCredentialsResponse::default().with_results(results.collect())
 }
 
+/// Describes the credentials of a user whom the request names `times` times.
 fn describe(image: &MetadataImage, user: String, times: usize) -> DescribeUserScramCredentialsResult {
+    // Mechanism 1 is SCRAM-SHA-256, and 2 is SCRAM-SHA-512.
     let known = [1, 2].into_iter().filter_map(|mechanism| image.scram.get(&(mechanism, user.clone())));
     let infos: Vec<_> = known
         .map(|c| CredentialInfo::default().with_mechanism(c.mechanism).with_iterations(c.iterations))
         .collect();
+
+    // A user who is named twice gets a single result, which is an error even if the credentials exist.
     let (code, message) = if times > 1 {
         let what = "Cannot describe SCRAM credentials for the same user twice in a single request: ";
         (ErrorCode::DUPLICATE_RESOURCE, what)

@@ -1,7 +1,7 @@
 //! ListConfigResources (key 74), versions 0-1: v0 lists only
 //! client-metrics subscriptions (KIP-714), v1 every type (KIP-1142).
 //!
-//! Groups and subscriptions are listed only if they have settings. A missing or empty list of types means all types.
+//! Groups and subscriptions are listed only if they have dynamic properties. A null or empty list of types means all types.
 
 use std::sync::Arc;
 
@@ -22,12 +22,13 @@ const TYPES: [ResourceType; 5] = [
     ResourceType::Topic,
 ];
 
-/// Responds from the metadata of this broker.
+/// Lists the resources of the requested types, from this broker's metadata image.
 pub(crate) fn handle(
     image: &MetadataImage,
     client: &Client,
     request: &ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
+    // Version 0 has no list of types. In later versions, a single unknown type fails the whole request.
     let is_requested = |kind: &ResourceType| match client.version {
         0 => *kind == ResourceType::ClientMetrics,
         _ => request.resource_types.is_empty() || request.resource_types.contains(&kind.code()),
@@ -35,6 +36,7 @@ pub(crate) fn handle(
     if request.resource_types.iter().any(|code| ResourceType::from_code(*code).is_none()) {
         return ListConfigResourcesResponse::default().with_error_code(ErrorCode::UNSUPPORTED_VERSION.code());
     }
+
     let resources = TYPES.into_iter().filter(is_requested).flat_map(|kind| {
         names(image, client, kind).into_iter().map(move |name| {
             ConfigResource::default()

@@ -9,24 +9,24 @@ use super::{CLUSTER, one_permission, whole};
 use crate::api::fill::fill;
 
 one_permission! {
-    /// DescribeConfigs.
+    /// Requires DescribeConfigs on the cluster.
     describe_client_quotas(DescribeClientQuotasRequest) -> DescribeClientQuotasResponse:
         DescribeConfigs, |_request| Resource::CLUSTER, CLUSTER;
-    /// DescribeConfigs.
+    /// Requires DescribeConfigs on the cluster.
     list_config_resources(ListConfigResourcesRequest) -> ListConfigResourcesResponse:
         DescribeConfigs, |_request| Resource::CLUSTER, CLUSTER;
-    /// ClusterAction.
+    /// Requires ClusterAction on the cluster.
     leader_and_isr(LeaderAndIsrRequest) -> LeaderAndIsrResponse:
         ClusterAction, |_request| Resource::CLUSTER, CLUSTER;
-    /// ClusterAction.
+    /// Requires ClusterAction on the cluster.
     stop_replica(StopReplicaRequest) -> StopReplicaResponse:
         ClusterAction, |_request| Resource::CLUSTER, CLUSTER;
-    /// ClusterAction.
+    /// Requires ClusterAction on the cluster.
     update_metadata(UpdateMetadataRequest) -> UpdateMetadataResponse:
         ClusterAction, |_request| Resource::CLUSTER, CLUSTER;
 }
 
-/// Describe.
+/// Requires Describe on the cluster.
 pub(crate) fn describe_acls(
     access: &Access,
     _version: i16,
@@ -35,7 +35,8 @@ pub(crate) fn describe_acls(
     whole(access.may(Operation::Describe, Resource::CLUSTER), acls::may_not_describe)
 }
 
-/// Describe. Before version 3, the response has no place for an error, and is empty.
+/// Requires Describe on the cluster. Before version 3, the response has no top-level error code, so a denied
+/// request gets an empty response.
 pub(crate) fn describe_log_dirs(
     access: &Access,
     version: i16,
@@ -47,7 +48,7 @@ pub(crate) fn describe_log_dirs(
     })
 }
 
-/// Describe.
+/// Requires Describe on the cluster.
 pub(crate) fn describe_user_scram_credentials(
     access: &Access,
     _version: i16,
@@ -60,7 +61,7 @@ pub(crate) fn describe_user_scram_credentials(
     })
 }
 
-/// Alter.
+/// Requires Alter on the cluster.
 pub(crate) fn alter_replica_log_dirs(
     access: &Access,
     _version: i16,

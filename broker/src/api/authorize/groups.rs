@@ -9,15 +9,15 @@ use super::{CLUSTER, GROUP, TOPIC, TRANSACTIONAL_ID, one_permission, whole};
 use crate::api::fill::fill;
 
 one_permission! {
-    /// Read on the group.
+    /// Requires Read on the group.
     heartbeat(HeartbeatRequest) -> HeartbeatResponse: Read, |request| Resource::group(&request.group_id), GROUP;
-    /// Read on the group.
+    /// Requires Read on the group.
     leave_group(LeaveGroupRequest) -> LeaveGroupResponse: Read, |request| Resource::group(&request.group_id), GROUP;
-    /// Read on the group.
+    /// Requires Read on the group.
     sync_group(SyncGroupRequest) -> SyncGroupResponse: Read, |request| Resource::group(&request.group_id), GROUP;
 }
 
-/// Read on the group.
+/// Requires Read on the group.
 pub(crate) fn join_group(
     access: &Access,
     version: i16,
@@ -33,12 +33,13 @@ pub(crate) fn join_group(
     })
 }
 
-/// Read on the group and on each topic.
+/// Requires Read on the group and on each topic.
 pub(crate) fn offset_commit(
     access: &Access,
     _version: i16,
     request: &mut OffsetCommitRequest,
 ) -> Checked<OffsetCommitResponse> {
+    // The response has no top-level error code, so a denial for the group is reported in every partition.
     let is_member = access.may(Operation::Read, Resource::group(&request.group_id));
     let code = if is_member { TOPIC } else { GROUP };
     let denied = split_off(&mut request.topics, |topic| {
@@ -52,7 +53,7 @@ pub(crate) fn offset_commit(
     })
 }
 
-/// Delete on the group, and Read on each topic.
+/// Requires Delete on the group, and Read on each topic.
 pub(crate) fn offset_delete(
     access: &Access,
     _version: i16,
@@ -72,7 +73,7 @@ pub(crate) fn offset_delete(
     })
 }
 
-/// Delete on each group.
+/// Requires Delete on each group.
 pub(crate) fn delete_groups(
     access: &Access,
     _version: i16,
@@ -85,7 +86,7 @@ pub(crate) fn delete_groups(
     })
 }
 
-/// Describe on each group.
+/// Requires Describe on each group.
 pub(crate) fn describe_groups(
     access: &Access,
     _version: i16,
@@ -94,6 +95,7 @@ pub(crate) fn describe_groups(
     let denied = split_off(&mut request.groups, |id| access.may(Operation::Describe, Resource::group(id)));
     let access = access.clone();
     Checked::partly(move |response: &mut DescribeGroupsResponse| {
+        // If the client requested the authorized operations, the handler reported all of them. Apply the ACLs.
         for group in response.groups.iter_mut().filter(|group| group.authorized_operations != i32::MIN) {
             group.authorized_operations = access.operations(Resource::group(&group.group_id));
         }
@@ -101,7 +103,7 @@ pub(crate) fn describe_groups(
     })
 }
 
-/// Describe on the cluster, or on each group that the response has.
+/// Lists all groups with Describe on the cluster, and otherwise only those on which the client has Describe.
 pub(crate) fn list_groups(
     access: &Access,
     _version: i16,
@@ -118,8 +120,8 @@ pub(crate) fn list_groups(
     })
 }
 
-/// Whether a client may be a member of a group that reads these topics: it needs Read on the group, and Describe on every
-/// topic. If one is missing, the whole request fails.
+/// Checks whether a client may be a member of a group that reads these topics. It needs Read on the group, and Describe
+/// on every topic. If any of these permissions is missing, the whole request fails.
 pub(super) fn may_join<'a>(
     access: &Access,
     group_id: &str,
@@ -134,7 +136,7 @@ pub(super) fn may_join<'a>(
     Ok(())
 }
 
-/// Read on the group, and Describe on every topic that the member names.
+/// Requires Read on the group, and Describe on every topic that the member names.
 pub(crate) fn consumer_group_heartbeat(
     access: &Access,
     _version: i16,
@@ -147,8 +149,8 @@ pub(crate) fn consumer_group_heartbeat(
     }
 }
 
-/// Functions for requests that describe groups of a newer protocol: the topics that a group uses, and the message if the client may
-/// not see one of them.
+/// Defines the authorization function of an API that describes consumer, share or streams groups. `$topics` lists the
+/// topics that a group uses, and `$hidden` is the error message if the client may not describe one of them.
 macro_rules! described_groups {
     ($(#[$doc:meta])* $name:ident($request:ty) -> $response:ty, $described:ty,
         |$group:ident| $topics:expr, $hidden:literal;) => {
@@ -157,9 +159,12 @@ macro_rules! described_groups {
             let denied = metadata::authorizer::split_off(&mut request.group_ids, |id| {
                 access.may(Operation::Describe, Resource::group(id))
             });
+
+            // A group's topics are known only after the handler has run, so check them in the response.
             let access = access.clone();
             Checked::partly(move |response: &mut $response| {
                 for $group in &mut response.groups {
+                    // The description would reveal the name of an unauthorized topic, so replace it with an error.
                     let is_hidden =
                         $topics.any(|name| !access.may(Operation::Describe, Resource::topic(name)));
                     if is_hidden {
@@ -168,6 +173,8 @@ macro_rules! described_groups {
                         ($group.group_id, $group.authorized_operations) = (group_id, operations);
                         ($group.error_code, $group.error_message) = (TOPIC, Some($hidden.to_owned().into()));
                     }
+
+                    // If the client requested the authorized operations, the handler reported all of them. Apply the ACLs.
                     if $group.authorized_operations != i32::MIN {
                         $group.authorized_operations = access.operations(Resource::group(&$group.group_id));
                     }
@@ -180,7 +187,7 @@ macro_rules! described_groups {
 pub(super) use described_groups;
 
 described_groups! {
-    /// Describe on each group, and on all topics of its members.
+    /// Requires Describe on each group, and on all topics that are assigned to its members.
     consumer_group_describe(ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse,
         consumer_group_describe_response::DescribedGroup,
         |group| group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment])
@@ -192,12 +199,13 @@ described_groups! {
 const OF_GROUP: i8 = 0;
 const OF_TRANSACTION: i8 = 1;
 
-/// Describe on each group or transactional id. For share groups, ClusterAction.
+/// Requires Describe on each group or transactional id. Finding a share coordinator requires ClusterAction.
 pub(crate) fn find_coordinator(
     access: &Access,
     version: i16,
     request: &mut FindCoordinatorRequest,
 ) -> Checked<FindCoordinatorResponse> {
+    // The key type determines both the permission and the error code.
     let (code, kind) = match request.key_type {
         OF_GROUP => (GROUP, ErrorCode::GROUP_AUTHORIZATION_FAILED),
         OF_TRANSACTION => (TRANSACTIONAL_ID, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
@@ -207,10 +215,12 @@ pub(crate) fn find_coordinator(
     let may = |key: &StrBytes| match key_type {
         OF_GROUP => access.may(Operation::Describe, Resource::group(key)),
         OF_TRANSACTION => access.may(Operation::Describe, Resource::transactional_id(key)),
-        // Before version 6 there is no such type. The handler says so.
+        // The share key type does not exist before version 6. Let the handler reject such a request.
         _ => version < 6 || access.may(Operation::ClusterAction, Resource::CLUSTER),
     };
     let message = Some(StrBytes::from_static_str(kind.message()));
+
+    // Before version 4, a request has a single key.
     if version < 4 {
         return whole(may(&request.key), || {
             let message = message.filter(|_| version >= 1);
@@ -218,6 +228,8 @@ pub(crate) fn find_coordinator(
             no_node.with_error_code(code).with_error_message(message)
         });
     }
+
+    // Later versions have a list of keys, each with its own result. Skip the handler if no key is authorized.
     let denied = split_off(&mut request.coordinator_keys, may).into_iter().map(move |key| {
         let no_node = find_coordinator_response::Coordinator::default()
             .with_key(key)

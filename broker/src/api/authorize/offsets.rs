@@ -1,4 +1,5 @@
-//! OffsetFetch: Describe on each group and on each topic. Its response has three forms.
+//! Authorization of OffsetFetch, which requires Describe on each group and on each topic. A group's error goes in each
+//! partition in version 1, at the top level in versions 2 to 7, and in the group's entry from version 8.
 
 use metadata::authorizer::{Access, Checked, Resource, split_off};
 use protocol::StrBytes;
@@ -8,7 +9,7 @@ use protocol::messages::*;
 use super::{GROUP, TOPIC};
 use crate::api::fill::fill;
 
-/// Adds topics without offsets to a response or, from version 8 on, to one of its groups.
+/// Adds denied topics, with an error instead of offsets, to a response or (from version 8) to one of its groups.
 macro_rules! add_denied {
     ($to:ident, $code:ident, $topics:expr) => {{
         fill!($to, $code, topics[t in $topics] {
@@ -20,7 +21,7 @@ macro_rules! add_denied {
     }};
 }
 
-/// Checks a request. Of all topics of a group, the response has only those that the client may see.
+/// Authorizes an OffsetFetch. A request for all of a group's topics gets only those that the client may describe.
 pub(crate) fn offset_fetch(
     access: &Access,
     version: i16,
@@ -53,12 +54,16 @@ fn of_one_group(
         }
         return Checked::Refused(denied);
     }
+
+    // A null list means all topics. Drop unauthorized ones silently, because an error would reveal their names.
     let Some(topics) = topics else {
         let access = access.clone();
         return Checked::partly(move |response: &mut OffsetFetchResponse| {
             response.topics.retain(|topic| may_see_topic(&access, &topic.name, topic.partitions.len()));
         });
     };
+
+    // Topics that the client named get an error, unless the whole request has failed.
     let denied = split_off(topics, |t| may_see_topic(access, &t.name, t.partition_indexes.len()));
     Checked::partly(move |response: &mut OffsetFetchResponse| {
         if response.error_code == 0 {
@@ -69,7 +74,8 @@ fn of_one_group(
 
 fn of_groups(access: &Access, request: &mut OffsetFetchRequest) -> Checked<OffsetFetchResponse> {
     let denied = split_off(&mut request.groups, |group| may_see(access, &group.group_id));
-    // For each group that is left: the topics that the client may not see. `None`: it asks for all topics.
+
+    // Remove the unauthorized topics from each remaining group. `None` means that all topics were requested.
     let hidden: Vec<Option<Vec<_>>> = request
         .groups
         .iter_mut()
@@ -78,6 +84,8 @@ fn of_groups(access: &Access, request: &mut OffsetFetchRequest) -> Checked<Offse
             Some(split_off(topics, |t| may_see_topic(access, &t.name, t.partition_indexes.len())))
         })
         .collect();
+
+    // The response has the groups in request order. Unauthorized topics get an error only if the client named them.
     let access = access.clone();
     Checked::partly(move |response: &mut OffsetFetchResponse| {
         for (group, hidden) in response.groups.iter_mut().zip(hidden) {

@@ -9,12 +9,12 @@ use super::{CLUSTER, GROUP, TOPIC, one_permission, whole};
 use crate::api::fill::fill;
 
 one_permission! {
-    /// Read on the group. The handler asks for Read on each topic.
+    /// Requires Read on the group. The handler checks Read on each topic.
     share_acknowledge(ShareAcknowledgeRequest) -> ShareAcknowledgeResponse:
         Read, |request| Resource::group(request.group_id.as_deref().unwrap_or_default()), GROUP;
 }
 
-/// Read on the group, and Describe on every topic that the member names.
+/// Requires Read on the group, and Describe on every topic that the member names.
 pub(crate) fn share_group_heartbeat(
     access: &Access,
     _version: i16,
@@ -28,7 +28,7 @@ pub(crate) fn share_group_heartbeat(
 }
 
 described_groups! {
-    /// Describe on each group, and on all topics of its members.
+    /// Requires Describe on each group, and on all topics that are assigned to its members.
     share_group_describe(ShareGroupDescribeRequest) -> ShareGroupDescribeResponse,
         share_group_describe_response::DescribedGroup,
         |group| group.members.iter().flat_map(|member| &member.assignment.topic_partitions)
@@ -36,7 +36,7 @@ described_groups! {
         "The group has described topic(s) that the client is not authorized to describe.";
 }
 
-/// Describe on each group and on each topic.
+/// Requires Describe on each group and on each topic.
 pub(crate) fn describe_share_group_offsets(
     access: &Access,
     _version: i16,
@@ -46,14 +46,17 @@ pub(crate) fn describe_share_group_offsets(
     let denied = split_off(&mut request.groups, |group| {
         access.may(Operation::Describe, Resource::group(&group.group_id))
     });
-    // For each group that is left: the topics that the client may not see. `None`: it asks for all topics.
+
+    // Remove the unauthorized topics from each remaining group. `None` means that all topics were requested.
     let hidden = request.groups.iter_mut().map(|group| {
         group.topics.as_mut().map(|topics| split_off(topics, |topic| may_see(&topic.topic_name)))
     });
     let hidden: Vec<_> = hidden.collect();
+
     let access = access.clone();
     Checked::partly(move |response: &mut DescribeShareGroupOffsetsResponse| {
-        // The response has the order of the request, which may name a group twice.
+        // Match groups by position, because the request may name a group twice. Unauthorized topics get an error
+        // only if the client named them.
         for (group, hidden) in response.groups.iter_mut().zip(hidden) {
             group
                 .topics
@@ -67,7 +70,7 @@ pub(crate) fn describe_share_group_offsets(
     })
 }
 
-/// Read on the group and on each topic.
+/// Requires Read on the group and on each topic.
 pub(crate) fn alter_share_group_offsets(
     access: &Access,
     _version: i16,
@@ -76,6 +79,7 @@ pub(crate) fn alter_share_group_offsets(
     if !access.may(Operation::Read, Resource::group(&request.group_id)) {
         return Checked::Refused(AlterShareGroupOffsetsResponse::default().with_error_code(GROUP));
     }
+
     let denied = split_off(&mut request.topics, |topic| {
         access.may(Operation::Read, Resource::topic(&topic.topic_name))
     });
@@ -84,6 +88,8 @@ pub(crate) fn alter_share_group_offsets(
         topic_name = t.topic_name;
         partitions[p in t.partitions] { partition_index = p.partition_index; code; };
     };);
+
+    // Skip the handler if no topic is left, because it would still create the group.
     if request.topics.is_empty() {
         return Checked::Refused(errors);
     }
@@ -92,7 +98,7 @@ pub(crate) fn alter_share_group_offsets(
     })
 }
 
-/// Delete on the group, and Read on each topic.
+/// Requires Delete on the group, and Read on each topic.
 pub(crate) fn delete_share_group_offsets(
     access: &Access,
     _version: i16,
@@ -109,10 +115,11 @@ pub(crate) fn delete_share_group_offsets(
     })
 }
 
-/// Functions for the requests of brokers to the share coordinator. They need ClusterAction, and have an error in each partition.
+/// Defines authorization functions for the requests that brokers send to the share coordinator. A denial is reported
+/// in each partition.
 macro_rules! share_states {
     ($($name:ident($request:ty) -> $response:ty;)+) => {$(
-        /// ClusterAction.
+        /// Requires ClusterAction on the cluster.
         pub(crate) fn $name(access: &Access, _version: i16, request: &mut $request) -> Checked<$response> {
             whole(access.may(Operation::ClusterAction, Resource::CLUSTER), || {
                 let mut response = <$response>::default();

@@ -15,7 +15,7 @@ use super::groups::{described_groups, may_join};
 use super::{GROUP, TOPIC};
 use crate::api::fill::fill;
 
-/// Read on the group, and Describe on every topic of the topology. If one is missing, the whole request fails.
+/// Requires Read on the group, and Describe on every topic of the topology. If any permission is missing, the whole request fails.
 pub(crate) fn streams_group_heartbeat(
     access: &Access,
     _version: i16,
@@ -30,7 +30,7 @@ pub(crate) fn streams_group_heartbeat(
     }
 }
 
-/// Read on the group.
+/// Requires Read on the group.
 pub(crate) fn streams_group_topology_description_update(
     access: &Access,
     _version: i16,
@@ -51,7 +51,7 @@ pub(crate) fn topics_of(topology: &Topology) -> impl Iterator<Item = &str> {
 }
 
 described_groups! {
-    /// Describe on each group, and on all topics of its topology.
+    /// Requires Describe on each group, and on all topics of its topology.
     streams_group_describe(StreamsGroupDescribeRequest) -> StreamsGroupDescribeResponse, DescribedGroup,
         |group| group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten()).flat_map(|part| {
             let internal = part.repartition_source_topics.iter().chain(&part.state_changelog_topics);

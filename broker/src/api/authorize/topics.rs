@@ -7,7 +7,7 @@ use protocol::messages::*;
 use super::TOPIC;
 use crate::api::fill::fill;
 
-/// Describe on each topic.
+/// Requires Describe on each topic.
 pub(crate) fn list_offsets(
     access: &Access,
     _version: i16,
@@ -24,7 +24,7 @@ pub(crate) fn list_offsets(
     })
 }
 
-/// Delete on each topic.
+/// Requires Delete on each topic.
 pub(crate) fn delete_records(
     access: &Access,
     _version: i16,
@@ -41,7 +41,7 @@ pub(crate) fn delete_records(
     })
 }
 
-/// ClusterAction, or Describe on each topic.
+/// Requires ClusterAction on the cluster (for followers), or Describe on each topic (for consumers).
 pub(crate) fn offset_for_leader_epoch(
     access: &Access,
     _version: i16,
@@ -61,7 +61,7 @@ pub(crate) fn offset_for_leader_epoch(
     })
 }
 
-/// Read on each topic.
+/// Requires Read on each topic.
 pub(crate) fn describe_producers(
     access: &Access,
     _version: i16,
@@ -78,7 +78,7 @@ pub(crate) fn describe_producers(
     })
 }
 
-/// DescribeConfigs on each topic or group, or on the cluster.
+/// Requires DescribeConfigs on each topic or group, and on the cluster for other resources.
 pub(crate) fn describe_configs(
     access: &Access,
     _version: i16,

@@ -10,12 +10,12 @@ use crate::api::fill::fill;
 use crate::metadata_cache::is_internal;
 
 one_permission! {
-    /// Write on the transactional id.
+    /// Requires Write on the transactional id.
     end_txn(EndTxnRequest) -> EndTxnResponse:
         Write, |request| Resource::transactional_id(&request.transactional_id), TRANSACTIONAL_ID;
 }
 
-/// Write on the transactional id. Without an id: IdempotentWrite on the cluster, or Write on any topic.
+/// Requires Write on the transactional id. An idempotent producer needs IdempotentWrite on the cluster, or Write on any topic.
 pub(crate) fn init_producer_id(
     access: &Access,
     _version: i16,
@@ -32,7 +32,7 @@ pub(crate) fn init_producer_id(
     whole(is_allowed, || InitProducerIdResponse::default().with_error_code(code).with_producer_epoch(-1))
 }
 
-/// Write on the transactional id, and Read on the group.
+/// Requires Write on the transactional id, and Read on the group.
 pub(crate) fn add_offsets_to_txn(
     access: &Access,
     _version: i16,
@@ -48,8 +48,8 @@ pub(crate) fn add_offsets_to_txn(
     Checked::Allowed
 }
 
-/// From version 4 on, brokers ask: ClusterAction. Before, producers: Write on the transactional id and on all topics. If one
-/// is missing, nothing is added. Nobody may write to internal topics.
+/// Brokers (version 4 and later) need ClusterAction. Producers need Write on the transactional id and on every topic,
+/// and may never add an internal topic.
 pub(crate) fn add_partitions_to_txn(
     access: &Access,
     version: i16,
@@ -59,6 +59,8 @@ pub(crate) fn add_partitions_to_txn(
         let is_allowed = access.may(Operation::ClusterAction, Resource::CLUSTER);
         return whole(is_allowed, || AddPartitionsToTxnResponse::default().with_error_code(CLUSTER));
     }
+
+    // Find the error for each topic. A denial for the transactional id applies to all of them.
     let id = Resource::transactional_id(&request.v3_and_below_transactional_id);
     let is_writer = access.may(Operation::Write, id);
     let codes = request.v3_and_below_topics.iter().map(|topic| {
@@ -72,6 +74,8 @@ pub(crate) fn add_partitions_to_txn(
         if may_write() { 0 } else { TOPIC }
     });
     let codes: Vec<i16> = codes.collect();
+
+    // Partitions are added atomically, so one denial fails the request. Authorized topics get OPERATION_NOT_ATTEMPTED.
     whole(is_writer && codes.iter().all(|code| *code == 0), || {
         let mut response = AddPartitionsToTxnResponse::default();
         let codes = codes
@@ -85,12 +89,13 @@ pub(crate) fn add_partitions_to_txn(
     })
 }
 
-/// Write on the transactional id, Read on the group and on each topic.
+/// Requires Write on the transactional id, and Read on the group and on each topic.
 pub(crate) fn txn_offset_commit(
     access: &Access,
     _version: i16,
     request: &mut TxnOffsetCommitRequest,
 ) -> Checked<TxnOffsetCommitResponse> {
+    // The response has no top-level error code, so every denied partition reports the first missing permission.
     let is_writer = access.may(Operation::Write, Resource::transactional_id(&request.transactional_id));
     let is_member = is_writer && access.may(Operation::Read, Resource::group(&request.group_id));
     let code = match (is_writer, is_member) {
@@ -98,6 +103,7 @@ pub(crate) fn txn_offset_commit(
         (true, false) => GROUP,
         (true, true) => TOPIC,
     };
+
     let denied = split_off(&mut request.topics, |topic| {
         is_member && access.may_each(Operation::Read, Resource::topic(&topic.name), topic.partitions.len())
     });
@@ -109,7 +115,7 @@ pub(crate) fn txn_offset_commit(
     })
 }
 
-/// Alter or ClusterAction on the cluster.
+/// Requires Alter or ClusterAction on the cluster.
 pub(crate) fn write_txn_markers(
     access: &Access,
     _version: i16,
@@ -130,7 +136,7 @@ pub(crate) fn write_txn_markers(
     })
 }
 
-/// Describe on each transactional id. Topics that the client may not see are left out.
+/// Requires Describe on each transactional id. Topics that the client may not describe are omitted.
 pub(crate) fn describe_transactions(
     access: &Access,
     _version: i16,
@@ -150,12 +156,14 @@ pub(crate) fn describe_transactions(
     })
 }
 
-/// Describe on each transactional id that the response has. No pattern is compiled for a client that may see none.
+/// Lists only the transactional ids on which the client has Describe.
 pub(crate) fn list_transactions(
     access: &Access,
     _version: i16,
     request: &mut ListTransactionsRequest,
 ) -> Checked<ListTransactionsResponse> {
+    // Compiling and matching a pattern is expensive, so skip that for a client that may not describe any id. Each of
+    // these operations implies Describe.
     const WITH_DESCRIBE: [Operation; 5] =
         [Operation::Describe, Operation::Read, Operation::Write, Operation::Delete, Operation::Alter];
     let has_pattern = request.transactional_id_pattern.as_ref().is_some_and(|pattern| !pattern.is_empty());
@@ -163,6 +171,7 @@ pub(crate) fn list_transactions(
     if has_pattern && !WITH_DESCRIBE.into_iter().any(sees_some) {
         return Checked::Refused(ListTransactionsResponse::default());
     }
+
     let access = access.clone();
     Checked::partly(move |response: &mut ListTransactionsResponse| {
         response.transaction_states.retain(|transaction| {

@@ -1,6 +1,6 @@
 //! ConsumerGroupDescribe (key 69), versions 0-1 (KIP-848): v1 the type of each member.
 //!
-//! For a classic group, the error makes clients send DescribeGroups instead.
+//! A classic group gets an error, which makes clients fall back to DescribeGroups.
 
 use coordinator::group::wire_text;
 use protocol::messages::consumer_group_describe_response::DescribedGroup;
@@ -10,7 +10,7 @@ use super::consumer_group_heartbeat;
 use super::describe_groups::{ALL_OPERATIONS, each_newer};
 use crate::context::Context;
 
-/// Describes consumer groups of the newer protocol.
+/// Describes groups that use the consumer protocol (KIP-848).
 pub(crate) fn handle(
     broker: &Context,
     version: i16,
@@ -24,6 +24,8 @@ pub(crate) fn handle(
         |id: &GroupId| id.as_str(),
         |id| broker.groups.describe_consumer(id),
     );
+
+    // Each group has its own error code. Authorization later narrows `operations` to those that the ACLs allow.
     let described = described.map(|(group_id, described)| {
         let mut described = match described {
             Ok(group) => group.with_authorized_operations(operations),
@@ -31,6 +33,7 @@ pub(crate) fn handle(
                 .with_error_code(error.code())
                 .with_error_message(message.as_deref().map(wire_text)),
         };
+        // Version 0 has no member type, so the field must keep its default value.
         if version == 0 {
             described.members.iter_mut().for_each(|member| member.member_type = -1);
         }

@@ -22,25 +22,26 @@ use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatRe
 use crate::api::call::Client;
 use crate::context::Context;
 
-/// The epoch of a member that joins.
+/// The epoch that a member sends to join.
 const JOIN_EPOCH: i32 = 0;
-/// The epoch of a member that leaves.
+/// The epoch that a member sends to leave.
 const LEAVE_EPOCH: i32 = -1;
-/// The epoch of a static member that will come back.
+/// The epoch that a static member sends to leave temporarily.
 const STATIC_LEAVE_EPOCH: i32 = -2;
 
-/// Whether this cluster serves the protocol of KIP-848.
+/// Whether the consumer group protocol (KIP-848) is enabled.
 pub(crate) fn is_on(broker: &Context) -> bool {
     let level = broker.metadata.image().features.level(GROUP_VERSION);
     level > 0 && broker.groups.config().has_consumer_protocol
 }
 
-/// Lets a member join, stay or leave.
+/// Handles a heartbeat, with which a member joins its group, extends its session or leaves.
 pub(crate) fn handle(
     broker: &Context,
     client: &Client,
     mut request: ConsumerGroupHeartbeatRequest,
 ) -> Reply<ConsumerGroupHeartbeatResponse> {
+    // Validate before generating a member id, so that the check sees the id that the client sent.
     let checked = match is_on(broker) {
         true => check(&request, client.version, &broker.groups.config().assignors),
         false => Err(ErrorCode::UNSUPPORTED_VERSION.into()),
@@ -48,7 +49,10 @@ pub(crate) fn handle(
     if let Err(error) = checked.and_then(|()| generate_member_id(&mut request)) {
         return Reply::ready(error_response(error));
     }
+
     let reply = broker.groups.consumer_heartbeat((client.context(), &client.access), &request);
+    // A static member that leaves temporarily stays in the group. Forget its connection, so that an advance of
+    // the `dev` clock does not treat the member as connected.
     if request.member_epoch == STATIC_LEAVE_EPOCH {
         broker.groups.note_connection(&request.group_id, &request.member_id, None);
     }
@@ -66,7 +70,7 @@ fn error_response(failure: Refused) -> ConsumerGroupHeartbeatResponse {
         .with_error_message(message.as_deref().map(wire_text))
 }
 
-/// Gives an id to a member of version 0 that has none.
+/// Generates a member id if the request has none, which only version 0 allows.
 fn generate_member_id(request: &mut ConsumerGroupHeartbeatRequest) -> Result<(), Refused> {
     if request.member_id.is_empty() {
         let mut random = [0; 16];
@@ -82,12 +86,14 @@ fn generate_member_id(request: &mut ConsumerGroupHeartbeatRequest) -> Result<(),
     Ok(())
 }
 
-/// Checks the fields that every group asks for.
+/// Validates the fields that do not depend on the group's state.
 fn check(
     request: &ConsumerGroupHeartbeatRequest,
     version: i16,
     assignors: &[Assignor],
 ) -> Result<(), Refused> {
+    // In version 0, a member may join without an id. A joining member must also send its whole subscription,
+    // because the group has no earlier values for the null fields.
     let epoch = request.member_epoch;
     let needs_id = version >= 1 || epoch > JOIN_EPOCH || epoch == LEAVE_EPOCH;
     let is_blank = |text: &str| text.trim().is_empty();
@@ -118,6 +124,8 @@ fn check(
     if !problem.is_empty() {
         return Err(rejection(ErrorCode::INVALID_REQUEST, problem));
     }
+
+    // An unknown assignor has its own error code, and the message lists the valid choices.
     match &request.server_assignor {
         Some(name) if !assignors.iter().any(|assignor| assignor.name() == name.as_str()) => {
             let names: Vec<&str> = assignors.iter().map(|assignor| assignor.name()).collect();

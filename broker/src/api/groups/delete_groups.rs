@@ -1,4 +1,5 @@
-//! DeleteGroups (key 42), versions 0-3. The message of v3 is for errors of a Java plug-in, so it is always null.
+//! DeleteGroups (key 42), versions 0-3. The error message that v3 adds is for errors from a Java plug-in, so it is always
+//! null here.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -8,25 +9,29 @@ use protocol::ErrorCode;
 use protocol::messages::delete_groups_response::DeletableGroupResult;
 use protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
 
-/// Deletes empty groups and their offsets. `forget` makes the share coordinators forget a share group.
+/// Deletes empty groups and their offsets. `forget` deletes a share group's state from the share coordinators.
 pub(crate) fn handle<F: Future<Output = Result<(), ErrorCode>> + Send>(
     groups: Arc<GroupCoordinator>,
     mut request: DeleteGroupsRequest,
     forget: impl Fn(GroupId) -> F + Send,
 ) -> impl Future<Output = DeleteGroupsResponse> + Send {
+    // A group that is named twice is deleted once, and gets one result.
     let mut seen = HashSet::new();
     request.groups_names.retain(|group| seen.insert(group.clone()));
-    // All deletions begin at once. Those of share groups take longer.
+
+    // Start the deletions before waiting for any, so that they run concurrently. Share groups are deleted below.
     let begun = request.groups_names.into_iter().map(|group_id| {
         let deleted = (!groups.is_share_group(&group_id)).then(|| groups.delete_group(&group_id));
         (group_id, deleted)
     });
     let begun: Vec<_> = begun.collect();
+
     async move {
         let mut results = Vec::with_capacity(begun.len());
         for (group_id, deleted) in begun {
             let deleted = match deleted {
                 Some(deleted) => deleted.await,
+                // Delete a share group's state first, because only the group records which partitions have state.
                 None => match forget(group_id.clone()).await {
                     Ok(()) => groups.delete_group(&group_id).await,
                     failed => failed,

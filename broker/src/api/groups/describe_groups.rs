@@ -13,10 +13,10 @@ use protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId}
 /// READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS: all operations on a group that can be allowed.
 pub(crate) const ALL_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 
-/// A described group, or why it cannot be described.
+/// A group's description, or an error code with an optional message.
 pub(crate) type Described<G> = Result<G, (ErrorCode, Option<String>)>;
 
-/// Describes each group of a request about a newer protocol. `is_on` says whether the cluster serves the protocol.
+/// Describes each group in a request for consumer, share or streams groups. `is_on` is true if that group protocol is enabled.
 pub(crate) fn each_newer<Id: Hash + Eq + Clone, G>(
     ids: Vec<Id>,
     is_on: bool,
@@ -45,12 +45,15 @@ pub(crate) fn handle(
     let with_operations = version >= 3 && request.include_authorized_operations;
     let mut repeats = Repeats::new();
     let described = request.groups.into_iter().map(|group_id| {
+        // Each description can be large, so limit how often the request may repeat a group.
         let result = match repeats.allow(group_id.clone()) {
             true => groups.describe(&group_id),
             false => Err((ErrorCode::INVALID_REQUEST, None)),
         };
+
         let group = match result {
             Ok(group) => described(version, &group),
+            // Before version 6, a missing group is not an error: clients recognize it by the state "Dead".
             Err((ErrorCode::GROUP_ID_NOT_FOUND, message)) => {
                 let dead = DescribedGroup::default().with_group_state("Dead".into());
                 if version >= 6 {

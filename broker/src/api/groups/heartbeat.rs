@@ -5,7 +5,7 @@ use coordinator::group::{ClientContext, GroupCoordinator};
 use protocol::ErrorCode;
 use protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 
-/// Extends the session of a member, or tells the member to join again.
+/// Extends a member's session. During a rebalance, the error code makes the member rejoin.
 pub(crate) fn handle(
     groups: &GroupCoordinator,
     _version: i16,

@@ -24,6 +24,8 @@ pub(crate) fn handle(
 ) -> Reply<JoinGroupResponse> {
     let member_id: Arc<str> = request.member_id.as_str().into();
     let reject = |error| Reply::ready(response(version, JoinReply::error(member_id.clone(), error)));
+
+    // Reject invalid requests here, so that they cannot create or change a group.
     if request.group_id.is_empty() {
         return reject(ErrorCode::INVALID_GROUP_ID);
     }
@@ -32,12 +34,16 @@ pub(crate) fn handle(
     {
         return reject(ErrorCode::INVALID_SESSION_TIMEOUT);
     }
+
+    // The group's state machine has no source of randomness, so generate a member id in case it needs one.
     let instance_id: Option<Arc<str>> = request.group_instance_id.as_ref().map(|id| id.as_str().into());
     let mut random = [0; 16];
     if getrandom::fill(&mut random).is_err() {
         return reject(ErrorCode::UNKNOWN_SERVER_ERROR);
     }
     let unique = uuid::Builder::from_random_bytes(random).into_uuid();
+
+    // Translate the request version into options, so that the state machine is independent of versions.
     let join = JoinRequest {
         new_member_id: format!("{}-{unique}", instance_id.as_deref().unwrap_or(client.client_id)).into(),
         member_id: member_id.clone(),
@@ -55,12 +61,14 @@ pub(crate) fn handle(
         requires_member_id: version >= 4,
         can_skip_assignment: version >= 9,
     };
+
     groups
         .join(&request.group_id, client, join, request.reason.as_deref())
         .map(move |reply| response(version, reply))
 }
 
-/// The protocols that the member offers, copied from the frame. If a name occurs twice, the first one counts.
+/// Returns the protocols that the member offers. If a name occurs twice, the first entry is used. The metadata is
+/// copied, so that the group does not keep the request's buffer alive.
 fn protocols(request: &JoinGroupRequest) -> Vec<Protocol> {
     let mut seen = HashSet::new();
     let first = request.protocols.iter().filter(|protocol| seen.insert(protocol.name.as_str()));
@@ -77,7 +85,8 @@ fn response(version: i16, reply: JoinReply) -> JoinGroupResponse {
             .with_group_instance_id(member.instance_id.as_deref().map(wire_text).filter(|_| version >= 5))
             .with_metadata(member.metadata.clone())
     });
-    // Before version 7, this field cannot be null.
+
+    // Before version 7, the protocol name cannot be null.
     let absent = (version < 7).then_some(StrBytes::from_static_str(""));
     JoinGroupResponse::default()
         .with_error_code(reply.error.code())

@@ -19,6 +19,8 @@ pub(crate) fn handle(
     if request.group_id.is_empty() {
         return Reply::ready(failed(ErrorCode::INVALID_GROUP_ID));
     }
+
+    // Before version 3, a request has a single member. Treat that as a list of one.
     let leaving = if version < 3 {
         vec![LeaveRequest { member_id: request.member_id.as_str().into(), instance_id: None }]
     } else {
@@ -28,6 +30,8 @@ pub(crate) fn handle(
         });
         members.collect()
     };
+
+    // The old response has no list of members either, so the member's error becomes the top-level error.
     let reason = request.members.iter().find_map(|member| member.reason.as_deref());
     Reply::ready(match groups.leave(&request.group_id, leaving, reason) {
         Err(error) => failed(error),

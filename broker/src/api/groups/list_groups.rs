@@ -7,7 +7,7 @@ use protocol::StrBytes;
 use protocol::messages::list_groups_response::ListedGroup;
 use protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
 
-/// Lists the groups of this coordinator.
+/// Lists the groups that this broker coordinates.
 pub(crate) fn handle(
     groups: &GroupCoordinator,
     version: i16,
@@ -18,6 +18,8 @@ pub(crate) fn handle(
         Ok(listed) => listed,
         Err(error) => return Reply::ready(ListGroupsResponse::default().with_error_code(error.code())),
     };
+
+    // A group must pass both filters. Its state and type are set only in the versions that have those fields.
     let matches_filters = |group: &&group::ListedGroup| {
         passes(&request.states_filter, group.state) && passes(&request.types_filter, group.group_type)
     };

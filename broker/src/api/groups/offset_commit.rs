@@ -18,6 +18,7 @@ pub(crate) fn handle(
     _client: ClientContext<'_>,
     request: OffsetCommitRequest,
 ) -> Reply<OffsetCommitResponse> {
+    // Validate each partition separately, so that an invalid one does not prevent the others from being committed.
     let mut offsets = Vec::new();
     let mut codes = Vec::new();
     let mut any_exists = false;
@@ -38,9 +39,14 @@ pub(crate) fn handle(
             codes.push(code);
         }
     }
+
+    // If no partition exists, every result is already known, and the group need not be involved.
     if !any_exists {
         return Reply::ready(response(&request, codes));
     }
+
+    // Older clients do not expect GROUP_ID_NOT_FOUND, and ILLEGAL_GENERATION makes them rejoin. A retention time of
+    // -1 means the broker's default.
     let commit = CommitRequest {
         member_id: &request.member_id,
         instance_id: request.group_instance_id.as_ref().map(|id| id.as_str()),
@@ -53,6 +59,8 @@ pub(crate) fn handle(
         transaction: None,
         offsets,
     };
+
+    // The offsets are written together, so a failure applies to all partitions that exist.
     let committed = groups.commit(&request.group_id, commit);
     committed.map(move |outcome| {
         if let Err(error) = outcome {
@@ -78,7 +86,7 @@ fn commit<'a>(
     }
 }
 
-/// One code per partition, in the order of the request.
+/// Builds the response from `codes`, which has one code per partition in request order.
 fn response(request: &OffsetCommitRequest, codes: Vec<ErrorCode>) -> OffsetCommitResponse {
     let mut codes = codes.into_iter();
     let topics = request.topics.iter().map(|topic| {

@@ -17,6 +17,8 @@ pub(crate) fn handle(
     if request.group_id.is_empty() {
         return Reply::ready(failed(ErrorCode::INVALID_GROUP_ID));
     }
+
+    // Pass only existing partitions to the coordinator. `exists` records their positions in the request.
     let mut known = Vec::new();
     let mut exists = Vec::new();
     for topic in &request.topics {
@@ -29,6 +31,8 @@ pub(crate) fn handle(
             }
         }
     }
+
+    // The coordinator returns one code per existing partition. Interleave those with the errors for the others.
     let deleted = groups.delete_offsets(&request.group_id, &known);
     deleted.map(move |deleted| match deleted {
         Err(error) => OffsetDeleteResponse::default().with_error_code(error.code()),
@@ -43,7 +47,7 @@ pub(crate) fn handle(
     })
 }
 
-/// One code per partition, in the order of the request.
+/// Builds the response from `codes`, which has one code per partition in request order. Topics without partitions are omitted.
 fn response(
     request: &OffsetDeleteRequest,
     mut codes: impl Iterator<Item = ErrorCode>,

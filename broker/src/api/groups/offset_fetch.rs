@@ -26,6 +26,8 @@ pub(crate) fn handle(
     if version >= 8 {
         return fetch_many(groups, request);
     }
+
+    // Before version 8, a request has a single group. A null topic list means all of its offsets.
     let requested: Option<Vec<(&str, &[i32])>> = request.topics.as_ref().map(|topics| {
         topics.iter().map(|topic| (topic.name.as_str(), topic.partition_indexes.as_slice())).collect()
     });
@@ -37,8 +39,7 @@ pub(crate) fn handle(
     })
 }
 
-/// The error codes of a response. Before version 8 there is one code for the
-/// whole response, later one for each group. Each partition has a code too.
+/// Returns all error codes in a response: the top-level code (before version 8) or one per group, and one per partition.
 pub(crate) fn error_codes(response: &OffsetFetchResponse) -> impl Iterator<Item = i16> {
     let old = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
     let groups = response.groups.iter().flat_map(|group| {
@@ -48,24 +49,30 @@ pub(crate) fn error_codes(response: &OffsetFetchResponse) -> impl Iterator<Item 
     once(response.error_code).chain(old).chain(groups)
 }
 
+/// Handles version 8 and later, in which each group has its own result. The groups are read concurrently.
 fn fetch_many(groups: &GroupCoordinator, request: OffsetFetchRequest) -> Reply<OffsetFetchResponse> {
     let mut repeats = Repeats::new();
     let fetches: Vec<Reply<OffsetFetchResponseGroup>> = request
         .groups
         .into_iter()
         .map(|group| {
+            // Each result can be large, so limit how often the request may repeat a group.
             if !repeats.allow(group.group_id.clone()) {
                 let rejected = new_group(Err(ErrorCode::INVALID_REQUEST));
                 return Reply::ready(rejected.with_group_id(group.group_id));
             }
+
             let requested: Option<Vec<(&str, &[i32])>> = group.topics.as_ref().map(|topics| {
                 topics.iter().map(|topic| (topic.name.as_str(), topic.partition_indexes.as_slice())).collect()
             });
+
+            // A member that identifies itself must have a valid epoch. Admin clients send no member id, and skip this check.
             if let Some(member_id) = &group.member_id
                 && let Err(error) = groups.check_fetch(&group.group_id, member_id, group.member_epoch)
             {
                 return Reply::ready(new_group(Err(error)).with_group_id(group.group_id));
             }
+
             let fetched = groups.fetch(&group.group_id, requested.as_deref(), request.require_stable);
             fetched.map(move |fetched| new_group(fetched).with_group_id(group.group_id))
         })
@@ -110,7 +117,7 @@ fn old_topic((name, partitions): (std::sync::Arc<str>, Vec<FetchedOffset>)) -> O
         .with_partitions(partitions.collect())
 }
 
-/// Version 1 has an error code only in each partition.
+/// Reports `error` in every requested partition, because version 1 has no top-level error code.
 fn old_errors(request: &OffsetFetchRequest, error: ErrorCode) -> Vec<OffsetFetchResponseTopic> {
     let topics = request.topics.iter().flatten().map(|topic| {
         let partitions = topic.partition_indexes.iter().map(|partition| {

@@ -1,4 +1,5 @@
-//! StreamsGroupDescribe (key 89), versions 0-1 (KIP-1071). v1 the assignor, and the graph of the topology, which is never stored.
+//! StreamsGroupDescribe (key 89), versions 0-1 (KIP-1071). v1 adds the assignor's name and the topology description.
+//! This broker never stores such a description.
 
 use metadata::config::alter::STREAMS_ASSIGNOR;
 use protocol::messages::streams_group_describe_v1::{
@@ -19,6 +20,8 @@ pub(crate) fn handle(broker: &Context, request: StreamsGroupDescribeRequest) -> 
         |id: &String| id.as_str(),
         |id| broker.groups.describe_streams(id),
     );
+
+    // Each group has its own error code. Authorization later narrows `operations` to those that the ACLs allow.
     let described = described.map(|(group_id, described)| match described {
         Ok(group) => DescribedGroup {
             group_id,

@@ -1,7 +1,7 @@
 //! StreamsGroupHeartbeat (key 88), versions 0-1 (KIP-1071): a member of a streams group joins, stays or leaves.
 //!
-//! If topics of the application are missing, the broker creates them, and only then passes the heartbeat to the group. Usually this
-//! takes a few milliseconds. With Apache Kafka, the member gets its tasks with a later heartbeat.
+//! If the application's internal topics are missing, the broker creates them before the group processes the heartbeat.
+//! This usually takes a few milliseconds. With Apache Kafka, the member only gets its tasks with a later heartbeat.
 //!
 //! If a topic cannot be created, the status in the response says why, and the next heartbeat tries again.
 //!
@@ -33,13 +33,14 @@ use crate::cluster::auto_topics::is_valid_name;
 use crate::context::Context;
 use crate::metadata_cache::is_internal;
 
-/// How long a response waits for new topics: at most this time, and a quarter of the heartbeat interval.
+/// The maximum time that a response waits for new topics. The wait is also limited to a quarter of the heartbeat interval.
 const CREATE_TOPICS_TIMEOUT: Duration = Duration::from_millis(500);
-/// The numbers of the status that names missing topics, and missing tags.
+/// The status codes for missing internal topics and for missing client tags.
 const MISSING_INTERNAL_TOPICS: i8 = 3;
 const MISSING_CLIENT_TAGS: i8 = 6;
 
-/// Whether this cluster serves streams groups. It needs no feature for them while brokers may be there that know none.
+/// Whether streams groups are enabled. At older metadata versions, some brokers may not know the `streams.version`
+/// feature, so it is not required there.
 pub(crate) fn is_on(broker: &Context) -> bool {
     let features = &broker.metadata.image().features;
     let is_enabled =
@@ -47,17 +48,21 @@ pub(crate) fn is_on(broker: &Context) -> bool {
     is_enabled && broker.groups.config().has_streams_protocol
 }
 
-/// Lets a member join, stay or leave.
+/// Handles a heartbeat, with which a member joins its group, extends its session or leaves.
 pub(crate) fn handle(
     broker: &Context,
     client: Client,
     request: StreamsGroupHeartbeatRequest,
 ) -> impl Future<Output = StreamsGroupHeartbeatResponse> + Send + use<> {
+    // First attempt. If internal topics are missing, the group changes nothing and only reports them.
     let checked = if is_on(broker) { check(&request) } else { Err(ErrorCode::UNSUPPORTED_VERSION.into()) };
     let beat = checked.map(|()| broker.groups.streams_heartbeat(client.context(), &request, IfMissing::Wait));
+
+    // Forget the connection of a leaving member, so that an advance of the `dev` clock does not treat it as connected.
     if request.member_epoch < 0 {
         broker.groups.note_connection(&request.group_id, &request.member_id, None);
     }
+
     let (groups, topics) = (broker.groups.clone(), broker.auto_topics.clone());
     let tags = (client.version >= 1).then(|| required_tags(broker, &request.group_id)).flatten();
     let result = async move {
@@ -65,23 +70,29 @@ pub(crate) fn handle(
         if beat.missing.is_empty() {
             return Ok(beat);
         }
+
+        // Create the topics on behalf of the client. A failure does not fail the heartbeat, but is reported in its status.
         let failure = match may_create(&client.access, &beat.missing) {
             Err(denied) => Some(format!("Unauthorized to CREATE on topics {}.", denied.join(", "))),
             Ok(()) => {
                 let missing = beat.missing.into_iter().map(creatable).collect();
                 let max_wait =
                     CREATE_TOPICS_TIMEOUT.min(millis(beat.response.heartbeat_interval_ms.into()) / 4);
-                // If it takes longer, the members get their tasks with a later heartbeat.
+                // If creation takes longer, the members get their tasks with a later heartbeat.
                 let rejected = timeout(max_wait, topics.create_or_explain(client.asker(), missing)).await;
                 creation_failure(&rejected.unwrap_or_default())
             }
         };
+
+        // Second attempt. The group now processes the heartbeat, even if topics are still missing.
         let mut beat = groups.streams_heartbeat(client.context(), &request, IfMissing::GoOn).await?;
         if let Some(reason) = failure {
             add_creation_failure(&mut beat.response, &reason);
         }
         Ok(beat)
     };
+
+    // Missing client tags are not an error either, and only add a status.
     async move {
         result.await.map_or_else(error_response, |StreamsHeartbeat { mut response, member, .. }| {
             let status = tags.zip(member).and_then(|(tags, member)| missing_tags(tags, &member.client_tags));
@@ -91,7 +102,7 @@ pub(crate) fn handle(
     }
 }
 
-/// The client tags that the members of a group should have.
+/// Returns the client tags that a group's members need for rack-aware assignment.
 fn required_tags(broker: &Context, group_id: &str) -> Option<Vec<String>> {
     let key = group_key("streams.rack.aware.assignment.tags")?;
     let image = broker.metadata.image();
@@ -117,7 +128,7 @@ fn error_response(rejection: Refused) -> StreamsGroupHeartbeatResponse {
     StreamsGroupHeartbeatResponse { error_code, error_message, ..Default::default() }
 }
 
-/// Returns the names of the topics that the client may not create.
+/// Checks whether the client may create these topics. The error lists the topics that it may not create.
 fn may_create(access: &Access, missing: &[StreamsTopicInfo]) -> Result<(), Vec<String>> {
     if access.may_also(Operation::Create, Resource::CLUSTER) {
         return Ok(());
@@ -127,7 +138,8 @@ fn may_create(access: &Access, missing: &[StreamsTopicInfo]) -> Result<(), Vec<S
     if denied.is_empty() { Ok(()) } else { Err(denied) }
 }
 
-/// The controller's reasons for the first few topics that it has refused. A reason may quote a value of any length.
+/// Formats the controller's errors for the first three rejected topics. Each message is truncated, because it may quote a
+/// value of any length.
 fn creation_failure(rejected: &[CreatableTopicResult]) -> Option<String> {
     let reasons = rejected.iter().take(3).map(|topic| {
         let reason = topic.error_message.as_deref().unwrap_or(ErrorCode(topic.error_code).name());
@@ -136,7 +148,7 @@ fn creation_failure(rejected: &[CreatableTopicResult]) -> Option<String> {
     (!rejected.is_empty()).then(|| format!("Creation failed: {}.", reasons.collect::<Vec<_>>().join(", ")))
 }
 
-/// Adds to the status why the topics are still missing.
+/// Appends `reason` to the response's MISSING_INTERNAL_TOPICS status, if it has one.
 fn add_creation_failure(response: &mut StreamsGroupHeartbeatResponse, reason: &str) {
     let mut all = response.status.iter_mut().flatten();
     if let Some(status) = all.find(|status| status.status_code == MISSING_INTERNAL_TOPICS) {
@@ -155,13 +167,15 @@ fn creatable(topic: StreamsTopicInfo) -> CreatableTopic {
         .with_configs(configs.collect())
 }
 
-/// Checks the fields that every group asks for.
+/// Validates the fields that do not depend on the group's state.
 fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refused> {
     let is_blank = |text: &Option<String>| text.as_ref().is_some_and(|text| text.trim().is_empty());
     let has_some = |tasks: &Option<Vec<_>>| tasks.as_ref().is_some_and(|tasks| !tasks.is_empty());
     let tasks = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
     let parts = request.topology.iter().flat_map(|topology| &topology.subtopologies);
     let (joins, reported_lists) = (request.member_epoch == 0, tasks.iter().filter(|tasks| tasks.is_some()).count());
+
+    // Report only the first problem. A member sends epoch 0 to join, -1 to leave, and -2 to leave temporarily.
     let problem = if parts.into_iter().any(|part| !part.source_topic_regex.is_empty()) {
         "Regular expressions for source topics are not supported yet."
     } else if request.member_id.trim().is_empty() {
@@ -192,10 +206,12 @@ fn check(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refused> {
     if !problem.is_empty() {
         return Err(Refused { error: ErrorCode::INVALID_REQUEST, message: problem.to_owned() });
     }
+
+    // Only a joining member sends a topology. Problems in it have their own error code.
     request.topology.as_ref().map_or(Ok(()), check_topology)
 }
 
-/// Checks the names of the topics, and that nobody else decides about the changelogs.
+/// Validates a topology's topic names. Changelog topics must not specify a partition count, because the coordinator derives it.
 fn check_topology(topology: &Topology) -> Result<(), Refused> {
     let named = |is_invalid: &dyn Fn(&str) -> bool| -> Option<String> {
         let names: Vec<&str> = topics_of(topology).filter(|name| is_invalid(name)).collect();

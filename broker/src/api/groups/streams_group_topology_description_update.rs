@@ -1,11 +1,12 @@
 //! StreamsGroupTopologyDescriptionUpdate (key 93), version 0 (KIP-1331).
 //!
-//! Apache Kafka stores the descriptions with a Java plug-in. Without one, it asks no member for a description, and refuses one like this.
+//! Apache Kafka stores topology descriptions with a Java plug-in. Without a plug-in, it never requests a description from
+//! a member, and rejects any that it receives. This broker behaves the same way.
 
 use protocol::ErrorCode;
 use protocol::messages::StreamsGroupTopologyDescriptionUpdateResponse;
 
-/// Refuses a description.
+/// Rejects the description.
 pub(crate) fn handle() -> StreamsGroupTopologyDescriptionUpdateResponse {
     StreamsGroupTopologyDescriptionUpdateResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION.code(),

@@ -12,19 +12,22 @@ use coordinator::group::{ClientContext, GroupCoordinator, wire_text};
 use protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 use protocol::{ErrorCode, StrBytes};
 
-/// Stores the assignment from the leader. Returns to each member its own assignment.
+/// Stores the leader's assignment, and returns each member's part to that member.
 pub(crate) fn handle(
     groups: &GroupCoordinator,
     version: i16,
     client: ClientContext<'_>,
     request: SyncGroupRequest,
 ) -> Reply<SyncGroupResponse> {
+    // From version 5, a member must name its protocol, so that the group can check that it agrees (KIP-559).
     if version >= 5 && (request.protocol_type.is_none() || request.protocol_name.is_none()) {
         return Reply::ready(response(version, &SyncReply::error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)));
     }
     if request.group_id.is_empty() {
         return Reply::ready(response(version, &SyncReply::error(ErrorCode::INVALID_GROUP_ID)));
     }
+
+    // Only the leader sends assignments. Copy them, so that the group does not keep the request's buffer alive.
     let text = |text: &Option<StrBytes>| text.as_ref().map(|text| Arc::from(text.as_str()));
     let assignments = request.assignments.iter();
     let assignments =

@@ -1,4 +1,4 @@
-//! AddOffsetsToTxn (key 25), versions 0-4: the offsets of a group become a part of a transaction.
+//! AddOffsetsToTxn (key 25), versions 0-4: adds a group's offset commits to a transaction.
 
 use coordinator::Reply;
 use coordinator::group::{GroupCoordinator, OFFSETS_TOPIC};
@@ -9,7 +9,7 @@ use protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
 use crate::api::transactions::init_producer_id::fenced_for;
 
-/// Adds the partition of the group's offsets to the transaction.
+/// Adds the group's partition of `__consumer_offsets` to the transaction.
 pub(crate) fn handle(
     transactions: &TransactionCoordinator,
     groups: &GroupCoordinator,
@@ -22,6 +22,8 @@ pub(crate) fn handle(
     if request.transactional_id.is_empty() {
         return Reply::ready(response(ErrorCode::INVALID_REQUEST));
     }
+
+    // The partition then gets a marker when the transaction ends, which commits or discards the pending offsets.
     let partition = groups.partition_for(&request.group_id);
     let partitions = Partitions::from([(OFFSETS_TOPIC.into(), [partition].into())]);
     let producer = Producer { id: request.producer_id.0, epoch: request.producer_epoch };

@@ -1,8 +1,8 @@
 //! AddPartitionsToTxn (key 24), versions 0-5.
 //!
-//! Clients send versions 0 to 3, with one transaction. Brokers send later versions, with many (KIP-890): before the
-//! first records of a transaction, the leader of a partition asks whether the transaction has this partition
-//! (`verify_only`), or adds it.
+//! Clients send versions 0 to 3, with one transaction. Brokers send later versions, with many (KIP-890): before a
+//! partition leader appends the first records of a transaction, it either verifies that the partition is in the
+//! transaction (`verify_only`), or adds it.
 
 use coordinator::Reply;
 use coordinator::transaction::state::{Partitions, Producer, TransactionVersion};
@@ -19,19 +19,22 @@ use protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
 use crate::api::transactions::init_producer_id::fenced_for;
 
-/// Adds partitions to transactions, or verifies that they have them.
+/// Adds partitions to transactions, or verifies that they have been added.
 pub(crate) fn handle(
     transactions: &TransactionCoordinator,
     image: &MetadataImage,
     version: i16,
     request: AddPartitionsToTxnRequest,
 ) -> Reply<AddPartitionsToTxnResponse> {
+    // A broker's request batches independent transactions. Start them all, and respond when the last has a result.
     if version >= 4 {
         let replies =
             request.transactions.into_iter().map(|requested| add_or_verify(transactions, image, version, requested));
         return Reply::all(replies.collect())
             .map(|results| AddPartitionsToTxnResponse::default().with_results_by_transaction(results));
     }
+
+    // Convert a client's request into a batch entry, so that both forms share one implementation.
     let requested = AddPartitionsToTxnTransaction::default()
         .with_transactional_id(request.v3_and_below_transactional_id)
         .with_producer_id(request.v3_and_below_producer_id)
@@ -42,6 +45,7 @@ pub(crate) fn handle(
     })
 }
 
+/// Handles the partitions of one transaction.
 fn add_or_verify(
     transactions: &TransactionCoordinator,
     image: &MetadataImage,
@@ -49,13 +53,14 @@ fn add_or_verify(
     requested: AddPartitionsToTxnTransaction,
 ) -> Reply<AddPartitionsToTxnResult> {
     let AddPartitionsToTxnTransaction { transactional_id, producer_id, producer_epoch, topics, .. } = requested;
+    // Partitions are added atomically, so one unknown partition fails them all. OPERATION_NOT_ATTEMPTED marks those
+    // that were not at fault.
     let exists = |topic: &str, partition: i32| {
         image.topics.by_name(topic).is_some_and(|topic| topic.partition(partition).is_some())
     };
     let all_exist = topics.iter().all(|topic| topic.partitions.iter().all(|one| exists(&topic.name, *one)));
     let result = AddPartitionsToTxnResult::default().with_transactional_id(transactional_id.clone());
     if !all_exist {
-        // All partitions are added, or none.
         return Reply::ready(result.with_topic_results(results(&topics, |topic, partition| {
             match exists(topic, partition) {
                 true => ErrorCode::OPERATION_NOT_ATTEMPTED,
@@ -66,6 +71,9 @@ fn add_or_verify(
     if transactional_id.is_empty() {
         return Reply::ready(result.with_topic_results(results(&topics, |_, _| ErrorCode::INVALID_REQUEST)));
     }
+
+    // Verification changes nothing, so it needs no write. If a partition is not in the transaction, the producer can
+    // recover by aborting.
     let producer = Producer { id: producer_id.0, epoch: producer_epoch };
     if requested.verify_only {
         let known = transactions.verify(&transactional_id, producer);
@@ -75,6 +83,9 @@ fn add_or_verify(
             Err(error) => *error,
         })));
     }
+
+    // Version 5 comes from a leader that adds partitions implicitly (transactions v2). Only a client's request may
+    // wait for the previous transaction to complete: `Adding::may_wait` explains why.
     let mut partitions = Partitions::new();
     for topic in &topics {
         partitions.entry(topic.name.as_str().into()).or_default().extend(&topic.partitions);
@@ -104,7 +115,7 @@ fn results(
     topics.iter().map(result).collect()
 }
 
-/// The error codes of a response, for each partition.
+/// Returns all error codes in a response: the top-level code, and one for each partition.
 pub(crate) fn error_codes(response: &AddPartitionsToTxnResponse) -> impl Iterator<Item = i16> {
     let by_transaction = response.results_by_transaction.iter().flat_map(|result| &result.topic_results);
     std::iter::once(response.error_code).chain(

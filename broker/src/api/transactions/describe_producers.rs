@@ -1,4 +1,4 @@
-//! DescribeProducers (key 61), version 0 (KIP-664): the producers that this replica of a partition knows.
+//! DescribeProducers (key 61), version 0 (KIP-664): the producer state in this broker's replica of a partition.
 
 use metadata::config::alter::validate_topic_name;
 use metadata::image::MetadataImage;
@@ -31,12 +31,15 @@ pub(crate) fn handle(
                             .with_error_code(invalid_name.code())
                             .with_error_message(Some(StrBytes::from_string(invalid_name.to_string())));
                     }
+
+                    // Each entry can be large, so limit how often the request may repeat a partition.
                     if !repeats.allow((topic.name.as_str(), *index)) {
                         return response.with_error_code(ErrorCode::INVALID_REQUEST.code());
                     }
+
                     match producers(replicas, &topic.name.0, *index) {
                         Ok(producers) => response.with_active_producers(producers),
-                        // Only for a topic that does not exist, the response has the message of the error.
+                        // Include an error message only if the topic does not exist.
                         Err(error) if !known => response
                             .with_error_code(error.code())
                             .with_error_message(Some(StrBytes::from_static_str(error.message()))),
@@ -53,6 +56,8 @@ pub(crate) fn handle(
 fn producers(replicas: &ReplicaManager, topic: &str, index: i32) -> Result<Vec<ProducerState>, ErrorCode> {
     let partition = replicas.by_name(topic, index)?;
     let state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+
+    // A producer without an open transaction has the start offset -1.
     let open = |offset: Option<i64>| offset.unwrap_or(-1);
     Ok(state
         .log

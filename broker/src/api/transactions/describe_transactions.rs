@@ -9,18 +9,20 @@ use protocol::messages::{
 };
 use protocol::{ErrorCode, StrBytes};
 
-/// Describes transactional ids of this coordinator.
+/// Describes transactional ids that this broker coordinates.
 pub(crate) fn handle(
     transactions: &TransactionCoordinator,
     request: &DescribeTransactionsRequest,
 ) -> DescribeTransactionsResponse {
     let mut repeats = Repeats::new();
     let states = request.transactional_ids.iter().map(|id| {
+        // Each description can be large, so limit how often the request may repeat an id.
         let known = match id.as_str() {
             "" => Err(ErrorCode::INVALID_REQUEST),
             name if !repeats.allow(name) => Err(ErrorCode::INVALID_REQUEST),
             name => transactions.describe(name),
         };
+
         let known = known.and_then(|known| known.ok_or(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND));
         match known {
             Ok(transaction) => described(id, &transaction),

@@ -1,4 +1,4 @@
-//! EndTxn (key 26), versions 0-5: v5 returns the producer for the next transaction (KIP-890).
+//! EndTxn (key 26), versions 0-5: v5 returns the producer id and epoch for the next transaction (KIP-890).
 
 use std::sync::Arc;
 
@@ -26,6 +26,7 @@ pub(crate) async fn handle(
     }
 }
 
+/// Ends the transaction, and returns the producer id and epoch that the client must use next.
 async fn end_transaction(
     transactions: &TransactionCoordinator,
     ids: &Arc<ProducerIds>,
@@ -35,12 +36,17 @@ async fn end_transaction(
     if request.transactional_id.is_empty() {
         return Err(ErrorCode::INVALID_REQUEST);
     }
+
+    // Version 5 implies transactions v2, which bump the producer epoch at the end of every transaction.
     let mut end = End {
         producer: Producer { id: request.producer_id.0, epoch: request.producer_epoch },
         outcome: if request.committed { Outcome::Commit } else { Outcome::Abort },
         version: if version >= 5 { TransactionVersion::V2 } else { TransactionVersion::V1 },
         fresh_id: None,
     };
+
+    // If the bump exhausts the epochs, the producer needs a new id. The coordinator cannot allocate one, so do that
+    // here and retry.
     loop {
         match transactions.end(&request.transactional_id, end).await {
             Answer::Done(next) => return Ok(next),

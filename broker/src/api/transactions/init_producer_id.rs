@@ -9,7 +9,7 @@ use protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, Producer
 
 use crate::cluster::producer_ids::ProducerIds;
 
-/// Returns a new producer id, or the id and the next epoch of a transactional id.
+/// Returns a new producer id for an idempotent producer, or the producer id and next epoch of a transactional id.
 pub(crate) async fn handle(
     transactions: Arc<TransactionCoordinator>,
     ids: Arc<ProducerIds>,
@@ -32,13 +32,18 @@ async fn init_producer(
     ids: &Arc<ProducerIds>,
     request: InitProducerIdRequest,
 ) -> Result<Producer, ErrorCode> {
+    // A producer that recovers from an error sends its current id and epoch (KIP-360). It must send both or neither.
     let current = Producer { id: request.producer_id.0, epoch: request.producer_epoch };
     if (current.id < 0) != (current.epoch < 0) {
         return Err(ErrorCode::INVALID_REQUEST);
     }
+
+    // An idempotent producer has no state in the coordinator, so it always gets a new id.
     let Some(transactional_id) = &request.transactional_id else {
         return Ok(Producer { id: ids.next().await?, epoch: 0 });
     };
+
+    // An open transaction holds back `read_committed` consumers, so the broker limits its timeout.
     if transactional_id.is_empty() {
         return Err(ErrorCode::INVALID_REQUEST);
     }
@@ -46,6 +51,9 @@ async fn init_producer(
     if timeout_ms <= 0 || timeout_ms > transactions.max_timeout_ms() {
         return Err(ErrorCode::INVALID_TRANSACTION_TIMEOUT);
     }
+
+    // Allocate a producer id only if the coordinator needs one: for a new transactional id, or when the epochs are
+    // exhausted.
     let mut init = Init { timeout_ms, expected: (current.id >= 0).then_some(current), fresh_id: None };
     loop {
         match transactions.init(transactional_id, init).await {
@@ -56,7 +64,7 @@ async fn init_producer(
     }
 }
 
-/// Clients before the version `since` know INVALID_PRODUCER_EPOCH in place of PRODUCER_FENCED.
+/// Replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH for request versions before `since`, which lack that code.
 pub(crate) fn fenced_for(version: i16, since: i16, error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::PRODUCER_FENCED if version < since => ErrorCode::INVALID_PRODUCER_EPOCH,

@@ -12,17 +12,19 @@ use protocol::{ErrorCode, StrBytes};
 
 use crate::clock;
 
-/// How long the ids may be matched with a pattern. Other requests with much work wait meanwhile.
+/// The time limit for matching ids against a pattern. Other heavy requests may have to wait for this one.
 const MATCHING_LIMIT: Duration = Duration::from_secs(2);
 
-/// Lists the transactional ids of this coordinator.
+/// Lists the transactional ids that this broker coordinates.
 pub(crate) fn handle(
     transactions: &TransactionCoordinator,
     request: &ListTransactionsRequest,
 ) -> ListTransactionsResponse {
+    // An unknown state name is not an error. The response lists it, so that the client can notice a misspelling.
     let unknown: Vec<_> =
         request.state_filters.iter().filter(|name| State::named(name).is_none()).cloned().collect();
     let response = ListTransactionsResponse::default().with_unknown_state_filters(unknown);
+
     match list(transactions, request) {
         Ok(found) => {
             let states = found.into_iter().map(|(id, producer_id, state)| {
@@ -37,7 +39,7 @@ pub(crate) fn handle(
     }
 }
 
-/// The ids are matched when no shard is locked.
+/// Returns the transactions that pass the request's filters and match its pattern.
 fn list(
     transactions: &TransactionCoordinator,
     request: &ListTransactionsRequest,
@@ -46,6 +48,8 @@ fn list(
     else {
         return transactions.list(&filter(request));
     };
+
+    // The client's pattern may be slow. Match it against a copy of the list, so that no shard is locked meanwhile.
     let pattern = Pattern::compile(pattern).map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
     let (all, mut found) = (transactions.list(&filter(request))?, Vec::new());
     let deadline = Instant::now() + MATCHING_LIMIT;
@@ -65,7 +69,7 @@ fn filter(request: &ListTransactionsRequest) -> Filter {
     let producer_ids = request.producer_id_filters.iter().map(|id| id.0).collect();
     let duration_ms = request.duration_filter;
     Filter {
-        // If all names are unknown, no transaction has one of these states.
+        // Test the request's list, not `states`: a filter with only unknown names must match nothing.
         states: (!request.state_filters.is_empty()).then_some(states),
         producer_ids: (!request.producer_id_filters.is_empty()).then_some(producer_ids),
         began_before_ms: (duration_ms >= 0).then(|| clock::now_ms().saturating_sub(duration_ms)),

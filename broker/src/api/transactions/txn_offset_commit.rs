@@ -1,9 +1,10 @@
 //! TxnOffsetCommit (key 28), versions 0-6: commits offsets of a group within a transaction.
 //!
-//! The offsets become visible when the transaction is committed. Before the first write of a transaction, its coordinator
-//! must confirm that the group's partition of `__consumer_offsets` belongs to it (KIP-890). v2 leader epoch, v3 member and
-//! generation (KIP-447), v4 TRANSACTION_ABORTABLE, v5 the broker adds the partition, v6 topic ids, and the errors of newer groups
-//! (KIP-1319).
+//! The offsets become visible when the transaction is committed. Before the first write of a transaction, the
+//! transaction coordinator must confirm that it includes the group's partition of `__consumer_offsets` (KIP-890).
+//!
+//! v2 leader epoch, v3 member and generation (KIP-447), v4 TRANSACTION_ABORTABLE, v5 the broker adds the partition to
+//! the transaction, v6 topic ids and the error codes of the newer group protocols (KIP-1319).
 
 use std::sync::Arc;
 
@@ -29,10 +30,13 @@ pub(crate) async fn handle(
     version: i16,
     request: TxnOffsetCommitRequest,
 ) -> TxnOffsetCommitResponse {
+    // Validate each partition. If none of them exists, neither coordinator needs to be involved.
     let mut codes = codes(&groups, &request);
     if codes.iter().all(|code| *code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
         return response(&request, &codes);
     }
+
+    // Verify the transaction before writing. Offsets that are written outside it would get no marker, and stay pending.
     let committed = match request.group_id.is_empty() {
         true => Err(ErrorCode::INVALID_GROUP_ID),
         false => {
@@ -43,9 +47,12 @@ pub(crate) async fn handle(
             }
         }
     };
+
+    // The offsets are written together, so a failure applies to all partitions that exist. Older versions get error
+    // codes that their clients can handle.
     if let Err(error) = committed {
         let error = match error {
-            // Producers before Apache Kafka 2.3 may fail after this error.
+            // Producers older than Apache Kafka 2.3 may treat this error as fatal.
             ErrorCode::COORDINATOR_LOAD_IN_PROGRESS if version < 2 => ErrorCode::COORDINATOR_NOT_AVAILABLE,
             ErrorCode::GROUP_ID_NOT_FOUND | ErrorCode::STALE_MEMBER_EPOCH if version < 6 => {
                 ErrorCode::ILLEGAL_GENERATION
@@ -58,7 +65,7 @@ pub(crate) async fn handle(
     response(&request, &codes)
 }
 
-/// One code for each partition of the request: whether its offset can be committed.
+/// Validates each partition of the request, in order. NONE means that its offset can be committed.
 fn codes(groups: &GroupCoordinator, request: &TxnOffsetCommitRequest) -> Vec<ErrorCode> {
     let max_metadata_len = groups.config().offset_metadata_max;
     let of_topic = request.topics.iter().flat_map(|topic| {
@@ -77,7 +84,7 @@ fn codes(groups: &GroupCoordinator, request: &TxnOffsetCommitRequest) -> Vec<Err
     of_topic.collect()
 }
 
-/// The partitions of `__consumer_offsets` on this broker, with what it needs to check a transaction.
+/// Verifies transactions that write to this broker's partitions of `__consumer_offsets`.
 pub(crate) struct OffsetsLog {
     replicas: Arc<ReplicaManager>,
     verifier: Arc<TransactionVerifier>,
@@ -88,7 +95,8 @@ impl OffsetsLog {
         Self { replicas: broker.replicas.clone(), verifier: broker.verifier.clone() }
     }
 
-    /// The proof that the transaction may write to a partition. Asks the transaction's coordinator if necessary.
+    /// Returns the verification guard that the transaction needs to write to a partition. Contacts the transaction
+    /// coordinator if necessary.
     async fn guard(
         &self,
         partition: i32,
@@ -102,28 +110,35 @@ impl OffsetsLog {
             producer_id: request.producer_id.0,
             producer_epoch: request.producer_epoch,
         };
+
+        // With transactions v2, the producer's previous transaction may still be completing. Retry for a while, instead of
+        // returning CONCURRENT_TRANSACTIONS at once.
         let retries = self.verifier.retries(protocol);
         let (guard, codes) = loop {
+            // The coordinator is not needed if verification is disabled, or the transaction is already open in this partition.
             let guard = self.verifier.begin(&partition, &transaction, NO_SEQUENCE, protocol);
             let guard = guard.map_err(write_error)?;
             if guard.is_none_or(|guard| guard == VerificationGuard::NONE) {
                 return Ok(guard);
             }
+
             let codes = self.verifier.ask(transaction.clone(), vec![partition.name.clone()], protocol).await;
             if !retries.is_asking_again(&codes) {
                 break (guard, codes);
             }
             retries.pause().await;
         };
+
         match codes.first() {
             Some(&ErrorCode::NONE) => Ok(protocol.guard_after_answer(guard)),
-            // Old producers do not know this error. They try again after the other one.
+            // Old producers do not expect NETWORK_EXCEPTION here, but they retry after COORDINATOR_LOAD_IN_PROGRESS.
             Some(&ErrorCode::NETWORK_EXCEPTION) | None => Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
             Some(error) => Err(write_error(*error)),
         }
     }
 }
 
+/// Writes the offsets whose entry in `codes` is NONE, and waits until the write is committed.
 async fn commit(
     groups: &GroupCoordinator,
     version: i16,
@@ -144,6 +159,8 @@ async fn commit(
         leader_epoch: leader_epoch(partition),
         metadata: partition.committed_metadata.as_ref().map_or("", |text| text.as_str()),
     });
+
+    // The append checks the guard, in case the transaction has ended since it was verified.
     let commit = CommitRequest {
         member_id: &request.member_id,
         instance_id: request.group_instance_id.as_ref().map(|id| id.as_str()),
@@ -161,7 +178,7 @@ async fn commit(
     committed.await
 }
 
-/// One code per partition, in the order of the request.
+/// Builds the response from `codes`, which has one code per partition in request order.
 fn response(request: &TxnOffsetCommitRequest, codes: &[ErrorCode]) -> TxnOffsetCommitResponse {
     let mut codes = codes.iter();
     let topics = request.topics.iter().map(|topic| {

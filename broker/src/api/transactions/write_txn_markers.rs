@@ -1,11 +1,13 @@
 //! WriteTxnMarkers (key 27), versions 1 and 2: a transaction coordinator ends transactions in partitions that this broker leads.
 //!
-//! Each partition gets a control batch. The response comes when all batches are committed, as with acks=all. The log refuses
-//! markers of replaced coordinators (TRANSACTION_COORDINATOR_FENCED) and of old producer epochs (INVALID_PRODUCER_EPOCH).
-//! With version 2, it also refuses a marker that comes again while the producer's next transaction is open.
-//! In `__consumer_offsets`, the group coordinator writes the marker, and makes the offsets of the transaction visible.
+//! Each partition gets a control batch, and the response is sent when all batches are committed, as with acks=all. In
+//! `__consumer_offsets`, the group coordinator writes the marker, and makes the transaction's offsets visible.
 //!
-//! A late duplicate is recognized by its epoch (KIP-1228). With transactions v2, a marker has a higher producer epoch
+//! The log rejects markers from a replaced coordinator (TRANSACTION_COORDINATOR_FENCED), and markers with an old producer
+//! epoch (INVALID_PRODUCER_EPOCH). With version 2, it also rejects a duplicate marker that arrives while the producer's next
+//! transaction is open.
+//!
+//! Such a duplicate is recognized by its epoch (KIP-1228). With transactions v2, a marker has a higher producer epoch
 //! than the records that it completes, and the next transaction's records have the same epoch as the marker.
 
 use std::collections::BTreeMap;
@@ -29,7 +31,7 @@ use crate::replica::acks::{AckPlace, PendingAck};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::own_append::append_for_all;
 
-/// Writes the markers, and waits until they are committed, but not longer than `limit`.
+/// Writes the markers, and waits up to `limit` for them to be committed.
 pub(crate) async fn handle(
     replicas: Arc<ReplicaManager>,
     groups: Arc<GroupCoordinator>,
@@ -37,6 +39,8 @@ pub(crate) async fn handle(
     request: WriteTxnMarkersRequest,
 ) -> WriteTxnMarkersResponse {
     let deadline = Instant::now() + limit;
+
+    // Append all markers before waiting for any, so that they replicate concurrently.
     let mut writer = MarkerWriter { replicas, groups, ack: None };
     let mut written = Vec::new();
     for marker in &request.markers {
@@ -48,10 +52,14 @@ pub(crate) async fn handle(
             }
         }
     }
+
+    // One wait covers the markers of all partitions outside `__consumer_offsets`.
     if let Some(ack) = writer.ack {
-        // What is not committed in time gets a timeout error below.
+        // A marker that is not committed by the deadline gets REQUEST_TIMED_OUT below.
         let _ = timeout_at(deadline, ack.settled()).await;
     }
+
+    // Collect the results. The group coordinator's writes are awaited here, with the same deadline.
     let mut results = ResponseBuilder::default();
     for (producer, topic, index, outcome) in written {
         let code = match outcome {
@@ -78,7 +86,8 @@ fn to_marker(marker: &WritableTxnMarker) -> TransactionMarker {
     }
 }
 
-/// A transaction coordinator does not know the errors of group coordinators. NOT_LEADER_OR_FOLLOWER makes it try again.
+/// Translates the group coordinator's errors, which a transaction coordinator does not expect in this response.
+/// NOT_LEADER_OR_FOLLOWER makes it retry.
 fn from_group_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::COORDINATOR_NOT_AVAILABLE
@@ -92,7 +101,9 @@ fn from_group_error(error: ErrorCode) -> ErrorCode {
 enum Written {
     Rejected(ErrorCode),
     Committed,
+    /// The marker is appended, and is waiting for the followers.
     Waits(AckPlace),
+    /// The group coordinator is writing the marker.
     InGroup(Reply<Result<(), ErrorCode>>),
 }
 
@@ -124,6 +135,7 @@ impl MarkerWriter {
         // As in Kafka, this is the error for every partition that is not on this broker.
         let partition =
             self.replicas.by_name(topic, index).map_err(|_| ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+
         let now_ms = clock::now_ms();
         let mut batch = marker.batch(now_ms);
         let settings = partition.settings();
@@ -134,8 +146,8 @@ impl MarkerWriter {
     }
 }
 
-/// The results by producer and topic. Requests may have several markers of a producer, but coordinators read only one
-/// result for each.
+/// Groups the results by producer and topic. A request may have several markers for one producer, but a coordinator
+/// reads only one result per producer.
 #[derive(Default)]
 struct ResponseBuilder(BTreeMap<i64, BTreeMap<String, Vec<WritableTxnMarkerPartitionResult>>>);
 

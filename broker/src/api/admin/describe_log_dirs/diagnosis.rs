@@ -1,7 +1,8 @@
-//! Adds what `minikafka cluster` needs: reserved space, stray logs, and the peers that this broker cannot reach.
+//! The optional response fields for `minikafka cluster`: reserved space, stray logs, and the peers that this broker
+//! cannot reach.
 //!
-//! The metadata does not show the last of these: a follower that cannot reach its leader stays in the ISR of an idle
-//! partition, and a broker that has lost ZooKeeper stays registered until its session expires.
+//! The metadata does not reveal unreachable peers: a follower that cannot reach its leader stays in the ISR of an idle
+//! partition, and a broker that has lost its ZooKeeper connection stays registered until its session expires.
 
 use std::collections::HashSet;
 use std::pin::Pin;
@@ -21,7 +22,7 @@ use crate::metadata_cache::MetadataCache;
 use crate::metadata_source::zookeeper::ZkMetadata;
 use crate::replica::manager::ReplicaManager;
 
-/// This must be shorter than the request timeout of `minikafka cluster`.
+/// How long a peer has to respond. This must be shorter than the request timeout of `minikafka cluster`.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) struct Additions {
@@ -37,8 +38,8 @@ impl Additions {
     }
 
     pub(super) async fn write(self, response: &mut DescribeLogDirsResponse) {
-        // In ZooKeeper mode, the log of a topic that was deleted while this broker was away is not renamed. It counts
-        // as a stray, unlike the log of a topic whose znode is damaged.
+        // In ZooKeeper mode, if a topic was deleted while this broker was down, its log is not renamed as a stray.
+        // Find those topics, so that their logs are reported as strays. A topic whose znode is merely damaged is not one.
         let mut deleted = HashSet::new();
         if let Some(source) = self.zookeeper {
             let topics: HashSet<_> =
@@ -58,6 +59,7 @@ impl Additions {
     }
 }
 
+/// Adds the reserved space and the stray logs to each online directory. The logs of `deleted` topics become strays.
 async fn add_details(
     replicas: &ReplicaManager,
     deleted: &HashSet<Arc<str>>,
@@ -65,7 +67,7 @@ async fn add_details(
 ) {
     let results = replicas.dirs().iter().zip(&mut response.results).enumerate();
     for (at, (dir, result)) in results.filter(|(_, (_, result))| result.error_code == 0) {
-        // The user may have deleted a stray folder since it was found.
+        // The user may have deleted a stray directory since it was found, so check that each still exists.
         let mut paths = replicas.stray_paths(at);
         if !paths.is_empty() {
             let existing = move || paths.into_iter().filter(|path| path.exists()).collect();
@@ -84,7 +86,7 @@ async fn add_details(
     }
 }
 
-/// Returns a future that tries all peers at once, and lists those that have not responded.
+/// Returns a future that probes all peers concurrently, and lists those that are unreachable.
 fn unreachable_peers(ctx: &Context) -> impl Future<Output = Vec<Peer>> + use<> {
     let peers =
         Arc::new(Peers::new(ctx.config.asker(), "health", ctx.settings.clone(), ctx.metadata.clone()));
@@ -95,7 +97,8 @@ fn unreachable_peers(ctx: &Context) -> impl Future<Output = Vec<Peer>> + use<> {
     async move {
         let mut probes = JoinSet::new();
         for id in ids.into_iter().filter(|id| *id != peers.node_id) {
-            // An address that two brokers advertise responds, but cannot lead to both.
+            // If two brokers advertise the same address, a connection would succeed but reach only one of them. Treat
+            // both as unreachable.
             let own = endpoints.iter().find(|endpoint| endpoint.node_id == id);
             let users = endpoints
                 .iter()
@@ -117,7 +120,7 @@ fn unreachable_peers(ctx: &Context) -> impl Future<Output = Vec<Peer>> + use<> {
     }
 }
 
-/// Whether this broker can log in to another one, and may fetch from it as a follower.
+/// Whether this broker can authenticate to broker `id`, and is authorized to fetch from it as a follower.
 async fn can_follow(peers: &Peers, id: i32, has_acls: bool) -> bool {
     // A new connection is ready only after the broker has responded to ApiVersions.
     let Ok(peer) = peers.reach(id).await else { return false };
@@ -125,7 +128,7 @@ async fn can_follow(peers: &Peers, id: i32, has_acls: bool) -> bool {
         return true;
     }
 
-    // No topic can have this name, so the response is either that it is unknown or that the fetch is denied.
+    // Probe the ACLs with an invalid topic name. The fetch returns no data, and its error shows whether it was authorized.
     let topic = FetchTopic::default()
         .with_topic(TopicName("health check".into()))
         .with_partitions(vec![FetchPartition::default()]);
