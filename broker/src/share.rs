@@ -1,9 +1,9 @@
-//! Share groups (KIP-932): their members read partitions together, and each record goes to one of them at a
-//! time.
+//! Share groups (KIP-932): several members consume the same partition, and each record is delivered to one member
+//! at a time.
 //!
 //! ```text
 //!   ShareFetch, ShareAcknowledge ──► partitions (of all groups that read here)         leader of the partition
-//!                                        ├── in_flight (who has which record: pure)
+//!                                        ├── in_flight (record states, no I/O)
 //!                                        ├── dead_letters ──► Produce
 //!                                        │
 //!                                     persister ──► InitializeShareGroupState, Read…, Write…, Delete…

@@ -106,6 +106,7 @@ impl DeadLetterQueues {
         copies: bool,
         letters: &mut DeadLetters,
     ) -> Result<i64, Failure> {
+        // A group's configuration can name any topic, so write only to one that has opted in as a dead-letter queue.
         self.prepare(queue).await?;
         let image = self.metadata.image();
         let target = image.topics.by_name(queue).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
@@ -116,6 +117,7 @@ impl DeadLetterQueues {
             ));
         }
 
+        // The partition is derived from the source partition, so a source partition's records stay together.
         let topic = image.topics.by_id(key.topic).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
         let originals = if copies { self.read(key, letters).await? } else { Vec::new() };
         let max_bytes = settings.log.max_message_bytes.min(settings.log.segment_bytes) as usize;
@@ -199,8 +201,10 @@ impl DeadLetterQueues {
         Ok(originals)
     }
 
+    /// Appends a batch to a dead-letter partition that this broker leads, and waits until it is committed.
     async fn append(&self, queue: &str, index: i32, mut batch: BytesMut) -> Result<(), ErrorCode> {
         let partition = self.replicas.by_name(queue, index)?;
+        // Dead-letter records must not use the disk's reserved space. The error makes the caller retry.
         if self.replicas.reserve_of(&partition).blocks(queue) {
             if let Some(mut state) = partition.try_enter() {
                 self.replicas.step_aside(&partition, &mut state);
@@ -220,6 +224,7 @@ impl DeadLetterQueues {
         succeeded(pending.verdict().unwrap_or(ErrorCode::REQUEST_TIMED_OUT))
     }
 
+    /// Produces a batch to a dead-letter partition on another broker, with acks=all.
     async fn send(&self, leader: i32, queue: &str, index: i32, batch: BytesMut) -> Result<(), ErrorCode> {
         let partition = PartitionProduceData::default().with_index(index).with_records(Some(batch.freeze()));
         let topic = TopicProduceData::default()
@@ -261,6 +266,7 @@ fn originals(bytes: &[u8], first: i64, last: i64) -> (Vec<Original>, i64) {
             }
         }
 
+        // Use the batch's last offset, because compaction may have removed its last records.
         end = header.last_offset().clamp(first, last);
         if end == last {
             break;
@@ -300,6 +306,7 @@ fn batch_of(
         let headers = headers.map(|(key, value)| (key.as_bytes(), Some(value.as_bytes())));
         let bare = RecordData { key: None, value: None, headers: &headers };
 
+        // There is no original if copying is disabled or the record is gone. Only the headers are written then.
         let original =
             originals.binary_search_by_key(&offset, |(offset, ..)| *offset).ok().map(|at| &originals[at]);
         let whole = original.map_or(bare, |(_, key, value)| RecordData {
@@ -313,6 +320,7 @@ fn batch_of(
             break;
         }
 
+        // The first record is always written, however large it is, so that every call makes progress.
         let keyed = RecordData { value: None, ..whole };
         let is_key_small = builder.size() + record_size(builder.count(), 0, &keyed) <= max_bytes;
         builder.push(

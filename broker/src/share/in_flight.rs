@@ -2,7 +2,7 @@
 //! current time as an argument.
 //!
 //! A record is *available* until a member acquires it, and then *locked* by that member, which can renew the
-//! lock. Any other acknowledgement makes the record *settling* while the share coordinator persists the new
+//! lock. Any other acknowledgement makes the record *persisting* while the share coordinator writes the new
 //! state ([`Write`]). That state takes effect in [`InFlight::complete_write`]:
 //!
 //! | Acknowledgement | New state |
@@ -70,7 +70,7 @@ impl Limits {
 pub(crate) struct FetchedBatch {
     pub(crate) first: i64,
     pub(crate) last: i64,
-    /// The batch belongs to an aborted transaction, and must not be delivered.
+    /// The batch is a control batch or belongs to an aborted transaction, and must not be delivered.
     pub(crate) is_void: bool,
 }
 
@@ -336,6 +336,8 @@ impl InFlight {
                     until
                 };
                 self.records.update(next, end, |(first, last), old| {
+                    // Skip records on their last attempt, and throttled ones, unless this fetch starts at such a record.
+                    // They are acquired by a later fetch, with a lower limit.
                     let before = match old {
                         None => 0,
                         Some(delivery) if delivery.is_last_chance(limits) && !is_alone => {
@@ -348,6 +350,7 @@ impl InFlight {
                         other => return other.cloned(),
                     };
 
+                    // Extend the previous range if it is adjacent, has the same delivery count, and is not full.
                     let deliveries = before.saturating_add(1);
                     taken += last - first + 1;
                     let is_joined = |before: &&mut AcquiredRange| {
@@ -377,6 +380,7 @@ impl InFlight {
         self.start.saturating_add(self.limits.records - 1).max(self.records.last().unwrap_or(-1))
     }
 
+    /// Completes an acquisition: stores the range size of first deliveries for throttling, and tracks the lock's expiry.
     fn record_acquired(&mut self, acquired: &[AcquiredRange], lock: &Lock) {
         for range in acquired.iter().filter(|range| range.deliveries == 1) {
             let companions = range.last - range.first + 1;
@@ -404,7 +408,7 @@ impl InFlight {
         end
     }
 
-    /// Validates a member's acknowledgements, and marks the records as settling. The caller persists the
+    /// Validates a member's acknowledgements, and marks the records as persisting. The caller persists the
     /// returned write, and then calls [`InFlight::complete_write`]. Renewed records stay locked until `lock`
     /// expires.
     pub(super) fn acknowledge(&mut self, lock: &Lock, acks: &[Acknowledgement]) -> Result<Write, ErrorCode> {
@@ -491,7 +495,7 @@ impl InFlight {
         i32::try_from(finished.map(|(first, last, _)| last - first + 1).sum::<i64>()).unwrap_or(i32::MAX)
     }
 
-    /// Marks the locked records in `first..=last` as settling, and adds their new state to `write`. That
+    /// Marks the locked records in `first..=last` as persisting, and adds their new state to `write`. That
     /// state is `next`, except that a record at the delivery limit does not become available again.
     fn finish(&mut self, first: i64, last: i64, write: &mut Write, next: Stable) {
         let (number, limit, discarded) = (write.number, self.limits.deliveries, self.discarded_state(false));
@@ -526,6 +530,7 @@ impl InFlight {
             });
         }
 
+        // `expire` ignores records while they are persisting, so the expiry of a restored lock must be tracked again.
         if let Some(expiry) = expiry {
             self.expect_expiry(expiry);
         }
@@ -553,6 +558,7 @@ impl InFlight {
             }
         }
 
+        // Complete the write in advance, so that an unavailable coordinator cannot keep the records locked.
         for (first, last) in expired {
             self.finish(first, last, &mut write, Stable::Available);
         }
@@ -562,7 +568,7 @@ impl InFlight {
         (!write.batches.is_empty()).then_some(write)
     }
 
-    /// Applies changed group settings.
+    /// Applies changes to the group's configuration.
     pub(super) fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
     }

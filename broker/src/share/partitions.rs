@@ -278,10 +278,12 @@ impl SharePartitions {
 
     /// Returns the share partition, loading it first if necessary.
     pub(crate) async fn load(self: &Arc<Self>, key: &ShareKey) -> Result<Arc<SharePartition>, ErrorCode> {
+        // Concurrent fetches share one cell, so that the state is loaded only once.
         let topic_partition = (key.topic, key.partition);
         let cell = self.open.entry(key.group.clone()).or_default().entry(topic_partition).or_default().clone();
         let loaded = cell.get_or_try_init(|| self.initialize(key)).await.cloned();
 
+        // Remove the empty cell after a failure, so that failed loads do not accumulate in the map.
         if loaded.is_err() {
             self.open.remove_if_mut(&key.group, |_, open| {
                 if open.get(&topic_partition).is_some_and(|cell| !cell.initialized()) {
@@ -298,6 +300,7 @@ impl SharePartitions {
         let partition = self.replicas.by_id(key.topic, key.partition)?;
         let leader_epoch = leader_epoch(&partition)?;
 
+        // Reading the state also fences earlier leaders.
         let read = StateRequest::Read { leader_epoch };
         let state = self.persister.ask(key, &read).await;
         if matches!(state, Err(ErrorCode::FENCED_LEADER_EPOCH))
@@ -312,6 +315,7 @@ impl SharePartitions {
         }
         let state = state.map_err(client_error)?;
 
+        // A start offset of -1 means that no leader has chosen one for this group yet.
         let epochs = (state.state_epoch, leader_epoch);
         let start = match state.start_offset {
             -1 => self.choose_start(key, &partition, epochs).await?,
@@ -328,6 +332,8 @@ impl SharePartitions {
             archiving: tokio::sync::Mutex::default(),
             waiters: Arc::default(),
         });
+
+        // Resume any dead-letter writes that were unfinished when the partition was last loaded.
         self.archive_later(&partition, &state.batches);
         Ok(partition)
     }
@@ -443,6 +449,7 @@ impl SharePartitions {
                 return Err(AcknowledgeError { code: ErrorCode::INVALID_RECORD_STATE, message });
             }
 
+            // Mark the records under the lock, but release it before the write, so that other members are not blocked.
             let mut records = partition.records.lock();
             let in_flight = records.as_mut().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
             let write = in_flight.acknowledge(&lock, acks)?;
@@ -486,6 +493,7 @@ impl SharePartitions {
     /// Ends a member's session, and releases its records. After a disconnect, `number` identifies the
     /// session, so that a newer one is not ended.
     pub(crate) fn end_session(self: &Arc<Self>, member: &Member, number: Option<u64>) {
+        // Release the member's records in each partition of its session.
         let mut writes = Vec::new();
         for (topic, partition) in self.sessions.end(member, number) {
             let key = ShareKey { group: member.group.clone(), topic, partition };
@@ -499,7 +507,7 @@ impl SharePartitions {
         let (this, group) = (self.clone(), member.group.clone());
         tokio::spawn(async move {
             for write in writes {
-                // After a failed write, the records are delivered once more.
+                // If a write fails, its records are delivered again later.
                 let _ = write.await;
             }
 
@@ -532,6 +540,7 @@ impl SharePartitions {
     ) -> tokio::task::JoinHandle<Result<(), ErrorCode>> {
         let this = self.clone();
         tokio::spawn(async move {
+            // A request that only renews locks has no state change to persist.
             let written =
                 if write.batches.is_empty() { Ok(()) } else { this.persist(&partition, &write).await };
 
@@ -585,6 +594,7 @@ impl SharePartitions {
                 }
             };
 
+            // Archiving can advance the start offset, which makes room for waiting fetches.
             let write =
                 partition.records.lock().as_mut().map(|records| records.archived(letters.first, last));
             partition.waiters.wake_all();
@@ -626,7 +636,7 @@ impl SharePartitions {
         written.map(|_: PartitionState| ())
     }
 
-    /// Unloads the partitions that this broker no longer leads.
+    /// Unloads the partitions whose leadership this broker has lost.
     pub(crate) fn resign(&self, lost: &HashSet<TopicPartition>) {
         if !lost.is_empty() && !self.open.is_empty() {
             self.open.retain(|_, open| forget_in(open, |partition| lost.contains(partition)));

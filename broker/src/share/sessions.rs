@@ -63,7 +63,7 @@ pub(crate) struct ShareSessions {
     limit: usize,
     rejection_warnings: LogPause,
     open: Mutex<BTreeMap<Member, Session>>,
-    /// The number of the next session. A number is never used again.
+    /// The number of the next session. Numbers are never reused.
     next_number: AtomicU64,
     abandoned: mpsc::UnboundedSender<(Member, u64)>,
 }
@@ -109,10 +109,12 @@ impl ShareSessions {
 
         let mut open = self.open.lock();
         if epoch == INITIAL_EPOCH {
+            // A new session has not acquired any records that it could acknowledge.
             if has_acknowledgements {
                 return Err(ErrorCode::INVALID_REQUEST);
             }
 
+            // Remove the member's old session first, so that replacing it succeeds even at the limit.
             open.remove(&member);
             if open.len() >= self.limit {
                 if self.rejection_warnings.is_over(tokio::time::Instant::now()) {

@@ -1,6 +1,6 @@
 //! AlterShareGroupOffsets (key 91), version 0 (KIP-932): resets the start offsets of an empty share group.
 //!
-//! It creates a group that does not exist, so that its first member begins there.
+//! If the group does not exist, it is created, so that its first member starts at these offsets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,6 +31,8 @@ pub(crate) fn handle(
         if request.group_id.is_empty() {
             return error_response(ErrorCode::INVALID_GROUP_ID);
         }
+
+        // Collect the partitions that exist. The others get UNKNOWN_TOPIC_OR_PARTITION in the response.
         let id = |name: &str| image.topics.by_name(name).map(|topic| topic.id);
         let mut offsets: BTreeMap<(Uuid, i32), i64> = BTreeMap::new();
         for topic in &request.topics {
@@ -40,25 +42,34 @@ pub(crate) fn handle(
                 partitions.filter(|partition| known.partition(partition.partition_index).is_some());
             offsets.extend(partitions.map(|p| ((known.id, p.partition_index), p.start_offset)));
         }
+
+        // The group coordinator goes first. It checks that the group is empty, and provides the epoch for the new state.
         let partitions: Partitions = offsets.keys().copied().collect();
         let state_epoch = match groups.alter_share_offsets(&request.group_id, &partitions).await {
             Ok(epoch) => epoch,
             Err(error) => return error_response(error),
         };
+
         let group: Arc<str> = request.group_id.as_str().into();
-        // Only a new state can be without a start.
+        // The share coordinator treats a negative start offset for an existing state as a retry, and ignores it.
+        // To unset a start offset, the state must therefore be deleted first.
         let unset = offsets.iter().filter(|(_, start_offset)| **start_offset < 0);
         let deletions: Vec<_> = unset.map(|(partition, _)| (*partition, StateRequest::Delete)).collect();
         let deleted = ask_all(&shares, &group, deletions.into_iter()).await;
+
+        // Initialize the states. If a deletion failed, the old state remains, so report that error for the partition.
         let requests = offsets.into_iter().map(|(partition, start_offset)| {
             (partition, StateRequest::Initialize { state_epoch, start_offset })
         });
         let mut done: BTreeMap<_, _> = ask_all(&shares, &group, requests).await.into_iter().collect();
         done.extend(deleted.into_iter().filter(|(_, deleted)| deleted.is_err()));
+
+        // Record the initialized partitions in the group, so that it can assign them to members.
         let initialized: Partitions = done.iter().filter(|(_, done)| done.is_ok()).map(|(key, _)| *key).collect();
         if let Err(error) = groups.share_states_begun(&group, &initialized, true).await {
             return error_response(error);
         }
+
         let topics = request.topics.into_iter().map(|topic| {
             let topic_id = id(&topic.topic_name);
             let partitions = topic.partitions.iter().map(|partition| {

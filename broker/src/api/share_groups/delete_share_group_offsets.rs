@@ -14,7 +14,7 @@ use super::share_group_heartbeat::{ask_all, is_on};
 use crate::context::Context;
 use crate::share::SharePartitions;
 
-/// Deletes the states of topics.
+/// Deletes the group's share state for the requested topics.
 pub(crate) fn handle(
     broker: &Context,
     request: DeleteShareGroupOffsetsRequest,
@@ -28,6 +28,8 @@ pub(crate) fn handle(
         if request.group_id.is_empty() {
             return error_response(ErrorCode::INVALID_GROUP_ID);
         }
+
+        // Share state is keyed by topic id, so unknown topic names are skipped here.
         let id = |name: &str| image.topics.by_name(name).map(|topic| topic.id);
         let requested: BTreeSet<Uuid> =
             request.topics.iter().filter_map(|topic| id(&topic.topic_name)).collect();
@@ -35,6 +37,8 @@ pub(crate) fn handle(
             Ok(done) => done,
             Err(error) => return error_response(error),
         };
+
+        // An unknown topic and a topic without state get the same error code. Only the message distinguishes them.
         let topics = request.topics.into_iter().map(|topic| {
             let topic_id = id(&topic.topic_name);
             let error = topic_id.and_then(|id| done.get(&id)).copied();
@@ -54,7 +58,7 @@ pub(crate) fn handle(
     }
 }
 
-/// Deletes all states of an empty share group.
+/// Deletes all share state of an empty group, before DeleteGroups deletes the group. Fails if any topic fails.
 pub(crate) async fn forget_group(
     groups: Arc<GroupCoordinator>,
     shares: Arc<SharePartitions>,
@@ -64,21 +68,27 @@ pub(crate) async fn forget_group(
     done.into_values().find(|error| *error != ErrorCode::NONE).map_or(Ok(()), Err)
 }
 
-/// Deletes the states of an empty share group, for some topics or for all. Returns the result for each topic that had one.
+/// Deletes an empty group's share state for `topics`, or for all topics if that is `None`. Returns a result for each topic
+/// that had state.
 async fn delete_states(
     groups: &Arc<GroupCoordinator>,
     shares: &Arc<SharePartitions>,
     group_id: &str,
     topics: Option<&BTreeSet<Uuid>>,
 ) -> Result<BTreeMap<Uuid, ErrorCode>, ErrorCode> {
+    // The group coordinator goes first. It checks that the group is empty, and knows which partitions have state.
     let partitions = groups.delete_share_states(group_id, topics).await?;
     let requests = partitions.iter().map(|partition| (partition, StateRequest::Delete));
     let results = ask_all(shares, &group_id.into(), requests).await;
+
+    // A topic fails if any of its partitions fails.
     let mut done: BTreeMap<Uuid, ErrorCode> = BTreeMap::new();
     for ((topic, _), result) in results {
         let worst = done.entry(topic).or_default();
         *worst = result.err().unwrap_or(*worst);
     }
+
+    // Remove only the fully deleted topics from the group, so that a retry still finds the others.
     let deleted = done.iter().filter(|(_, error)| **error == ErrorCode::NONE).map(|(topic, _)| *topic);
     groups.share_states_deleted(group_id, &deleted.collect()).await?;
     Ok(done)

@@ -1,6 +1,6 @@
 //! DescribeShareGroupOffsets (key 90), versions 0-1 (KIP-932): the start offsets of share groups.
 //!
-//! v1 adds the lag (KIP-1226), for which each partition's leader is asked for its end offset.
+//! v1 adds the lag (KIP-1226), which requires the end offset from each partition's leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,10 +24,10 @@ use crate::context::Context;
 use crate::replica::manager::ReplicaManager;
 use crate::share::{Ends, SharePartitions, TopicPartition};
 
-/// The start offset of a partition that the group has not read yet, and a lag that nobody knows.
+/// The value of an unknown lag, and of the start offset of a partition that the group has not read yet.
 const UNKNOWN: i64 = -1;
 
-/// What the response comes from.
+/// The broker components that are needed to build the response.
 struct Sources {
     groups: Arc<GroupCoordinator>,
     shares: Arc<SharePartitions>,
@@ -50,6 +50,8 @@ pub(crate) fn handle(
         image: broker.metadata.image(),
         has_lag: client.version >= 1,
     };
+
+    // The response has no top-level error code, so every error is reported per group, even if share groups are disabled.
     async move {
         let mut described = Vec::with_capacity(request.groups.len());
         for group in request.groups {
@@ -70,11 +72,12 @@ pub(crate) fn handle(
 }
 
 impl Sources {
-    /// Describes the asked partitions, or all that the group reads.
+    /// Describes the requested partitions or, if the topic list is null, all partitions that the group reads.
     async fn describe(
         &self,
         group: DescribeShareGroupOffsetsRequestGroup,
     ) -> Result<DescribeShareGroupOffsetsResponseGroup, ErrorCode> {
+        // Share state is keyed by topic id, so separate the names that have no id.
         let topics = &self.image.topics;
         let (selected, unknown): (BTreeSet<TopicPartition>, Vec<_>) = match group.topics {
             None => (self.groups.share_partitions(&group.group_id)?.iter().collect(), Vec::new()),
@@ -88,6 +91,8 @@ impl Sources {
                 (known.into_iter().flat_map(of).collect(), unknown)
             }
         };
+
+        // Request summaries, because a full read could fence the partition's leader.
         let id: Arc<str> = group.group_id.into();
         let requests = selected.into_iter().map(|partition| (partition, StateRequest::Summary));
         let states = ask_all(&self.shares, &id, requests).await;
@@ -95,6 +100,9 @@ impl Sources {
             true => self.ends(&states).await,
             false => Ends::new(),
         };
+
+        // `states` is sorted, so the partitions of a topic are adjacent. If a state could not be read, its start offset
+        // is reported as unknown, without an error.
         let mut described: Vec<DescribeShareGroupOffsetsResponseTopic> =
             unknown.into_iter().map(unknown_topic).collect();
         for ((topic_id, partition), state) in states {
@@ -109,6 +117,7 @@ impl Sources {
                 lag: end.map_or(UNKNOWN, |end| lag(end, &state)),
                 ..Default::default()
             };
+
             match described.last_mut().filter(|topic| topic.topic_id == topic_id) {
                 Some(topic) => topic.partitions.push(result),
                 None => described.push(DescribeShareGroupOffsetsResponseTopic {
@@ -121,23 +130,28 @@ impl Sources {
         Ok(DescribeShareGroupOffsetsResponseGroup { topics: described, ..Default::default() })
     }
 
-    /// Finds out where the partitions end that the group has begun to read.
+    /// Looks up the high watermark of each partition that the group has started to read. Failed lookups are omitted.
     async fn ends(&self, states: &[(TopicPartition, Result<PartitionState, ErrorCode>)]) -> Ends {
+        // Read the offsets of partitions that this broker leads, and group the other partitions by leader.
         let mut ends = Ends::new();
         let mut elsewhere: BTreeMap<i32, Vec<(TopicName, i32)>> = BTreeMap::new();
         for ((topic_id, index), state) in states {
+            // The lag cannot be computed without a start offset and a count of finished records.
             let has_begun = state.as_ref().is_ok_and(|state| state.start_offset >= 0 && state.finished >= 0);
             let topic = self.image.topics.by_id(*topic_id).filter(|_| has_begun);
             let Some((topic, partition)) = topic.and_then(|topic| Some((topic, topic.partition(*index)?)))
             else {
                 continue;
             };
+
             let key = (TopicName(topic.name.clone()), *index);
             match self.local_end(*topic_id, *index) {
                 Some(end) => drop(ends.insert(key, end)),
                 None => elsewhere.entry(partition.leader).or_default().push(key),
             }
         }
+
+        // Send one ListOffsets request to each leader, concurrently.
         let mut lookups = JoinSet::new();
         for (leader, partitions) in elsewhere {
             let shares = self.shares.clone();
@@ -147,7 +161,7 @@ impl Sources {
         ends
     }
 
-    /// The end of a partition that this broker leads.
+    /// Returns a partition's high watermark, or `None` if this broker does not lead the partition.
     fn local_end(&self, topic: Uuid, partition: i32) -> Option<i64> {
         let partition = self.replicas.by_id(topic, partition).ok()?;
         let is_leader = partition.enter_soon().is_some_and(|state| state.is_leader());
@@ -155,7 +169,7 @@ impl Sources {
     }
 }
 
-/// The number of records that the group has not finished.
+/// Returns the number of records below `end` that the group has not yet accepted or archived.
 fn lag(end: i64, state: &PartitionState) -> i64 {
     (end - state.start_offset - i64::from(state.finished)).max(0)
 }

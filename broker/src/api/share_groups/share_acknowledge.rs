@@ -21,10 +21,10 @@ use crate::share::{
     AcknowledgeError, Acknowledgement, FINAL_EPOCH, Member, Outcome, SharePartitions, TopicPartition,
 };
 
-/// The length of a UUID in its longest form.
+/// The maximum length of a member id, which is that of a UUID in its longest form.
 const MAX_MEMBER_ID: usize = 36;
 
-/// Notes what a member has done with records.
+/// Applies a member's acknowledgements, and responds when they are persisted.
 pub(crate) fn handle(
     broker: &Context,
     access: &Access,
@@ -35,6 +35,8 @@ pub(crate) fn handle(
         true => member(request.group_id.as_deref(), request.member_id.as_deref()),
         false => Err(ErrorCode::UNSUPPORTED_VERSION),
     };
+
+    // An invalid member or session epoch fails the whole request. All later errors affect only one partition.
     let (epoch, renews) = (request.share_session_epoch, request.is_renew_ack);
     let begun = member.and_then(|member| {
         shares.sessions.acknowledge(&member, epoch)?;
@@ -45,27 +47,35 @@ pub(crate) fn handle(
             })
         });
         let mut acks: Vec<_> = acks.collect();
+
+        // Apply the acknowledgements and start their writes now. The returned future only waits for the results.
         let image = broker.metadata.image();
         refuse_unreadable(&image, access, &mut acks);
         let lock_ms = shares.group_config(&image, &member.group).record_lock_ms;
         Ok((begin(&shares, &member, lock_ms, acks), member, lock_ms))
     });
+
     async move {
         let (results, member, lock_ms) = match begun {
             Ok(begun) => begun,
             Err(error) => return error_response(error),
         };
+
+        // End the session only after the writes. Ending it releases the member's locked records, and a failed write
+        // restores locks.
         let results = results.await;
         if epoch == FINAL_EPOCH {
             shares.end_session(&member, None);
         }
+
+        // The results are in request order, so the partitions of a topic are adjacent.
         let mut topics: Vec<ShareAcknowledgeTopicResponse> = Vec::new();
         for ((topic_id, partition), error) in results {
             let result = PartitionData {
                 partition_index: partition,
                 error_code: error.code.code(),
                 error_message: error.message.map(str::to_owned),
-                // A client that is at the wrong broker asks for metadata.
+                // No leader hint is given. A client that has reached the wrong broker refreshes its metadata.
                 current_leader: LeaderIdAndEpoch { leader_id: -1, leader_epoch: -1 },
             };
             match topics.last_mut().filter(|topic| topic.topic_id == topic_id) {
@@ -73,6 +83,7 @@ pub(crate) fn handle(
                 None => topics.push(ShareAcknowledgeTopicResponse { topic_id, partitions: vec![result] }),
             }
         }
+
         ShareAcknowledgeResponse {
             acquisition_lock_timeout_ms: lock_ms,
             responses: topics,
@@ -85,7 +96,7 @@ fn error_response(error: ErrorCode) -> ShareAcknowledgeResponse {
     ShareAcknowledgeResponse { error_code: error.code(), ..ShareAcknowledgeResponse::default() }
 }
 
-/// The member that sends a request.
+/// Validates the group id and member id of a request.
 pub(crate) fn member(group: Option<&str>, member: Option<&str>) -> Result<Member, ErrorCode> {
     match (group, member) {
         (Some(group), Some(id)) if !group.is_empty() && (1..=MAX_MEMBER_ID).contains(&id.chars().count()) => {
@@ -95,10 +106,10 @@ pub(crate) fn member(group: Option<&str>, member: Option<&str>) -> Result<Member
     }
 }
 
-/// A member's acknowledgements for each partition, or the error with which they were refused.
+/// A member's acknowledgements for each partition, or the error with which they were rejected.
 pub(crate) type PartitionAcknowledgements = Vec<(TopicPartition, Result<Vec<Acknowledgement>, ErrorCode>)>;
 
-/// Refuses the acknowledgements for topics that the member may not read. It may have lost the permission
+/// Rejects the acknowledgements for topics that the member may not read. The member may have lost the permission
 /// after it acquired the records.
 pub(crate) fn refuse_unreadable(
     image: &MetadataImage,
@@ -124,12 +135,14 @@ pub(crate) fn begin(
     lock_ms: i32,
     acks: PartitionAcknowledgements,
 ) -> impl Future<Output = Vec<(TopicPartition, AcknowledgeError)>> + Send + use<> {
+    // Start all writes before waiting for any, so that they run concurrently.
     let begun = acks.into_iter().map(|((topic, partition), acks)| {
         let key = ShareKey { group: member.group.clone(), topic, partition };
         let done = acks.map(|acks| shares.acknowledge(&key, &member.id, lock_ms, &acks));
         ((topic, partition), done)
     });
     let begun: Vec<_> = begun.collect();
+
     async move {
         let mut results = Vec::with_capacity(begun.len());
         for (partition, done) in begun {
@@ -143,8 +156,8 @@ pub(crate) fn begin(
     }
 }
 
-/// Reads what a member tells of one partition: ranges of offsets in ascending order, each with one outcome or
-/// one for each record. A member can only keep records for longer if the request says that it `renews` locks.
+/// Validates and decodes the acknowledgement batches of one partition. Renewals are valid only if `renews` is set,
+/// which is the request's `is_renew_ack` flag.
 pub(crate) fn read(
     batches: &[AcknowledgementBatch],
     renews: bool,
@@ -152,6 +165,7 @@ pub(crate) fn read(
     let mut acks = Vec::new();
     let mut end = -1;
     for batch in batches {
+        // Batches must be in ascending order, without overlap. Each has one type for all records, or one per record.
         let (first, last, types) = (batch.first_offset, batch.last_offset, &batch.acknowledge_types);
         let count = usize::try_from(last.saturating_sub(first)).map_or(0, |more| more.saturating_add(1));
         let has_types = types.len() == 1 || types.len() == count;
@@ -159,6 +173,7 @@ pub(crate) fn read(
             return Err(ErrorCode::INVALID_REQUEST);
         }
         end = last;
+
         let outcomes = types.iter().map(|code| match code {
             0 => Ok(Outcome::Gap),
             1 => Ok(Outcome::Accepted),

@@ -1,9 +1,9 @@
 //! ShareFetch (key 78), versions 1-2 (KIP-932): a member of a share group acquires records.
 //!
-//! The records go from the file to the socket, as with Fetch. Only the headers of the batches are read,
-//! because the response has whole batches. If there is nothing for the member, it waits for new records and
-//! for those that other members release. v2 adds a strict record limit (KIP-1206) and the renewal of
-//! acquisition locks (KIP-1222).
+//! As with Fetch, the records go directly from the file to the socket. The response consists of whole batches, so
+//! the broker reads only the batch headers. If no records are available, the request waits until new ones arrive or
+//! other members release theirs. v2 adds a strict record limit (KIP-1206) and the renewal of acquisition locks
+//! (KIP-1222).
 
 mod response;
 mod scan;
@@ -40,10 +40,11 @@ use crate::share::{
 };
 use crate::wire::TopicKey;
 
-/// The acquire mode in which a member never gets more records than it asks for.
+/// The acquire mode in which `max_records` is a strict limit.
 const EXACT: i8 = 1;
 
-/// How many partitions that do not exist a session keeps. This broker may be about to hear of them.
+/// The maximum number of unknown partitions in a session. Some are allowed, because this broker's metadata may be behind
+/// the client's.
 const MAX_UNKNOWN_PARTITIONS: usize = 1_000;
 
 /// A fetch in progress.
@@ -53,7 +54,7 @@ struct ShareFetch {
     partitions: Vec<TopicPartition>,
     limits: Limits,
     min_bytes: usize,
-    /// The request opens a session. The response then names the partitions that have nothing too.
+    /// Whether the request opens a session. If so, the response also lists the partitions that have no records.
     is_first: bool,
     acquisition: Wanted,
     deadline: Instant,
@@ -69,17 +70,22 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         Err(e) => return RequestOutcome::Close(format!("undecodable ShareFetch request: {e}")),
     };
     let correlation_id = header.correlation_id;
+
+    // Authorize the group first, so that an unauthorized client cannot occupy a session.
     let access = ctx.access(connection, header.api_key);
     if !access.may(Operation::Read, Resource::group(request.group_id.as_deref().unwrap_or_default())) {
         refuse(correlation_id, ErrorCode::GROUP_AUTHORIZATION_FAILED, out);
         return RequestOutcome::Answered;
     }
+
+    // A member that renews its locks is still busy with its records, so the request must not fetch more.
     let limits = [request.max_wait_ms, request.min_bytes, request.max_bytes, request.max_records];
     if request.is_renew_ack && limits != [0; 4] {
-        // The member needs more time for the records that it has. So it gets no others.
         refuse(correlation_id, ErrorCode::INVALID_REQUEST, out);
         return RequestOutcome::Answered;
     }
+
+    // Open or update the session, which determines the partitions to fetch.
     let mut acks = acknowledgements(&request);
     let opened = open_session(ctx, &request, !acks.is_empty());
     let (member, mut partitions, guard) = match opened {
@@ -94,11 +100,16 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
             return RequestOutcome::Answered;
         }
     };
+    // The connection owns a new session, so that the member's records are released when it closes.
     if let Some(guard) = guard {
         connection.share_session = Some(guard);
     }
+
+    // Authorize the topics on every request, because the ACLs may have changed since the session was opened.
     let forbidden = forbidden(ctx, &access, &mut partitions);
     refuse_unreadable(&ctx.metadata.image(), &access, &mut acks);
+
+    // Limit the response to the number of bytes that the client's quota allows in one window.
     let max_response_bytes = match ctx.client_quotas.is_on() {
         true => {
             let client_id = header.client_id(frame).unwrap_or_default();
@@ -107,9 +118,13 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         }
         false => MAX_ANSWER_BYTES,
     };
+
+    // Apply the acknowledgements before fetching. They can free room under the in-flight limit, which this fetch may need.
     let fetch = ShareFetch::new(ctx, &request, member, partitions, max_response_bytes);
     let acknowledged = begin(&ctx.shares, &fetch.member, fetch.acquisition.lock_ms, acks);
     let is_last = request.share_session_epoch == FINAL_EPOCH;
+
+    // Give the connection a handle to the wait, so that it can end the fetch if the client disconnects.
     connection.kept.wait = Some(fetch.wait.clone());
     let listener = connection.listener.clone();
     RequestOutcome::Exclusive(Box::pin(async move {
@@ -117,10 +132,14 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         found.extend(
             forbidden.into_iter().map(|key| Found::failed(key, ErrorCode::TOPIC_AUTHORIZATION_FAILED)),
         );
+
+        // Respond only when the acknowledgements are persisted. The final request then ends the session, which
+        // releases the records that the member still holds.
         let acknowledged = acknowledged.await;
         if is_last {
             fetch.ctx.shares.end_session(&fetch.member, None);
         }
+
         found.iter().for_each(|found| count(&fetch.ctx, &found.read));
         let mut out = Outbox::new();
         let leaders = fetch.ctx.metadata.leaders(&listener);
@@ -129,7 +148,7 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     }))
 }
 
-/// Responds that there is no room for a session. The response is delayed, because clients retry at once.
+/// Responds with SHARE_SESSION_LIMIT_REACHED after `max_wait_ms`. Without the delay, clients would retry in a tight loop.
 fn reject_session(correlation_id: i32, max_wait_ms: i32, wait: Arc<Wait>) -> RequestOutcome {
     RequestOutcome::Exclusive(Box::pin(async move {
         // The wait ends early if the connection closes.
@@ -140,7 +159,7 @@ fn reject_session(correlation_id: i32, max_wait_ms: i32, wait: Arc<Wait>) -> Req
     }))
 }
 
-/// Takes the partitions out that the client may not read: it needs Read on each topic.
+/// Removes and returns the partitions of topics on which the client lacks the Read permission.
 fn forbidden(ctx: &Context, access: &Access, partitions: &mut Vec<TopicPartition>) -> Vec<TopicPartition> {
     if !access.is_limited() {
         return Vec::new();
@@ -154,7 +173,7 @@ fn forbidden(ctx: &Context, access: &Access, partitions: &mut Vec<TopicPartition
 
 type Opened = (Member, Vec<TopicPartition>, Option<crate::share::SessionGuard>);
 
-/// Finds out who fetches which partitions.
+/// Opens or updates the member's session. Returns the member, the partitions to fetch and, for a new session, its guard.
 fn open_session(
     ctx: &Context,
     request: &ShareFetchRequest,
@@ -164,6 +183,8 @@ fn open_session(
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
     let member = member(request.group_id.as_deref(), request.member_id.as_deref())?;
+
+    // A request lists only the changes to the session's partitions.
     let added = request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| (topic.topic_id, partition.partition_index))
     });
@@ -176,8 +197,10 @@ fn open_session(
         forgotten: forgotten.collect(),
         has_acknowledgements,
     })?;
+
+    // Limit the memory that a session can occupy with partitions that do not exist.
     if has_too_many_unknown(ctx, &fetching.partitions) {
-        // A client then opens a new session, with the partitions that it knows now.
+        // This error makes the client open a new session, with only its current partitions.
         ctx.shares.end_session(&member, None);
         return Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
     }
@@ -194,7 +217,7 @@ fn has_too_many_unknown(ctx: &Context, partitions: &[TopicPartition]) -> bool {
     }
 }
 
-/// What the member tells of records that it got earlier.
+/// Decodes the acknowledgements that are piggybacked on the fetch.
 fn acknowledgements(request: &ShareFetchRequest) -> PartitionAcknowledgements {
     let partitions =
         request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|p| (topic.topic_id, p)));
@@ -214,6 +237,7 @@ impl ShareFetch {
         partitions: Vec<TopicPartition>,
         max_response_bytes: usize,
     ) -> Self {
+        // The isolation level and the lock duration are properties of the group, and not part of the request.
         let config = ctx.shares.group_config(&ctx.metadata.image(), &member.group);
         let bytes = |n: i32| usize::try_from(n).unwrap_or(0);
         let max_bytes = bytes(request.max_bytes).min(bytes(ctx.settings().fetch_max_bytes)).min(max_response_bytes);
@@ -223,15 +247,17 @@ impl ShareFetch {
         };
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
         let records = i64::from(request.max_records);
+
         Self {
             ctx: ctx.clone(),
             partitions,
-            // With the version 0, only leaders answer.
+            // Fetch version 0 disables fetching from followers, because only the leader can hand out records.
             limits: Limits { max_bytes, bound, version: 0, follower: None, rack: None, wants_records: true },
             min_bytes: bytes(request.min_bytes).min(max_bytes),
             is_first: request.share_session_epoch == INITIAL_EPOCH,
             acquisition: Wanted {
                 member: member.id.clone(),
+                // `batch_size` splits the acquired records into ranges. With a strict limit, it is ignored.
                 portion: match request.share_acquire_mode {
                     EXACT => Portion { records, is_exact: true, range: i64::MAX },
                     _ => Portion { records, is_exact: false, range: request.batch_size.into() },
@@ -244,16 +270,21 @@ impl ShareFetch {
         }
     }
 
-    /// Returns what the member gets, and the partitions that have an error.
+    /// Runs the fetch. Returns the records that the member has acquired, and the partitions that have an error.
     async fn run(&self) -> Vec<Found> {
+        // Unload stale share partitions first, so that `open` reloads them.
         self.confirm().await;
         let (opened, mut found) = self.open().await;
         if !self.partitions.is_empty() {
             self.wait_and_take(&opened, &mut found).await;
         }
+
+        // Record the use again, so that the time spent waiting does not count as idle time.
         for (_, partition) in &opened {
             self.ctx.shares.note_use(partition);
         }
+
+        // The first response of a session lists every loaded partition, even if it has no records.
         if self.is_first {
             let named: HashSet<_> = found.iter().map(|found| found.read.key.clone()).collect();
             let rest =
@@ -263,7 +294,8 @@ impl ShareFetch {
         found
     }
 
-    /// A new member, or a pause: the group may have been empty, and may have other offsets now.
+    /// Checks the loaded share partitions against the share coordinator, if the session is new or fetching has paused. The
+    /// group may have been empty in the meantime, which allows an administrator to change its offsets.
     async fn confirm(&self) {
         let (shares, mut checks) = (&self.ctx.shares, JoinSet::new());
         for (topic, partition) in self.partitions.iter().copied() {
@@ -272,33 +304,39 @@ impl ShareFetch {
                 checks.spawn(shares.clone().confirm(known));
             }
         }
+
         while let Ok(Some(_)) = timeout_at(self.deadline, checks.join_next()).await {}
-        // Records need not wait for a coordinator that is away.
+        // If the coordinator is unavailable, fetch with the loaded state. The checks continue in the background.
         checks.detach_all();
     }
 
-    /// Takes records when there are some, or enough.
+    /// Waits until `min_bytes` are available or the fetch must respond, and acquires records into `found`.
     async fn wait_and_take(&self, opened: &[(TopicPartition, Arc<SharePartition>)], found: &mut Vec<Found>) {
+        // Records become available when the log commits new ones, or when the share partition releases some. Wait for both.
         let wait = &self.wait;
         let logs = opened.iter().filter_map(|(key, _)| self.ctx.replicas.by_id(key.0, key.1).ok());
         let _logs: Vec<_> = logs.map(|log| log.waiters.add(wait, WaitsFor::Commits)).collect();
         let _groups: Vec<_> =
             opened.iter().map(|(_, partition)| partition.waiters.add(wait, WaitsFor::Commits)).collect();
+
         loop {
-            // From here on, every change wakes this fetch. So nothing is missed between the read and the
-            // sleep.
+            // From here on, any change wakes this fetch, so nothing is missed between the read and the sleep.
             wait.expect(0);
-            // The member hears of an error at once, and gets what the other partitions have.
-            // A share partition that was unloaded never gets records again. The next fetch finds out why.
+
+            // Stop waiting if a partition has an error, so that the member learns of it at once. Also stop if a share
+            // partition was unloaded: it will never have records again, and the next fetch reloads it or reports the error.
             let has_news = found.iter().any(Found::is_news)
                 || opened.iter().any(|(_, partition)| partition.is_unloaded());
             let must_respond =
                 has_news || self.min_bytes == 0 || wait.is_ended() || Instant::now() >= self.deadline;
+
             let read = self.read(opened).await;
             if wait.is_abandoned() {
-                // Records that nobody receives would use up their deliveries.
+                // The client has disconnected. Acquiring records now would waste one of their delivery attempts.
                 return;
             }
+
+            // Acquire records only when the response can be sent, so that their locks cannot expire during the wait.
             let bytes: usize = read.iter().map(|(_, _, read)| read.len()).sum();
             let has_enough = bytes >= self.min_bytes || read.iter().any(|(_, _, read)| read.is_urgent());
             if has_enough || must_respond {
@@ -310,18 +348,21 @@ impl ShareFetch {
                     return;
                 }
                 if has_moved {
-                    // A long aborted transaction takes many rounds, and none of them waits.
+                    // Skipping a long aborted transaction takes many iterations without a wait, so let other tasks run.
                     tokio::task::yield_now().await;
                     continue;
                 }
             }
-            // After the deadline, there is one more look.
+
+            // When the deadline passes, the loop runs once more and acquires whatever is available.
             let _ = timeout_at(self.deadline, wait.woken()).await;
         }
     }
 
-    /// The share partitions. Those that are not loaded in time are left out, and come with a later fetch.
+    /// Returns the session's share partitions, loading them if necessary, and the errors of those that failed. A partition
+    /// that is not loaded by the deadline is left for a later fetch.
     async fn open(&self) -> (Vec<(TopicPartition, Arc<SharePartition>)>, Vec<Found>) {
+        // Load the missing share partitions concurrently, because each needs a request to the share coordinator.
         let mut loads = JoinSet::new();
         let mut opened = Vec::with_capacity(self.partitions.len());
         for (at, (topic, partition)) in self.partitions.iter().copied().enumerate() {
@@ -329,7 +370,7 @@ impl ShareFetch {
             match self.ctx.shares.get(&key) {
                 Some(known) => opened.push((at, (topic, partition), Ok(known))),
                 None => match self.ctx.replicas.by_id(topic, partition) {
-                    // This needs no coordinator, so the member hears of it at once.
+                    // This broker has no usable replica. Report that at once, without contacting the coordinator.
                     Err(error) => opened.push((at, (topic, partition), Err(error))),
                     Ok(_) => {
                         let shares = self.ctx.shares.clone();
@@ -338,11 +379,14 @@ impl ShareFetch {
                 },
             }
         }
+
         while let Ok(Some(loaded)) = timeout_at(self.deadline, loads.join_next()).await {
             opened.extend(loaded.ok());
         }
-        // The share coordinator goes on with those that are late.
+        // Let the remaining loads finish in the background, so that the next fetch can use them.
         loads.detach_all();
+
+        // Restore the session's order, which rotates so that no partition is starved.
         opened.sort_by_key(|(at, _, _)| *at);
         let mut found = Vec::new();
         let mut ready = Vec::with_capacity(opened.len());
@@ -355,16 +399,19 @@ impl ShareFetch {
         (ready, found)
     }
 
-    /// Reads each log from the first record that the member could get.
+    /// Reads each partition's log from the first offset that the member could acquire. Returns that offset with each result.
     async fn read(
         &self,
         opened: &[(TopicPartition, Arc<SharePartition>)],
     ) -> Vec<(Arc<SharePartition>, i64, ReadResult)> {
+        // Skip share partitions that are unloaded, or have reached their in-flight limit.
         let positions = opened.iter().filter_map(|(key, partition)| {
             let from = partition.next_offset().ok().flatten()?;
             Some((*key, partition.clone(), from))
         });
         let positions: Vec<_> = positions.collect();
+
+        // Divide the byte limit evenly, so that the first partition cannot use all of it.
         let part = self.limits.max_bytes / positions.len().max(1);
         let requests = positions.iter().map(|((topic, partition), _, from)| PartitionRequest {
             key: (TopicKey::Id(*topic), *partition),
@@ -375,12 +422,13 @@ impl ShareFetch {
             max_bytes: i32::try_from(part).unwrap_or(i32::MAX),
         });
         let requests: Vec<_> = requests.collect();
+
         let read = read_loaded(&self.ctx, &requests, &self.limits).await;
         positions.into_iter().zip(read).map(|((_, partition, from), read)| (partition, from, read)).collect()
     }
 
-    /// Takes records of one partition for the member. Returns whether the group can go on there at once:
-    /// others were faster, or records are gone.
+    /// Acquires records from one partition's read, and adds them to `found`. Returns whether the caller should read again at
+    /// once, because the records were deleted, skipped or acquired by another member.
     fn take(
         &self,
         partition: &Arc<SharePartition>,
@@ -388,12 +436,15 @@ impl ShareFetch {
         mut read: ReadResult,
         found: &mut Vec<Found>,
     ) -> bool {
+        // The records were deleted from the log. A member cannot seek, so the broker moves the start offset forward.
         if read.error == ErrorCode::OFFSET_OUT_OF_RANGE {
             let log = self.ctx.replicas.find(&read.key.0, read.key.1);
             return log
                 .and_then(|log| log_start(&log))
                 .is_ok_and(|start| self.ctx.shares.log_starts_at(partition, start));
         }
+
+        // `max_records` applies to the whole response, so subtract the records from earlier partitions.
         let taken: i64 = found.iter().map(Found::records).sum();
         let mut acquisition = self.acquisition.clone();
         acquisition.portion.records -= taken;
@@ -401,6 +452,8 @@ impl ShareFetch {
             found.push(Found { read, acquired: Vec::new() });
             return false;
         }
+
+        // Read the batch headers, to find the offsets in the slice and the batches that must not be delivered.
         let Some(slice) = &read.slice else { return false };
         let batches = match scan::batches(slice, from, acquisition.portion.records, read.aborted.as_deref()) {
             Ok(batches) => batches,
@@ -414,11 +467,15 @@ impl ShareFetch {
         if batches.is_empty() || acquisition.portion.records <= 0 {
             return false;
         }
+
+        // The share partition was not locked during the read, so some of these records may no longer be available.
         let fetched: Vec<_> = batches.iter().map(|batch| batch.offsets).collect();
         let acquired = self.ctx.shares.acquire(partition, from, &fetched, &acquisition);
         if acquired.is_empty() {
             return true;
         }
+
+        // Send only the part of the slice that contains the acquired records.
         read.slice = read.slice.map(|slice| scan::narrow(slice, &batches, &acquired));
         found.push(Found { read, acquired });
         false

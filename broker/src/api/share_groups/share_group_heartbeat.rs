@@ -1,7 +1,7 @@
 //! ShareGroupHeartbeat (key 76), version 1 (KIP-932): a member of a share group joins, stays or leaves.
 //!
-//! If the group reads new partitions, the share coordinator must initialize their state. Usually this takes a few
-//! milliseconds, and the member gets the partitions in the same response. With Apache Kafka, they come with the next heartbeat.
+//! If the group reads new partitions, the share coordinator must initialize their state. This usually takes a few
+//! milliseconds, and the member gets the partitions in the same response. With Apache Kafka, it gets them with the next heartbeat.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -23,12 +23,13 @@ use crate::clock::millis;
 use crate::context::Context;
 use crate::share::SharePartitions;
 
-/// Whether this cluster serves share groups.
+/// Whether share groups are enabled.
 pub(crate) fn is_on(broker: &Context) -> bool {
     broker.metadata.image().features.level(SHARE_VERSION) > 0
 }
 
-/// Refuses a member because share groups are off. The log has the remedy too, since Java's client shows a text of its own.
+/// Returns the error for a heartbeat while share groups are disabled. The remedy is also logged, because the Java client
+/// replaces the error message with its own.
 fn switched_off() -> Refused {
     const REMEDY: &str = "Share groups are disabled in this cluster, because upgrading does not enable new features. Run \
          `kafka-features --bootstrap-server HOST:PORT upgrade --feature share.version=1`";
@@ -39,11 +40,11 @@ fn switched_off() -> Refused {
     Refused { error: ErrorCode::UNSUPPORTED_VERSION, message: REMEDY.to_owned() }
 }
 
-/// How long a response waits for the share coordinator: at most this time, and a quarter of the heartbeat interval. The member
-/// must not lose its place meanwhile.
+/// The maximum time that a response waits for the share coordinator. The wait is also limited to a quarter of the heartbeat
+/// interval, so that the member's session cannot expire meanwhile.
 const STATE_INIT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Lets a member join, stay or leave.
+/// Handles a heartbeat, with which a member joins its group, extends its session or leaves.
 pub(crate) fn handle(
     broker: &Context,
     client: Client,
@@ -52,14 +53,18 @@ pub(crate) fn handle(
     let checked = if is_on(broker) { check(&request) } else { Err(switched_off()) };
     let beat = checked.map(|()| broker.groups.share_heartbeat(client.context(), &request));
     let (groups, shares) = (broker.groups.clone(), broker.shares.clone());
+
     async move {
         let result = match beat {
             Ok(beat) => beat.await,
             Err(rejection) => Err(rejection),
         };
+
         match result {
             Ok(beat) if beat.initialize.is_empty() => beat.response,
             Ok(Heartbeat { response, initialize, added, epoch }) => {
+                // New partitions cannot be assigned until they have state. Initialize it in a separate task, which
+                // continues after a timeout, so that a later heartbeat gets the partitions.
                 let group: Arc<str> = request.group_id.as_str().into();
                 let begun =
                     tokio::spawn(initialize_states(groups.clone(), shares, group, epoch, initialize, added));
@@ -67,6 +72,9 @@ pub(crate) fn handle(
                 if timeout(max_wait, begun).await.is_err() {
                     return response;
                 }
+
+                // Repeat the heartbeat on the member's behalf, with its new epoch and an unchanged subscription.
+                // If that yields no assignment, the first response is still valid.
                 let again =
                     request.with_member_epoch(response.member_epoch).with_subscribed_topic_names(None);
                 let second = groups.share_heartbeat(client.context(), &again).await;
@@ -86,7 +94,7 @@ pub(crate) fn handle(
     }
 }
 
-/// Lets the share coordinator begin the states of new partitions, and tells the group.
+/// Initializes the state of new partitions in the share coordinator, and records the results in the group.
 async fn initialize_states(
     groups: Arc<GroupCoordinator>,
     shares: Arc<SharePartitions>,
@@ -95,21 +103,26 @@ async fn initialize_states(
     partitions: Partitions,
     added: Partitions,
 ) {
+    // A partition that was added to a topic that the group already reads starts at 0, so that no records are skipped.
+    // For the others, -1 lets the leader apply `share.auto.offset.reset`.
     let requests = partitions.iter().map(|(topic, partition)| {
         let start_offset = if added.contains(topic, partition) { 0 } else { -1 };
         ((topic, partition), StateRequest::Initialize { state_epoch: epoch, start_offset })
     });
     let done = ask_all(&shares, &group, requests).await;
-    // A topic is retried as a whole. Otherwise its remaining partitions would look as if they had been added later.
+
+    // If one partition fails, retry its whole topic. Otherwise the retry would mistake the failed partitions for newly
+    // added ones, and start them at 0.
     let failed: BTreeSet<Uuid> =
         done.iter().filter(|(_, result)| result.is_err()).map(|(key, _)| key.0).collect();
     let (failed, begun) = partitions.split(|topic, _| failed.contains(&topic));
+
     for (part, is_done) in [(begun, true), (failed, false)] {
         if part.is_empty() {
             continue;
         }
         if let Err(error) = groups.share_states_begun(&group, &part, is_done).await {
-            // A later heartbeat asks the share coordinator again.
+            // A later heartbeat retries the initialization.
             tracing::debug!(
                 group = &*group,
                 error = error.name(),
@@ -119,7 +132,7 @@ async fn initialize_states(
     }
 }
 
-/// Asks the share coordinators about several partitions of a group at the same time.
+/// Sends a request for each partition to its share coordinator, concurrently. The results are sorted by partition.
 pub(crate) async fn ask_all(
     shares: &Arc<SharePartitions>,
     group: &Arc<str>,
@@ -135,7 +148,7 @@ pub(crate) async fn ask_all(
     results
 }
 
-/// Checks the fields that every group asks for.
+/// Validates the fields that do not depend on the group's state.
 fn check(request: &ShareGroupHeartbeatRequest) -> Result<(), Refused> {
     let reject =
         |message: &str| Err(Refused { error: ErrorCode::INVALID_REQUEST, message: message.to_owned() });
@@ -148,6 +161,8 @@ fn check(request: &ShareGroupHeartbeatRequest) -> Result<(), Refused> {
     if request.rack_id.as_ref().is_some_and(|rack| rack.trim().is_empty()) {
         return reject("RackId can't be empty.");
     }
+
+    // A member sends epoch 0 to join and -1 to leave. Share groups have no static members, so -2 is invalid.
     let has_topics = request.subscribed_topic_names.as_ref().is_some_and(|names| !names.is_empty());
     match request.member_epoch {
         0 if !has_topics => reject("SubscribedTopicNames must be set in first request."),

@@ -1,7 +1,8 @@
-//! The five APIs of the share coordinator (keys 83 to 87), for the leaders of partitions and for group coordinators:
-//! Initialize-, Read-, Write-, DeleteShareGroupState, and ReadShareGroupStateSummary.
+//! The five APIs of the share coordinator (keys 83 to 87), which partition leaders and group coordinators call:
+//! InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState, DeleteShareGroupState and
+//! ReadShareGroupStateSummary.
 //!
-//! Write and ReadSummary v1 have the number of finished records, from which the lag follows (KIP-1226).
+//! Version 1 of the write and summary APIs adds the number of finished records, which is needed to compute the lag (KIP-1226).
 
 use std::future::Future;
 use std::sync::Arc;
@@ -18,13 +19,15 @@ use protocol::messages::{
     read_share_group_state_response,
 };
 
-/// Passes each partition of a request to the coordinator, and collects the results. `$to_request` turns the partition of the
-/// request into a question, and `$fill` writes the state into the result.
+/// Passes each partition of a request to the coordinator, and collects the results. `$to_request` converts a partition
+/// into a `StateRequest`, or `None` if it is invalid. `$fill` copies the returned state into the partition's result.
 macro_rules! handle_each {
     (
         $coordinator:ident, $request:ident => $response:ty, $topic:ty, $result:ty,
         |$partition:ident| $to_request:expr, |$filled:ident, $state:ident| $fill:block
     ) => {{
+        // Submit all partitions before waiting for any, so that their writes run concurrently. A request with an
+        // empty group id gets an empty response.
         let group: Arc<str> = Arc::from(&*$request.group_id);
         let topics = $request.topics.iter().filter(|_| !group.is_empty());
         let pending =
@@ -38,6 +41,7 @@ macro_rules! handle_each {
             (key, reply)
         });
         let pending: Vec<_> = pending.collect();
+
         async move {
             let mut topics: Vec<$topic> = Vec::new();
             for (key, reply) in pending {
@@ -49,6 +53,8 @@ macro_rules! handle_each {
                 $filled.error_message = reply.is_err().then(|| error.message().into());
                 let $state: PartitionState = reply.unwrap_or_default();
                 $fill
+
+                // The results are in request order, so the partitions of a topic are adjacent.
                 match topics.last_mut().filter(|topic| topic.topic_id == key.topic) {
                     Some(topic) => topic.partitions.push($filled),
                     None => {
@@ -65,7 +71,7 @@ macro_rules! handle_each {
     }};
 }
 
-/// Begins new states.
+/// Initializes the state of share partitions.
 pub(crate) fn initialize(
     coordinator: &ShareCoordinator,
     request: &InitializeShareGroupStateRequest,
@@ -82,7 +88,7 @@ pub(crate) fn initialize(
     )
 }
 
-/// Returns states to the leaders of their partitions.
+/// Returns the state of share partitions to their leader, and fences earlier leaders.
 pub(crate) fn read(
     coordinator: &ShareCoordinator,
     request: &ReadShareGroupStateRequest,
@@ -106,7 +112,7 @@ pub(crate) fn read(
     )
 }
 
-/// Notes what members have done with records.
+/// Persists changes to the delivery state of records.
 pub(crate) fn write(
     coordinator: &ShareCoordinator,
     request: &WriteShareGroupStateRequest,
@@ -129,7 +135,7 @@ pub(crate) fn write(
     )
 }
 
-/// Deletes states.
+/// Deletes the state of share partitions.
 pub(crate) fn delete(
     coordinator: &ShareCoordinator,
     request: &DeleteShareGroupStateRequest,
@@ -143,7 +149,7 @@ pub(crate) fn delete(
     )
 }
 
-/// Returns how far groups are.
+/// Returns the start offset, epochs and number of finished records of share partitions, without fencing any leader.
 pub(crate) fn read_summary(
     coordinator: &ShareCoordinator,
     request: &ReadShareGroupStateSummaryRequest,

@@ -17,7 +17,7 @@ use super::Ends;
 
 /// The versions of ListOffsets that are used to fetch end offsets.
 const LIST_OFFSETS: std::ops::RangeInclusive<i16> = 1..=9;
-/// The timestamp that asks for the end of the log.
+/// The ListOffsets timestamp that selects the latest offset.
 const LATEST: i64 = -1;
 
 /// Sends a `$request` for the single partition `$partition`. Evaluates to `Ok($state)`, with `$result` bound
@@ -142,6 +142,7 @@ pub(super) async fn ends(
     let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(topics);
     let (_, response) = connection.request(LIST_OFFSETS, |_| request).await?;
 
+    // Omit the partitions that have an error. Their lag is reported as unknown.
     let found = response.topics.into_iter().flat_map(|topic| {
         let found = topic.partitions.into_iter().filter(|partition| partition.error_code == 0);
         let name = topic.name;

@@ -14,29 +14,29 @@ use crate::metrics::error_codes;
 use crate::share::{AcknowledgeError, AcquiredRange, TopicPartition};
 use crate::wire::{LeaderHint, Leaders, TopicKey, begin_response};
 
-/// What a member gets from one partition.
+/// The result of a fetch for one partition.
 pub(super) struct Found {
     pub(super) read: ReadResult,
     pub(super) acquired: Vec<AcquiredRange>,
 }
 
 impl Found {
-    /// A partition that cannot be read.
+    /// Creates a result with an error code and no records.
     pub(super) fn failed((topic, partition): TopicPartition, error: ErrorCode) -> Self {
         Self { read: ReadResult::failed((TopicKey::Id(topic), partition), error), acquired: Vec::new() }
     }
 
-    /// A partition whose file cannot be read.
+    /// Replaces a read with an error, after its segment file could not be read.
     pub(super) fn failed_read(read: ReadResult, error: ErrorCode) -> Self {
         Self { read: ReadResult::failed(read.key, error), acquired: Vec::new() }
     }
 
-    /// The number of records.
+    /// Returns the number of acquired offsets.
     pub(super) fn records(&self) -> i64 {
         self.acquired.iter().map(|range| range.last - range.first + 1).sum()
     }
 
-    /// Whether the member must hear of it at once.
+    /// Whether this result has records or an error, so that the response should be sent without further waiting.
     pub(super) fn is_news(&self) -> bool {
         !self.acquired.is_empty() || self.read.error != ErrorCode::NONE
     }
@@ -49,10 +49,12 @@ impl Found {
     }
 }
 
-/// Writes a response that only has an error.
+/// Writes a response that has only a top-level error.
 pub(super) fn refuse(correlation_id: i32, error: ErrorCode, out: &mut Outbox) {
     error_codes::note(error);
     let mark = begin_response(out, correlation_id, true);
+
+    // The fields are: throttle time, error code, error message, lock timeout, topics and node endpoints.
     let mut w = FieldWriter::new(out.buffer(), true);
     w.i32(0);
     w.i16(error.code());
@@ -64,7 +66,7 @@ pub(super) fn refuse(correlation_id: i32, error: ErrorCode, out: &mut Outbox) {
     out.end_frame(mark);
 }
 
-/// Writes the whole response frame. `head` has the correlation id, and how long the member may keep the records.
+/// Writes the whole response frame. `head` is the correlation id and the acquisition lock timeout.
 pub(super) fn encode(
     leaders: &impl Leaders,
     head: (i32, i32),
@@ -72,6 +74,7 @@ pub(super) fn encode(
     acknowledged: &[(TopicPartition, AcknowledgeError)],
     out: &mut Outbox,
 ) {
+    // Merge the fetch results with the acknowledgement results. A partition may have either or both.
     let mut topics: BTreeMap<Uuid, BTreeMap<i32, (Option<&Found>, AcknowledgeError)>> = BTreeMap::new();
     for found in found {
         let Some((topic, partition)) = found.key() else { continue };
@@ -80,6 +83,8 @@ pub(super) fn encode(
     for ((topic, partition), error) in acknowledged {
         topics.entry(*topic).or_default().entry(*partition).or_default().1 = *error;
     }
+
+    // The top-level fields are: throttle time, error code, error message, lock timeout and the number of topics.
     let mark = begin_response(out, head.0, true);
     let mut w = FieldWriter::new(out.buffer(), true);
     w.i32(0);
@@ -87,22 +92,28 @@ pub(super) fn encode(
     w.nullable_string(None);
     w.i32(head.1);
     w.array(topics.len());
+
     let mut named = Vec::new();
     for (topic, partitions) in topics {
         let mut w = FieldWriter::new(out.buffer(), true);
         w.uuid(topic);
         w.array(partitions.len());
         for (partition, (found, acknowledged)) in partitions {
+            // If the leader has moved, name the new one, so that the client needs no Metadata request.
             let leader = found
                 .filter(|found| found.read.error == ErrorCode::NOT_LEADER_OR_FOLLOWER)
                 .and_then(|_| leaders.leader_of(None, Some(topic), partition));
             named.extend(leader.map(|leader| leader.id));
+
+            // Report the partition's result to the request log and the fault injection rules.
             let first = found.and_then(|found| found.acquired.first()).map(|range| range.first);
             note_partition(&(TopicKey::Id(topic), partition), acknowledged.code, first);
             encode_partition(partition, found, acknowledged, leader, out);
         }
         FieldWriter::new(out.buffer(), true).no_tags();
     }
+
+    // Add the addresses of the leaders that were named above.
     let mut w = FieldWriter::new(out.buffer(), true);
     let endpoints = leaders.node_endpoints(&named);
     w.array(endpoints.len());
@@ -124,6 +135,7 @@ fn encode_partition(
     leader: Option<LeaderHint>,
     out: &mut Outbox,
 ) {
+    // The fetch and the acknowledgements have separate errors, because either can fail without the other.
     let error = found.map_or(ErrorCode::NONE, |found| found.read.error);
     let message = |error: ErrorCode| (error != ErrorCode::NONE).then(|| error.message());
     let mut w = FieldWriter::new(out.buffer(), true);
@@ -135,7 +147,8 @@ fn encode_partition(
     w.i32(leader.map_or(-1, |leader| leader.id));
     w.i32(leader.map_or(-1, |leader| leader.epoch));
     w.no_tags();
-    // If the file cannot be read, the records come to the next member that fetches, when the time of this one is over.
+
+    // If the file cannot be read, report no acquired records. They stay locked, and are delivered again when the lock expires.
     let written = match found {
         Some(found) => encode_records(&found.read, out, true),
         None => {
@@ -144,6 +157,7 @@ fn encode_partition(
         }
     };
     let acquired = found.map(|found| &found.acquired[..]).filter(|_| written.is_ok()).unwrap_or_default();
+
     let mut w = FieldWriter::new(out.buffer(), true);
     w.array(acquired.len());
     for AcquiredRange { first, last, deliveries } in acquired {

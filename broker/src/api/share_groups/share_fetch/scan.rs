@@ -15,8 +15,8 @@ pub(super) struct FoundBatch {
     len: usize,
 }
 
-/// The batches of a slice, until they have `max_records` records from `from` on. Batches of `aborted` transactions are void, and so are
-/// markers, which no member needs.
+/// Lists the batches of a slice, until they cover `max_records` offsets starting at `from`. Control batches and the batches
+/// of `aborted` transactions are marked as void, because they must not be delivered.
 pub(super) fn batches(
     slice: &LogSlice,
     from: i64,
@@ -26,16 +26,19 @@ pub(super) fn batches(
     let mut found: Vec<FoundBatch> = Vec::new();
     let end = slice.position + slice.len as u64;
     let mut position = slice.position;
-    // The last batch may be incomplete. The log has checked the headers of the others.
+
+    // The slice may end in the middle of a batch, which ends the scan. The log has already validated the complete batches.
     while position < end
         && let Some(header) = slice.segment.header_at(position, end)?
     {
+        // Share consumers do not filter aborted records themselves, so the broker must recognize them.
         let is_aborted = |transaction: &AbortedTxn| {
             transaction.producer_id == header.producer_id
                 && (transaction.first_offset..=transaction.last_offset).contains(&header.base_offset)
         };
         let is_void = header.is_control()
             || header.is_transactional() && aborted.is_some_and(|aborted| aborted.iter().any(is_aborted));
+
         let offsets = FetchedBatch { first: header.base_offset, last: header.last_offset(), is_void };
         found.push(FoundBatch { offsets, position, len: header.size() });
         position += header.size() as u64;
@@ -46,7 +49,7 @@ pub(super) fn batches(
     Ok(found)
 }
 
-/// The part of a slice that has the acquired records.
+/// Narrows a slice to the batches from the first acquired record to the last.
 pub(super) fn narrow(slice: LogSlice, batches: &[FoundBatch], acquired: &[AcquiredRange]) -> LogSlice {
     let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else { return slice };
     let needed = |batch: &&FoundBatch| batch.offsets.last >= first.first && batch.offsets.first <= last.last;
