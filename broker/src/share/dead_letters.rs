@@ -117,7 +117,7 @@ impl DeadLetterQueues {
             ));
         }
 
-        // The partition is derived from the source partition, so a source partition's records stay together.
+        // All records from one source partition go to the same partition of the dead-letter topic.
         let topic = image.topics.by_id(key.topic).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
         let originals = if copies { self.read(key, letters).await? } else { Vec::new() };
         let max_bytes = settings.log.max_message_bytes.min(settings.log.segment_bytes) as usize;

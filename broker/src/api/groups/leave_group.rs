@@ -31,7 +31,7 @@ pub(crate) fn handle(
         members.collect()
     };
 
-    // The old response has no list of members either, so the member's error becomes the top-level error.
+    // Remove the members. Before version 3, the response has only a top-level error code, which is the member's result.
     let reason = request.members.iter().find_map(|member| member.reason.as_deref());
     Reply::ready(match groups.leave(&request.group_id, leaving, reason) {
         Err(error) => failed(error),

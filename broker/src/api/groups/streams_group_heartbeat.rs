@@ -92,7 +92,7 @@ pub(crate) fn handle(
         Ok(beat)
     };
 
-    // Missing client tags are not an error either, and only add a status.
+    // If the member lacks required client tags, report that in the status. The heartbeat still succeeds.
     async move {
         result.await.map_or_else(error_response, |StreamsHeartbeat { mut response, member, .. }| {
             let status = tags.zip(member).and_then(|(tags, member)| missing_tags(tags, &member.client_tags));

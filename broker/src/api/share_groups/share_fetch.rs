@@ -100,7 +100,8 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
             return RequestOutcome::Answered;
         }
     };
-    // The connection owns a new session, so that the member's records are released when it closes.
+
+    // Tie a new session to this connection, so that the member's records are released when the connection closes.
     if let Some(guard) = guard {
         connection.share_session = Some(guard);
     }
@@ -436,7 +437,7 @@ impl ShareFetch {
         mut read: ReadResult,
         found: &mut Vec<Found>,
     ) -> bool {
-        // The records were deleted from the log. A member cannot seek, so the broker moves the start offset forward.
+        // If the records were deleted from the log, skip to the log start offset, because a member cannot seek by itself.
         if read.error == ErrorCode::OFFSET_OUT_OF_RANGE {
             let log = self.ctx.replicas.find(&read.key.0, read.key.1);
             return log

@@ -23,7 +23,7 @@ pub(crate) fn handle(
         return Reply::ready(response(ErrorCode::INVALID_REQUEST));
     }
 
-    // The partition then gets a marker when the transaction ends, which commits or discards the pending offsets.
+    // When the transaction ends, this partition gets a marker, which commits or discards the pending offsets.
     let partition = groups.partition_for(&request.group_id);
     let partitions = Partitions::from([(OFFSETS_TOPIC.into(), [partition].into())]);
     let producer = Producer { id: request.producer_id.0, epoch: request.producer_epoch };

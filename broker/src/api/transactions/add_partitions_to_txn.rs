@@ -53,6 +53,7 @@ fn add_or_verify(
     requested: AddPartitionsToTxnTransaction,
 ) -> Reply<AddPartitionsToTxnResult> {
     let AddPartitionsToTxnTransaction { transactional_id, producer_id, producer_epoch, topics, .. } = requested;
+
     // Partitions are added atomically, so one unknown partition fails them all. OPERATION_NOT_ATTEMPTED marks those
     // that were not at fault.
     let exists = |topic: &str, partition: i32| {

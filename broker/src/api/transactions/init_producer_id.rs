@@ -42,11 +42,11 @@ async fn init_producer(
     let Some(transactional_id) = &request.transactional_id else {
         return Ok(Producer { id: ids.next().await?, epoch: 0 });
     };
-
-    // An open transaction holds back `read_committed` consumers, so the broker limits its timeout.
     if transactional_id.is_empty() {
         return Err(ErrorCode::INVALID_REQUEST);
     }
+
+    // An open transaction holds back `read_committed` consumers, so the broker limits its timeout.
     let timeout_ms = request.transaction_timeout_ms;
     if timeout_ms <= 0 || timeout_ms > transactions.max_timeout_ms() {
         return Err(ErrorCode::INVALID_TRANSACTION_TIMEOUT);
