@@ -65,7 +65,7 @@ pub(crate) struct Api {
     pub(crate) key: i16,
     work: Work,
     handler: Handler,
-    refuse: injected_errors::Refuse,
+    inject_error: injected_errors::Refuse,
 }
 
 /// How much work a request may cause. Expensive requests run on a few extra threads
@@ -95,12 +95,12 @@ impl Work {
 }
 
 enum Handler {
-    /// Like `ByHand`, but two steps are left to the handler: checking that the request is well-formed, and
+    /// Like `Raw`, but two steps are left to the handler: checking that the request is well-formed, and
     /// applying injected errors.
     InPlace(fn(Request<'_>, &mut Outbox) -> RequestOutcome),
     /// The handler parses the request directly from the connection's buffer, and writes the response field by
     /// field. It also records the response's error codes for the metrics.
-    ByHand(fn(Request<'_>, &mut Outbox) -> RequestOutcome),
+    Raw(fn(Request<'_>, &mut Outbox) -> RequestOutcome),
     /// Takes a decoded request, and returns a response to encode.
     Decoded(fn(Call, &mut Outbox) -> RequestOutcome),
 }
@@ -118,12 +118,12 @@ enum Handler {
 ///    An optional second function removes the partitions or topics that have an injected error. With the prefix
 ///    `by_name:`, topic ids are resolved to names before either function runs ([`topic_ids`]).
 /// 4. The handler, wrapped in the method of [`Call`] that invokes it:
-///    - `now` and `later` pass the broker, the client and the request to a synchronous or asynchronous handler.
+///    - `immediate` and `deferred` pass the broker, the client and the request to a synchronous or asynchronous handler.
 ///    - `group` passes the group coordinator, the client and the request.
 ///    - `controller` forwards the frame unchanged, and takes the type of the response.
 ///    - `control` (ZooKeeper mode) passes the components that apply control requests.
 ///    - `controller_here` (ZooKeeper mode) forwards the frame to the controller in this process.
-///    - `by_hand` and `in_place` bypass [`Call`]. See [`Handler`].
+///    - `raw` and `in_place` bypass [`Call`]. See [`Handler`].
 /// 5. A closure that lists the error codes of the response, for the metrics. It lists the same codes that
 ///    Apache Kafka counts.
 ///
@@ -132,61 +132,61 @@ enum Handler {
 macro_rules! apis {
     ($(#[$doc:meta])* $table:ident: $(
         $key:ident, $work:ident, [$($needs:tt)+],
-        $how:ident($($handler:tt)+) $(, |$answer:ident| $codes:expr)?;
+        $how:ident($($handler:tt)+) $(, |$response:ident| $codes:expr)?;
     )+) => {
         $(#[$doc])*
         pub(crate) static $table: &[Api] = &[$(Api {
             key: ApiKey::$key,
             work: Work::$work,
-            refuse: injected_errors::$key,
-            handler: apis!(@$how [$($needs)+] ($($handler)+) $(, |$answer| $codes)?),
+            inject_error: injected_errors::$key,
+            handler: apis!(@$how [$($needs)+] ($($handler)+) $(, |$response| $codes)?),
         },)+];
     };
     (@in_place [handler] ($handler:expr)) => {
         Handler::InPlace($handler)
     };
-    (@by_hand [handler] ($handler:expr)) => {
-        Handler::ByHand($handler)
+    (@raw [handler] ($handler:expr)) => {
+        Handler::Raw($handler)
     };
-    (@by_hand [nothing] ($handler:expr)) => {
-        Handler::ByHand($handler)
+    (@raw [nothing] ($handler:expr)) => {
+        Handler::Raw($handler)
     };
-    (@controller [controller] ($response:ty), |$answer:ident| $codes:expr) => {
-        Handler::Decoded(|call, _| call.controller::<$response>(|$answer, found| $codes.for_each(found)))
+    (@controller [controller] ($response_type:ty), |$response:ident| $codes:expr) => {
+        Handler::Decoded(|call, _| call.controller::<$response_type>(|$response, found| $codes.for_each(found)))
     };
-    (@controller_here [cluster_action] ($response:ty), |$answer:ident| $codes:expr) => {
+    (@controller_here [cluster_action] ($response_type:ty), |$response:ident| $codes:expr) => {
         Handler::Decoded(|call, out| {
-            let refuse = |code| {
-                let mut refused = <$response>::default();
-                refused.error_code = code;
-                refused
+            let error_response = |code| {
+                let mut rejected = <$response_type>::default();
+                rejected.error_code = code;
+                rejected
             };
-            call.controller_here::<$response>(refuse, |$answer, found| $codes.for_each(found), out)
+            call.controller_here::<$response_type>(error_response, |$response, found| $codes.for_each(found), out)
         })
     };
-    (@$how:ident [by_name: $check:expr $(, $in_part:expr)?] ($handler:expr), |$answer:ident| $codes:expr) => {
+    (@$how:ident [by_name: $check:expr $(, $inject:expr)?] ($handler:expr), |$response:ident| $codes:expr) => {
         Handler::Decoded(|call, out| {
-            call.with_names(|asked| asked.check($check)$(.without($in_part))?)
-                .$how($handler, |$answer, found| $codes.for_each(found), out)
+            call.with_names(|decoded| decoded.check($check)$(.without($inject))?)
+                .$how($handler, |$response, found| $codes.for_each(found), out)
         })
     };
-    (@$how:ident [handler] ($handler:expr), |$answer:ident| $codes:expr) => {
-        apis!(@$how [|_, _, _| Checked::Allowed] ($handler), |$answer| $codes)
+    (@$how:ident [handler] ($handler:expr), |$response:ident| $codes:expr) => {
+        apis!(@$how [|_, _, _| Checked::Allowed] ($handler), |$response| $codes)
     };
-    (@$how:ident [handler, $in_part:expr] ($handler:expr), |$answer:ident| $codes:expr) => {
-        apis!(@$how [|_, _, _| Checked::Allowed, $in_part] ($handler), |$answer| $codes)
+    (@$how:ident [handler, $inject:expr] ($handler:expr), |$response:ident| $codes:expr) => {
+        apis!(@$how [|_, _, _| Checked::Allowed, $inject] ($handler), |$response| $codes)
     };
-    (@$how:ident [controller] ($handler:expr), |$answer:ident| $codes:expr) => {
-        apis!(@$how [|_, _, _| Checked::Allowed] ($handler), |$answer| $codes)
+    (@$how:ident [controller] ($handler:expr), |$response:ident| $codes:expr) => {
+        apis!(@$how [|_, _, _| Checked::Allowed] ($handler), |$response| $codes)
     };
-    (@$how:ident [$check:expr, $in_part:expr] ($handler:expr), |$answer:ident| $codes:expr) => {
+    (@$how:ident [$check:expr, $inject:expr] ($handler:expr), |$response:ident| $codes:expr) => {
         Handler::Decoded(|call, out| {
-            call.check($check).without($in_part).$how($handler, |$answer, found| $codes.for_each(found), out)
+            call.check($check).without($inject).$how($handler, |$response, found| $codes.for_each(found), out)
         })
     };
-    (@$how:ident [$check:expr] ($handler:expr), |$answer:ident| $codes:expr) => {
+    (@$how:ident [$check:expr] ($handler:expr), |$response:ident| $codes:expr) => {
         Handler::Decoded(|call, out| {
-            call.check($check).$how($handler, |$answer, found| $codes.for_each(found), out)
+            call.check($check).$how($handler, |$response, found| $codes.for_each(found), out)
         })
     };
 }
@@ -195,12 +195,12 @@ apis! {
     /// The APIs that are served. The broker does not advertise any other API, and refuses requests for it.
     APIS:
     PRODUCE, Records, [handler], in_place(produce::answer);
-    FETCH, BySize, [handler], by_hand(fetch::answer);
+    FETCH, BySize, [handler], raw(fetch::answer);
     LIST_OFFSETS, BySize, [authorize::topics::list_offsets, injected_errors::list_offsets],
-        later(|b, client, request| list_offsets::handle(b.replicas.clone(), client.version, request)),
+        deferred(|b, client, request| list_offsets::handle(b.replicas.clone(), client.version, request)),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     METADATA, BySize, [handler, injected_errors::metadata_topics],
-        later(|b, client, request| {
+        deferred(|b, client, request| {
             metadata::handle(b.metadata.clone(), b.auto_topics.clone(), client, request)
         }),
         |a| a.topics.iter().flat_map(|t| once(t.error_code).chain(t.partitions.iter().map(|p| p.error_code)));
@@ -210,7 +210,7 @@ apis! {
     OFFSET_FETCH, BySize, [by_name: authorize::offsets::offset_fetch],
         group(groups::offset_fetch::handle), |a| groups::offset_fetch::error_codes(a);
     FIND_COORDINATOR, BySize, [authorize::groups::find_coordinator],
-        later(|b, client, request| {
+        deferred(|b, client, request| {
             find_coordinator::handle(b.metadata.clone(), b.auto_topics.clone(), client, request)
         }),
         |a| find_coordinator::error_codes(a);
@@ -222,58 +222,58 @@ apis! {
     DESCRIBE_GROUPS, Heavy, [authorize::groups::describe_groups],
         group(groups::describe_groups::handle), |a| a.groups.iter().map(|g| g.error_code);
     LIST_GROUPS, Heavy, [authorize::groups::list_groups], group(groups::list_groups::handle), |a| once(a.error_code);
-    SASL_HANDSHAKE, BySize, [nothing], by_hand(sasl::out_of_place);
-    API_VERSIONS, BySize, [nothing], by_hand(api_versions::answer);
+    SASL_HANDSHAKE, BySize, [nothing], raw(sasl::out_of_place);
+    API_VERSIONS, BySize, [nothing], raw(api_versions::answer);
     CREATE_TOPICS, BySize, [controller],
         controller(CreateTopicsResponse), |a| a.topics.iter().map(|t| t.error_code);
     DELETE_TOPICS, BySize, [controller],
         controller(DeleteTopicsResponse), |a| a.responses.iter().map(|t| t.error_code);
     DELETE_RECORDS, BySize, [authorize::topics::delete_records],
-        later(|b, _, request| admin::delete_records::handle(b.replicas.clone(), b.metadata.clone(), request)),
+        deferred(|b, _, request| admin::delete_records::handle(b.replicas.clone(), b.metadata.clone(), request)),
         |a| a.topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.error_code));
     INIT_PRODUCER_ID, BySize, [authorize::transactions::init_producer_id],
-        later(|b, client, request| {
+        deferred(|b, client, request| {
             transactions::init_producer_id::handle(b.transactions.clone(), b.producer_ids.clone(), client.version, request)
         }),
         |a| once(a.error_code);
     OFFSET_FOR_LEADER_EPOCH, BySize, [authorize::topics::offset_for_leader_epoch],
-        later(|b, _, request| offset_for_leader_epoch::handle(b.replicas.clone(), request)),
+        deferred(|b, _, request| offset_for_leader_epoch::handle(b.replicas.clone(), request)),
         |a| a.topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.error_code));
     ADD_PARTITIONS_TO_TXN, BySize, [authorize::transactions::add_partitions_to_txn],
-        later(|b, client, request| {
+        deferred(|b, client, request| {
             transactions::add_partitions_to_txn::handle(&b.transactions, &b.metadata.image(), client.version, request)
         }),
         |a| transactions::add_partitions_to_txn::error_codes(a);
     ADD_OFFSETS_TO_TXN, BySize, [authorize::transactions::add_offsets_to_txn],
-        later(|b, client, request| {
+        deferred(|b, client, request| {
             transactions::add_offsets_to_txn::handle(&b.transactions, &b.groups, client.version, &request)
         }),
         |a| once(a.error_code);
     END_TXN, BySize, [authorize::transactions::end_txn],
-        later(|b, client, request| {
+        deferred(|b, client, request| {
             transactions::end_txn::handle(b.transactions.clone(), b.producer_ids.clone(), client.version, request)
         }),
         |a| once(a.error_code);
     WRITE_TXN_MARKERS, BySize, [authorize::transactions::write_txn_markers],
-        later(|b, _, request| {
+        deferred(|b, _, request| {
             let limit = clock::millis(b.settings().request_timeout_ms.into());
             transactions::write_txn_markers::handle(b.replicas.clone(), b.groups.clone(), limit, request)
         }),
         |a| a.markers.iter().flat_map(|m| &m.topics).flat_map(|t| &t.partitions).map(|p| p.error_code);
     TXN_OFFSET_COMMIT, BySize, [by_name: authorize::transactions::txn_offset_commit],
-        later(|b, client, request| {
+        deferred(|b, client, request| {
             let log = transactions::txn_offset_commit::OffsetsLog::of(b);
             transactions::txn_offset_commit::handle(b.groups.clone(), log, client.version, request)
         }),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     DESCRIBE_ACLS, BySize, [authorize::cluster::describe_acls],
-        now(|b, _, request| admin::describe_acls::handle(b, &request)), |a| once(a.error_code);
+        immediate(|b, _, request| admin::describe_acls::handle(b, &request)), |a| once(a.error_code);
     CREATE_ACLS, BySize, [controller], controller(CreateAclsResponse),
         |a| a.results.iter().map(|r| r.error_code);
     DELETE_ACLS, BySize, [controller], controller(DeleteAclsResponse),
         |a| a.filter_results.iter().map(|r| r.error_code);
     DESCRIBE_CONFIGS, Heavy, [authorize::topics::describe_configs],
-        later(|b, _, request| {
+        deferred(|b, _, request| {
             admin::describe_configs::handle(
                 b.zk_metadata.clone(),
                 b.metadata.clone(),
@@ -283,36 +283,36 @@ apis! {
         }),
         |a| a.results.iter().map(|r| r.error_code);
     ALTER_CONFIGS, BySize, [controller],
-        later(|b, client, request| admin::alter_requests::legacy(ConfigChanges::of(b), client, request)),
+        deferred(|b, client, request| admin::alter_requests::legacy(ConfigChanges::of(b), client, request)),
         |a| a.responses.iter().map(|r| r.error_code);
     ALTER_REPLICA_LOG_DIRS, BySize, [authorize::cluster::alter_replica_log_dirs],
-        now(|b, _, request| admin::alter_replica_log_dirs::handle(&b.replicas, &request)),
+        immediate(|b, _, request| admin::alter_replica_log_dirs::handle(&b.replicas, &request)),
         |a| a.results.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     DESCRIBE_LOG_DIRS, Heavy, [authorize::cluster::describe_log_dirs],
-        later(|b, client, request| admin::describe_log_dirs::handle(b, client.version, request)),
+        deferred(|b, client, request| admin::describe_log_dirs::handle(b, client.version, request)),
         |a| once(a.error_code).chain(a.results.iter().map(|r| r.error_code));
-    SASL_AUTHENTICATE, BySize, [nothing], by_hand(sasl::out_of_place);
+    SASL_AUTHENTICATE, BySize, [nothing], raw(sasl::out_of_place);
     CREATE_PARTITIONS, BySize, [controller], controller(CreatePartitionsResponse),
         |a| a.results.iter().map(|t| t.error_code);
     CREATE_DELEGATION_TOKEN, BySize, [controller],
-        later(|b, client, request: CreateDelegationTokenRequest| {
+        deferred(|b, client, request: CreateDelegationTokenRequest| {
             admin::delegation_tokens::change(TokenChanges::of(b), client, request)
         }),
         |a| once(a.error_code);
     RENEW_DELEGATION_TOKEN, BySize, [controller],
-        later(|b, client, request: RenewDelegationTokenRequest| {
+        deferred(|b, client, request: RenewDelegationTokenRequest| {
             admin::delegation_tokens::change(TokenChanges::of(b), client, request)
         }),
         |a| once(a.error_code);
     EXPIRE_DELEGATION_TOKEN, BySize, [controller],
-        later(|b, client, request: ExpireDelegationTokenRequest| {
+        deferred(|b, client, request: ExpireDelegationTokenRequest| {
             admin::delegation_tokens::change(TokenChanges::of(b), client, request)
         }),
         |a| once(a.error_code);
     DESCRIBE_DELEGATION_TOKEN, Heavy, [handler],
-        now(|b, client, request| admin::delegation_tokens::describe(b, client, &request)), |a| once(a.error_code);
+        immediate(|b, client, request| admin::delegation_tokens::describe(b, client, &request)), |a| once(a.error_code);
     DELETE_GROUPS, BySize, [authorize::groups::delete_groups],
-        later(|b, _, request| {
+        deferred(|b, _, request| {
             let (groups, shares) = (b.groups.clone(), b.shares.clone());
             groups::delete_groups::handle(b.groups.clone(), request, move |group| {
                 share_groups::delete_share_group_offsets::forget_group(groups.clone(), shares.clone(), group)
@@ -323,7 +323,7 @@ apis! {
         |a| once(a.error_code)
             .chain(a.replica_election_results.iter().flat_map(|t| &t.partition_result).map(|p| p.error_code));
     INCREMENTAL_ALTER_CONFIGS, BySize, [controller],
-        later(|b, client, request| admin::alter_requests::incremental(ConfigChanges::of(b), client, request)),
+        deferred(|b, client, request| admin::alter_requests::incremental(ConfigChanges::of(b), client, request)),
         |a| a.responses.iter().map(|r| r.error_code);
     ALTER_PARTITION_REASSIGNMENTS, BySize, [controller], controller(AlterPartitionReassignmentsResponse),
         |a| once(a.error_code).chain(a.responses.iter().flat_map(|t| &t.partitions).map(|p| p.error_code));
@@ -332,12 +332,12 @@ apis! {
     OFFSET_DELETE, BySize, [authorize::groups::offset_delete], group(groups::offset_delete::handle),
         |a| once(a.error_code).chain(a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code));
     DESCRIBE_CLIENT_QUOTAS, BySize, [authorize::cluster::describe_client_quotas],
-        now(|b, _, request| admin::describe_client_quotas::handle(&b.metadata.image(), &request)),
+        immediate(|b, _, request| admin::describe_client_quotas::handle(&b.metadata.image(), &request)),
         |a| once(a.error_code);
     ALTER_CLIENT_QUOTAS, BySize, [controller], controller(AlterClientQuotasResponse),
         |a| a.entries.iter().map(|e| e.error_code);
     DESCRIBE_USER_SCRAM_CREDENTIALS, BySize, [authorize::cluster::describe_user_scram_credentials],
-        now(|b, _, request| admin::describe_user_scram_credentials::handle(&b.metadata.image(), &request)),
+        immediate(|b, _, request| admin::describe_user_scram_credentials::handle(&b.metadata.image(), &request)),
         |a| a.results.iter().map(|r| r.error_code);
     ALTER_USER_SCRAM_CREDENTIALS, BySize, [controller], controller(AlterUserScramCredentialsResponse),
         |a| a.results.iter().map(|r| r.error_code);
@@ -346,75 +346,75 @@ apis! {
     UPDATE_FEATURES, BySize, [controller], controller(UpdateFeaturesResponse),
         |a| once(a.error_code).chain(a.results.iter().map(|r| r.error_code));
     DESCRIBE_CLUSTER, BySize, [handler],
-        now(|b, client, request| admin::describe_cluster::handle(&b.metadata, client, &request)),
+        immediate(|b, client, request| admin::describe_cluster::handle(&b.metadata, client, &request)),
         |a| once(a.error_code);
     DESCRIBE_PRODUCERS, Heavy, [authorize::topics::describe_producers],
-        now(|b, _, request| transactions::describe_producers::handle(&b.replicas, &b.metadata.image(), &request)),
+        immediate(|b, _, request| transactions::describe_producers::handle(&b.replicas, &b.metadata.image(), &request)),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     DESCRIBE_TRANSACTIONS, Heavy, [authorize::transactions::describe_transactions],
-        now(|b, _, request| transactions::describe_transactions::handle(&b.transactions, &request)),
+        immediate(|b, _, request| transactions::describe_transactions::handle(&b.transactions, &request)),
         |a| a.transaction_states.iter().map(|t| t.error_code);
     LIST_TRANSACTIONS, Heavy, [authorize::transactions::list_transactions],
-        now(|b, _, request| transactions::list_transactions::handle(&b.transactions, &request)),
+        immediate(|b, _, request| transactions::list_transactions::handle(&b.transactions, &request)),
         |a| once(a.error_code);
     UNREGISTER_BROKER, BySize, [controller], controller(UnregisterBrokerResponse), |a| once(a.error_code);
     CONSUMER_GROUP_HEARTBEAT, BySize, [authorize::groups::consumer_group_heartbeat],
-        later(|b, client, request| groups::consumer_group_heartbeat::handle(b, &client, request)),
+        deferred(|b, client, request| groups::consumer_group_heartbeat::handle(b, &client, request)),
         |a| once(a.error_code);
     CONSUMER_GROUP_DESCRIBE, Heavy, [authorize::groups::consumer_group_describe],
-        now(|b, client, request| groups::consumer_group_describe::handle(b, client.version, request)),
+        immediate(|b, client, request| groups::consumer_group_describe::handle(b, client.version, request)),
         |a| a.groups.iter().map(|g| g.error_code);
     LIST_CONFIG_RESOURCES, BySize, [authorize::cluster::list_config_resources],
-        now(|b, client, request| admin::list_config_resources::handle(&b.metadata.image(), client, &request)),
+        immediate(|b, client, request| admin::list_config_resources::handle(&b.metadata.image(), client, &request)),
         |a| once(a.error_code);
     DESCRIBE_TOPIC_PARTITIONS, BySize, [handler],
-        now(|b, client, request| {
-            let most = b.settings().max_request_partition_size_limit;
-            admin::describe_topic_partitions::handle(&b.metadata.image(), most, &client.access, &request)
+        immediate(|b, client, request| {
+            let max_partitions = b.settings().max_request_partition_size_limit;
+            admin::describe_topic_partitions::handle(&b.metadata.image(), max_partitions, &client.access, &request)
         }),
         |a| a.topics.iter().flat_map(|t| once(t.error_code).chain(t.partitions.iter().map(|p| p.error_code)));
     SHARE_GROUP_HEARTBEAT, BySize, [authorize::shares::share_group_heartbeat],
-        later(share_groups::share_group_heartbeat::handle),
+        deferred(share_groups::share_group_heartbeat::handle),
         |a| once(a.error_code);
     SHARE_GROUP_DESCRIBE, Heavy, [authorize::shares::share_group_describe],
-        now(|b, _, request| share_groups::share_group_describe::handle(b, request)),
+        immediate(|b, _, request| share_groups::share_group_describe::handle(b, request)),
         |a| a.groups.iter().map(|g| g.error_code);
-    SHARE_FETCH, BySize, [handler], by_hand(share_groups::share_fetch::answer);
+    SHARE_FETCH, BySize, [handler], raw(share_groups::share_fetch::answer);
     SHARE_ACKNOWLEDGE, BySize, [authorize::shares::share_acknowledge],
-        later(|b, client, request| share_groups::share_acknowledge::handle(b, &client.access, &request)),
+        deferred(|b, client, request| share_groups::share_acknowledge::handle(b, &client.access, &request)),
         |a| once(a.error_code).chain(a.responses.iter().flat_map(|t| &t.partitions).map(|p| p.error_code));
     INITIALIZE_SHARE_GROUP_STATE, BySize, [authorize::shares::initialize_state],
-        later(|b, _, request| share_groups::share_group_state::initialize(&b.share_states, &request)),
+        deferred(|b, _, request| share_groups::share_group_state::initialize(&b.share_states, &request)),
         |a| a.results.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     READ_SHARE_GROUP_STATE, BySize, [authorize::shares::read_state],
-        later(|b, _, request| share_groups::share_group_state::read(&b.share_states, &request)),
+        deferred(|b, _, request| share_groups::share_group_state::read(&b.share_states, &request)),
         |a| a.results.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     WRITE_SHARE_GROUP_STATE, BySize, [authorize::shares::write_state],
-        later(|b, _, request| share_groups::share_group_state::write(&b.share_states, &request)),
+        deferred(|b, _, request| share_groups::share_group_state::write(&b.share_states, &request)),
         |a| a.results.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     DELETE_SHARE_GROUP_STATE, BySize, [authorize::shares::delete_state],
-        later(|b, _, request| share_groups::share_group_state::delete(&b.share_states, &request)),
+        deferred(|b, _, request| share_groups::share_group_state::delete(&b.share_states, &request)),
         |a| a.results.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     READ_SHARE_GROUP_STATE_SUMMARY, BySize, [authorize::shares::read_state_summary],
-        later(|b, _, request| share_groups::share_group_state::read_summary(&b.share_states, &request)),
+        deferred(|b, _, request| share_groups::share_group_state::read_summary(&b.share_states, &request)),
         |a| a.results.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     DESCRIBE_SHARE_GROUP_OFFSETS, Heavy, [authorize::shares::describe_share_group_offsets],
-        later(|b, client, request| share_groups::describe_share_group_offsets::handle(b, &client, request)),
+        deferred(|b, client, request| share_groups::describe_share_group_offsets::handle(b, &client, request)),
         |a| a.groups.iter().map(|g| g.error_code);
     ALTER_SHARE_GROUP_OFFSETS, BySize, [authorize::shares::alter_share_group_offsets],
-        later(|b, _, request| share_groups::alter_share_group_offsets::handle(b, request)),
+        deferred(|b, _, request| share_groups::alter_share_group_offsets::handle(b, request)),
         |a| once(a.error_code).chain(a.responses.iter().flat_map(|t| &t.partitions).map(|p| p.error_code));
     DELETE_SHARE_GROUP_OFFSETS, BySize, [authorize::shares::delete_share_group_offsets],
-        later(|b, _, request| share_groups::delete_share_group_offsets::handle(b, request)),
+        deferred(|b, _, request| share_groups::delete_share_group_offsets::handle(b, request)),
         |a| once(a.error_code).chain(a.responses.iter().map(|t| t.error_code));
     STREAMS_GROUP_HEARTBEAT, BySize, [authorize::streams::streams_group_heartbeat],
-        later(groups::streams_group_heartbeat::handle),
+        deferred(groups::streams_group_heartbeat::handle),
         |a| once(a.error_code);
     STREAMS_GROUP_DESCRIBE, Heavy, [authorize::streams::streams_group_describe],
-        now(|b, _, request| groups::streams_group_describe::handle(b, request)),
+        immediate(|b, _, request| groups::streams_group_describe::handle(b, request)),
         |a| a.groups.iter().map(|g| g.error_code);
     STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE, BySize, [authorize::streams::streams_group_topology_description_update],
-        now(|_, _, _| groups::streams_group_topology_description_update::handle()), |a| once(a.error_code);
+        immediate(|_, _, _| groups::streams_group_topology_description_update::handle()), |a| once(a.error_code);
     UNREGISTER_CONTROLLER, BySize, [controller], controller(UnregisterControllerResponse), |a| once(a.error_code);
     ADD_RAFT_VOTER, BySize, [controller], controller(AddRaftVoterResponse), |a| once(a.error_code);
     REMOVE_RAFT_VOTER, BySize, [controller], controller(RemoveRaftVoterResponse), |a| once(a.error_code);
@@ -438,9 +438,9 @@ apis! {
     VERSION_0_APIS:
     LIST_OFFSETS, BySize, [handler], in_place(old_versions::list_offsets::answer);
     OFFSET_COMMIT, BySize, [authorize::groups::offset_commit, injected_errors::offset_commit],
-        later(|b, _, request| Store::of(b).commit(request)),
+        deferred(|b, _, request| Store::of(b).commit(request)),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
-    OFFSET_FETCH, BySize, [authorize::offsets::offset_fetch], later(|b, _, request| Store::of(b).fetch(request)),
+    OFFSET_FETCH, BySize, [authorize::offsets::offset_fetch], deferred(|b, _, request| Store::of(b).fetch(request)),
         |a| groups::offset_fetch::error_codes(a);
 }
 
@@ -494,13 +494,13 @@ pub(crate) fn dispatch(
     // Run expensive requests in a limited number of slots on other threads, so that they do not hold up the
     // other connections of this worker thread.
     if api.work.is_heavy(frame.len()) {
-        return ctx.heavy.run(|| api.answer(ctx, connection, &header, frame, out));
+        return ctx.heavy.run(|| api.handle(ctx, connection, &header, frame, out));
     }
     if connection.produced.unpacking.is_heavy() {
-        return ctx.unpackers.run(|| api.answer(ctx, connection, &header, frame, out));
+        return ctx.unpackers.run(|| api.handle(ctx, connection, &header, frame, out));
     }
 
-    api.answer(ctx, connection, &header, frame, out)
+    api.handle(ctx, connection, &header, frame, out)
 }
 
 /// Handles a request whose version Kafka 4 does not support. If it is one of the old versions that this
@@ -518,18 +518,18 @@ fn dispatch_old(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
 
     let is_heavy = api.work.is_heavy(request.frame.len());
     let serve = |request: Request<'_>, out: &mut Outbox| {
-        api.answer(request.ctx, request.connection, request.header, request.frame, out)
+        api.handle(request.ctx, request.connection, request.header, request.frame, out)
     };
-    let answer = || match key {
+    let handle = || match key {
         ApiKey::PRODUCE | ApiKey::LIST_OFFSETS => serve(request, out),
         ApiKey::FETCH => fetch::answer_old(request, out),
         _ => old_versions::translated(request, out, serve),
     };
-    if is_heavy { ctx.heavy.run(answer) } else { answer() }
+    if is_heavy { ctx.heavy.run(handle) } else { handle() }
 }
 
 impl Api {
-    fn answer(
+    fn handle(
         &self,
         ctx: &Arc<Context>,
         connection: &mut ConnectionState,
@@ -546,7 +546,7 @@ impl Api {
             _ => guard::check(key, version, &frame[header.body_start..])
                 .map(|checked| checked.decoded_bytes.saturating_add(frame.len())),
         };
-        let kept_bytes = match checked {
+        let retained_bytes = match checked {
             Ok(bytes) => bytes,
             Err(e) => return old_versions::malformed(header, e),
         };
@@ -555,21 +555,21 @@ impl Api {
         // that budget runs short, waiting requests are completed early, and these two cannot be completed
         // before the rebalance allows it. They are charged to the memory budget for group members instead.
         let is_rebalance = matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP);
-        connection.kept = Kept::bytes(if is_rebalance { 0 } else { kept_bytes });
+        connection.kept = Kept::bytes(if is_rebalance { 0 } else { retained_bytes });
 
         // An injected error for the whole request replaces the handler.
         let request = Request { ctx, connection, header, frame };
-        if let Some(refusal) = &request.connection.refusal
-            && refusal.only.is_none()
-            && let (Handler::ByHand(_) | Handler::Decoded(_), Some(refuse)) = (&self.handler, self.refuse)
+        if let Some(injected_error) = &request.connection.refusal
+            && injected_error.only.is_none()
+            && let (Handler::Raw(_) | Handler::Decoded(_), Some(inject_error)) = (&self.handler, self.inject_error)
         {
-            let code = refusal.code;
-            return refuse(request.into_call(), code, out);
+            let code = injected_error.code;
+            return inject_error(request.into_call(), code, out);
         }
 
         match self.handler {
-            Handler::ByHand(answer) | Handler::InPlace(answer) => answer(request, out),
-            Handler::Decoded(answer) => answer(request.into_call(), out),
+            Handler::Raw(handler) | Handler::InPlace(handler) => handler(request, out),
+            Handler::Decoded(handler) => handler(request.into_call(), out),
         }
     }
 }

@@ -234,7 +234,7 @@ impl Backlog {
     }
 
     /// Combines the backlog into a single delta from the empty image.
-    fn into_change(self) -> Option<Arc<MetadataDelta>> {
+    fn into_delta(self) -> Option<Arc<MetadataDelta>> {
         let last = self.last?;
         if !self.has_earlier {
             return Some(last);
@@ -278,10 +278,10 @@ impl Broker {
 
         let metadata = opened.metadata.clone();
         let replicas = opened.replicas.clone();
-        let begun = StartedTasks::default();
+        let tasks = StartedTasks::default();
         let cancel = node.cancel.clone();
         let started = tokio::select! {
-            started = Box::pin(Self::begin(config, bound, opened, node, &begun)) => started,
+            started = Box::pin(Self::begin(config, bound, opened, node, &tasks)) => started,
             () = cancel.cancelled() => Err(StartError::Cancelled),
         };
 
@@ -289,15 +289,15 @@ impl Broker {
         // in a normal shutdown. If not, the logs are untouched and the clean shutdown markers still exist, so
         // only update the broker epoch in the markers.
         if started.is_err() {
-            begun.serving.stop(STOP_GRACE).await;
-            begun.background.stop(STOP_GRACE).await;
-            let epoch = begun.lifecycle.get().map(|lifecycle| lifecycle.epoch());
+            tasks.serving.stop(STOP_GRACE).await;
+            tasks.background.stop(STOP_GRACE).await;
+            let epoch = tasks.lifecycle.get().map(|lifecycle| lifecycle.epoch());
             tokio::task::block_in_place(|| match epoch {
                 Some(epoch) if metadata.applied_offset() >= 0 => close_logs(&replicas, epoch),
                 Some(epoch) => update_shutdown_markers(&replicas, epoch),
                 None => {}
             });
-            begun.watching.stop(STOP_GRACE).await;
+            tasks.watching.stop(STOP_GRACE).await;
         }
 
         started
@@ -309,7 +309,7 @@ impl Broker {
         mut bound: BoundListeners,
         opened: OpenedLogs,
         mut node: NodeServices,
-        begun: &StartedTasks,
+        tasks: &StartedTasks,
     ) -> Result<Self, StartError> {
         let OpenedLogs { settings_source, metadata, replicas, task_receivers, previous_epoch, backlog } =
             opened;
@@ -319,7 +319,7 @@ impl Broker {
         let probe = node.probe.clone();
 
         // The stall checks run on the control runtime, which a hung data disk cannot block.
-        let watching = begun.watching.clone();
+        let watching = tasks.watching.clone();
         watching.spawn_on(
             stalled_dirs::watch(replicas.clone(), Handle::current(), watching.clone()),
             &node.control,
@@ -340,18 +340,18 @@ impl Broker {
             registered = registering => registered?,
             never = crate::cluster::lifecycle::report_waiting(config.node_id) => match never {},
         };
-        let lifecycle = begun.lifecycle.get_or_init(|| Arc::new(lifecycle)).clone();
+        let lifecycle = tasks.lifecycle.get_or_init(|| Arc::new(lifecycle)).clone();
 
-        let (ctx, orders) = context(config, settings_source, metadata, replicas, &node, &lifecycle);
+        let (ctx, pending_markers) = context(config, settings_source, metadata, replicas, &node, &lifecycle);
         let ctx = Arc::new(ctx);
         probe.attach(&ctx);
         if let Some(clock) = bound.front.as_ref().and_then(|front| front.clock()) {
             clock.attach(&ctx);
         }
 
-        let background = begun.background.clone();
-        let serving = begun.serving.clone();
-        background.spawn(marker_sender::run(ctx.clone(), orders, background.cancelled()));
+        let background = tasks.background.clone();
+        let serving = tasks.serving.clone();
+        background.spawn(marker_sender::run(ctx.clone(), pending_markers, background.cancelled()));
 
         let listeners = if ctx.zk_metadata.is_some() {
             // The metadata arrives in control requests, so the listeners must open first. The logs of deleted
@@ -508,8 +508,8 @@ async fn open(
     // must be opened before the broker registers, such as the logs of replicated partitions, and open them.
     let mut backlog = Backlog::default();
     if !loaded.unopened.is_empty() && loaded.unknown_format.is_none() {
-        let looked = node.cancel.run_until_cancelled(look_ahead(&loaded, &mut *node.metadata));
-        backlog = looked.await.ok_or(StartError::Cancelled)?;
+        let reading = node.cancel.run_until_cancelled(look_ahead(&loaded, &mut *node.metadata));
+        backlog = reading.await.ok_or(StartError::Cancelled)?;
         let image = backlog.image().cloned().unwrap_or_else(MetadataImage::empty);
         tokio::task::block_in_place(|| loaded.open_urgent(&dirs, &log_config, &image, config.node_id));
     }
@@ -552,14 +552,14 @@ fn transaction_coordinator(
     replicas: &Arc<ReplicaManager>,
 ) -> (Arc<TransactionCoordinator>, mpsc::UnboundedReceiver<Order>) {
     let log = Arc::new(InternalTopic::new(TRANSACTION_STATE_TOPIC, replicas.clone(), &metadata.leniency));
-    let (transactions, orders) = TransactionCoordinator::new(config, log);
+    let (transactions, pending_markers) = TransactionCoordinator::new(config, log);
     if replicas.is_metadata_restored {
         // Report the producer id of every transactional id that is loaded, so that it is not assigned again.
         // The partitions' logs may not contain that producer id, but the transactional id still owns it.
         let replicas = replicas.clone();
         transactions.on_loaded_id(move |id| replicas.note_producer_id(id));
     }
-    (transactions, orders)
+    (transactions, pending_markers)
 }
 
 /// Builds the state that all handlers and tasks share. Also returns the queue of transaction markers to send.
@@ -586,7 +586,7 @@ fn context(
     let group_config = group_config(&settings, memory_shares.member_bytes);
     let groups = GroupCoordinator::new(group_config, log, metadata.clone());
     groups.limit_settings_by(&config.properties);
-    let (transactions, orders) = transaction_coordinator(transaction_config(&settings), &metadata, &replicas);
+    let (transactions, pending_markers) = transaction_coordinator(transaction_config(&settings), &metadata, &replicas);
 
     let session_slots = usize::try_from(settings.max_incremental_fetch_session_cache_slots).unwrap_or(0);
     let sessions = FetchSessions::new(session_slots, memory_shares.session_partitions);
@@ -635,7 +635,7 @@ fn context(
         loader: Loader::new(),
         controller,
     };
-    (ctx, orders)
+    (ctx, pending_markers)
 }
 
 /// The share coordinator, and the share partitions that this broker leads.
@@ -694,12 +694,12 @@ async fn catch_up(
 }
 
 fn apply_backlog(ctx: &Arc<Context>, backlog: Backlog) {
-    let Some(change) = backlog.into_change() else { return };
+    let Some(delta) = backlog.into_delta() else { return };
     tokio::task::block_in_place(|| {
         // Applying metadata is the first thing that can modify the logs, so remove the clean shutdown markers
         // now.
         remove_shutdown_markers(&ctx.replicas);
-        applier::apply(ctx, &change);
+        applier::apply(ctx, &delta);
     });
 }
 
@@ -802,9 +802,9 @@ const DIR_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
     // If a log directory is still stalled, take it offline. It may never respond again, and must not get a
     // clean shutdown marker.
-    for at in 0..replicas.dirs().len() {
-        if replicas.stall_detector().hangs(at, DIR_STALL_TIMEOUT) {
-            replicas.dir_failed(at, &"it does not respond");
+    for dir_index in 0..replicas.dirs().len() {
+        if replicas.stall_detector().hangs(dir_index, DIR_STALL_TIMEOUT) {
+            replicas.dir_failed(dir_index, &"it does not respond");
         }
     }
 
@@ -813,11 +813,11 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
     let partitions = replicas.all();
     partitions.iter().for_each(|partition| partition.resign());
 
-    for (at, dir) in replicas.dirs().iter().enumerate() {
-        let here: Vec<_> = partitions.iter().filter(|p| p.log_dir() == at && !p.is_offline()).collect();
-        let closed = close_dir(&dir.dir, &here).and_then(|()| Ok(replicas.close_unclaimed(at)?));
+    for (dir_index, dir) in replicas.dirs().iter().enumerate() {
+        let dir_partitions: Vec<_> = partitions.iter().filter(|p| p.log_dir() == dir_index && !p.is_offline()).collect();
+        let closed = close_dir(&dir.dir, &dir_partitions).and_then(|()| Ok(replicas.close_unclaimed(dir_index)?));
         if let Err(error) = closed {
-            replicas.dir_failed(at, &error);
+            replicas.dir_failed(dir_index, &error);
         }
     }
     for copy in replicas.moves() {
@@ -852,10 +852,10 @@ fn update_shutdown_markers(replicas: &ReplicaManager, broker_epoch: i64) {
 
 /// Calls `work` for every online directory, and takes the directory offline if it fails.
 fn in_each_dir(replicas: &ReplicaManager, work: impl Fn(&LogDir) -> Result<(), DirError>) {
-    for (at, dir) in replicas.dirs().iter().enumerate().filter(|(_, dir)| !dir.is_offline()) {
+    for (dir_index, dir) in replicas.dirs().iter().enumerate().filter(|(_, dir)| !dir.is_offline()) {
         let _wait = DiskWait::at(dir.dir.path());
         if let Err(error) = work(&dir.dir) {
-            replicas.dir_failed(at, &error);
+            replicas.dir_failed(dir_index, &error);
         }
     }
 }

@@ -90,8 +90,8 @@ impl Context {
     /// UpdateMetadata. Until then, the credentials and ACLs that this broker has read from ZooKeeper apply.
     pub(crate) fn security_image(&self) -> Arc<MetadataImage> {
         let image = self.metadata.image();
-        let is_untold = image.provenance.last_offset < 0;
-        let observed = self.zk_metadata.as_ref().filter(|_| is_untold).and_then(ZkMetadata::observed);
+        let has_no_metadata = image.provenance.last_offset < 0;
+        let observed = self.zk_metadata.as_ref().filter(|_| has_no_metadata).and_then(ZkMetadata::observed);
         observed.map_or(image, Arc::new)
     }
 

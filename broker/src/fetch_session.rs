@@ -48,7 +48,7 @@ pub(crate) struct PartitionRequest {
     pub(crate) max_bytes: i32,
 }
 
-struct Cached {
+struct CachedPartition {
     request: PartitionRequest,
     /// The name behind the topic id, which is kept after the topic is deleted.
     topic_name: Option<StrBytes>,
@@ -60,7 +60,7 @@ struct Cached {
     idle: Option<IdleRegistration>,
 }
 
-impl Cached {
+impl CachedPartition {
     /// Returns whether the partition was idle.
     fn make_due(&mut self, due: &mut BTreeMap<u64, PartitionKey>) -> bool {
         self.idle.take().is_some() && due.insert(self.order, self.request.key.clone()).is_none()
@@ -123,7 +123,7 @@ pub(crate) struct SessionState {
     /// Whether a topic id may still lack its name.
     has_unnamed: bool,
     reader: SessionReader,
-    partitions: HashMap<PartitionKey, Cached>,
+    partitions: HashMap<PartitionKey, CachedPartition>,
     /// The partitions that are not idle, by their place in the order.
     due: BTreeMap<u64, PartitionKey>,
     next_order: u64,
@@ -160,7 +160,7 @@ impl SessionState {
                 self.total.fetch_add(1, Ordering::Relaxed);
                 let key = request.key.clone();
                 self.has_unnamed = self.uses_ids;
-                let cached = Cached { request, topic_name: None, order, sent_offsets: None, idle: None };
+                let cached = CachedPartition { request, topic_name: None, order, sent_offsets: None, idle: None };
                 self.partitions.insert(key, cached);
             }
         }
@@ -306,13 +306,13 @@ impl FetchContext {
     }
 
     /// Later requests leave out these partitions.
-    pub(crate) fn set_idle(&self, places: Vec<(&PartitionKey, IdleRegistration)>) {
+    pub(crate) fn set_idle(&self, registrations: Vec<(&PartitionKey, IdleRegistration)>) {
         let Some(mut state) = self.lock_if_last() else { return };
         let state = &mut *state;
-        for (key, place) in places {
+        for (key, registration) in registrations {
             if let Some(cached) = state.partitions.get_mut(key) {
                 state.due.remove(&cached.order);
-                cached.idle = Some(place);
+                cached.idle = Some(registration);
             }
         }
     }
@@ -327,8 +327,8 @@ pub(crate) struct FetchSessions {
     /// Sessions that were evicted for new ones.
     evictions: AtomicU64,
     /// Requests for a session that found no room.
-    refusals: AtomicU64,
-    refusal_warnings: LogPause,
+    rejections: AtomicU64,
+    rejection_warnings: LogPause,
     cache: Mutex<HashMap<i32, Arc<FetchSession>>>,
 }
 
@@ -356,8 +356,8 @@ impl FetchSessions {
     /// `slots` is `max.incremental.fetch.session.cache.slots`. Kafka does not limit the
     /// partitions in these slots. Here too many partitions lead to an eviction as well.
     pub(crate) fn new(slots: usize, max_partitions: usize) -> Self {
-        let (total, evictions, refusals, refusal_warnings, cache) = Default::default();
-        Self { slots, max_partitions, total, evictions, refusals, refusal_warnings, cache }
+        let (total, evictions, rejections, rejection_warnings, cache) = Default::default();
+        Self { slots, max_partitions, total, evictions, rejections, rejection_warnings, cache }
     }
 
     /// The number of sessions, and the number of partitions in all of them.
@@ -374,7 +374,7 @@ impl FetchSessions {
 
     /// The number of requests for a session that have found no room since the start.
     pub(crate) fn refusals(&self) -> u64 {
-        self.refusals.load(Ordering::Relaxed)
+        self.rejections.load(Ordering::Relaxed)
     }
 
     /// Ends the stale sessions that have been idle for longer than a connection may be.
@@ -481,9 +481,9 @@ impl FetchSessions {
     }
 
     #[cold]
-    fn report_refusal(&self, partitions: usize) {
-        self.refusals.fetch_add(1, Ordering::Relaxed);
-        if self.slots > 0 && self.refusal_warnings.is_over(Instant::now()) {
+    fn report_rejection(&self, partitions: usize) {
+        self.rejections.fetch_add(1, Ordering::Relaxed);
+        if self.slots > 0 && self.rejection_warnings.is_over(Instant::now()) {
             tracing::warn!(
                 "A client gets no fetch session for {partitions} partitions, so its fetches cost more. The cache holds {} \
                  sessions (max.incremental.fetch.session.cache.slots), and the node's memory allows {} partitions in them",
@@ -499,7 +499,7 @@ impl FetchSessions {
         let mut cache = self.cache.lock();
         if !self.make_room(&mut cache, worth, now_ms) {
             drop(cache);
-            self.report_refusal(worth.partitions);
+            self.report_rejection(worth.partitions);
             return sessionless(request.partitions);
         }
 

@@ -31,7 +31,7 @@ pub(crate) fn is_internal(topic: &str) -> bool {
 }
 
 /// How long a response waits until this broker has applied the change that it reports.
-const APPLY_LIMIT: Duration = Duration::from_secs(10);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The applied image, and the identity of this broker.
 pub(crate) struct MetadataCache {
@@ -40,7 +40,7 @@ pub(crate) struct MetadataCache {
     inter_broker_listener: String,
     image: ArcSwap<MetadataImage>,
     /// The image that is being applied, or was applied last.
-    coming: ArcSwap<MetadataImage>,
+    next_image: ArcSwap<MetadataImage>,
     applied: watch::Sender<i64>,
     /// The controller, if its brokers serve clients too. `None` in KRaft mode.
     controller: Option<watch::Receiver<Option<ControllerNode>>>,
@@ -58,7 +58,7 @@ impl MetadataCache {
             cluster_id: cluster_id.to_owned(),
             inter_broker_listener: inter_broker_listener.to_owned(),
             image: ArcSwap::from_pointee(MetadataImage::empty()),
-            coming: ArcSwap::from_pointee(MetadataImage::empty()),
+            next_image: ArcSwap::from_pointee(MetadataImage::empty()),
             applied: watch::Sender::new(-1),
             controller: None,
             rules: Arc::new(LogRules),
@@ -83,7 +83,7 @@ impl MetadataCache {
 
     /// Notes the image that is applied next. Replicas and coordinators act on it before it is published.
     pub(crate) fn announce(&self, image: Arc<MetadataImage>) {
-        self.coming.store(image);
+        self.next_image.store(image);
     }
 
     /// Whether a partition that somebody has used is deleted. The published image alone cannot tell: it also lacks
@@ -92,7 +92,7 @@ impl MetadataCache {
         let lacks = |image: &MetadataImage| {
             image.topics.by_name(topic).is_none_or(|topic| topic.partition(partition).is_none())
         };
-        lacks(&self.coming.load()) && lacks(&self.image.load())
+        lacks(&self.next_image.load()) && lacks(&self.image.load())
     }
 
     /// Publishes an image. The replicas must already follow it.
@@ -118,18 +118,18 @@ impl MetadataCache {
     pub(crate) async fn wait_for(&self, offset: i64) {
         let mut applied = self.applied.subscribe();
         let reached = applied.wait_for(|applied| *applied >= offset);
-        if tokio::time::timeout(APPLY_LIMIT, reached).await.is_err() {
-            let limit = APPLY_LIMIT.as_secs();
+        if tokio::time::timeout(APPLY_TIMEOUT, reached).await.is_err() {
+            let limit = APPLY_TIMEOUT.as_secs();
             tracing::warn!(
                 "metadata offset {offset} is committed, but this broker has not applied it after {limit} s"
             );
         }
     }
 
-    /// Waits until `is_so` is true for the applied image.
-    pub(crate) async fn wait_until(&self, is_so: impl Fn(&MetadataImage) -> bool) {
+    /// Waits until `condition` is true for the applied image.
+    pub(crate) async fn wait_until(&self, condition: impl Fn(&MetadataImage) -> bool) {
         // The sender lives as long as `self`, so the wait cannot fail.
-        let _ = self.applied.subscribe().wait_for(|_| is_so(&self.image.load())).await;
+        let _ = self.applied.subscribe().wait_for(|_| condition(&self.image.load())).await;
     }
 
     /// Waits until a broker is dead for the controller. It may still hold its connections open, like a frozen process. So
@@ -150,8 +150,8 @@ impl MetadataCache {
         if let Some(controller) = &self.controller {
             return controller.borrow().as_ref().map_or(-1, |controller| controller.id);
         }
-        let mine = image.cluster.broker(self.node_id).filter(|b| !b.fenced).map(|b| b.id);
-        mine.or_else(|| Self::alive(image).map(|b| b.id).next()).unwrap_or(-1)
+        let own_id = image.cluster.broker(self.node_id).filter(|b| !b.fenced).map(|b| b.id);
+        own_id.or_else(|| Self::alive(image).map(|b| b.id).next()).unwrap_or(-1)
     }
 
     /// Whether a replica on broker `id` may join an ISR. The broker must be registered with
@@ -248,7 +248,7 @@ impl ShareTopics for MetadataCache {
 
     /// Without metadata, no topic is deleted.
     fn is_topic_deleted(&self, id: Uuid) -> bool {
-        let image = self.coming.load();
+        let image = self.next_image.load();
         image.provenance.last_offset >= 0 && image.topics.by_id(id).is_none()
     }
 }

@@ -187,8 +187,8 @@ impl TransactionVerifier {
         let verification = Verification { transaction, partitions, protocol };
         let (verifications, began) = (self.verifications.clone(), Instant::now());
         let translate = move |codes: Vec<ErrorCode>| {
-            let is_refused = codes.iter().any(|code| *code != ErrorCode::NONE);
-            verifications.answered(began.elapsed(), is_refused);
+            let is_rejected = codes.iter().any(|code| *code != ErrorCode::NONE);
+            verifications.answered(began.elapsed(), is_rejected);
             codes.into_iter().map(|code| protocol.translate(code)).collect::<Vec<_>>()
         };
         self.send(&verification).map(translate)
@@ -197,11 +197,11 @@ impl TransactionVerifier {
     /// How long a request that comes now waits for the end of the producer's previous transaction.
     pub(crate) fn retries(&self, protocol: Protocol) -> Retries {
         let settings = self.settings.load();
-        let most = settings.add_partitions_to_txn_retry_backoff_max_ms.min(settings.request_timeout_ms);
-        let most = if protocol == Protocol::Implicit { most } else { 0 };
+        let max_wait_ms = settings.add_partitions_to_txn_retry_backoff_max_ms.min(settings.request_timeout_ms);
+        let max_wait_ms = if protocol == Protocol::Implicit { max_wait_ms } else { 0 };
         Retries {
             pause: millis(settings.add_partitions_to_txn_retry_backoff_ms.into()),
-            deadline: Instant::now() + Duration::from_millis(u64::try_from(most).unwrap_or(0)),
+            deadline: Instant::now() + Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0)),
         }
     }
 
@@ -211,10 +211,10 @@ impl TransactionVerifier {
             match self.peers.coordinator(TRANSACTION_STATE_TOPIC, &verification.transaction.transactional_id)
             {
                 None => return Reply::ready(vec![ErrorCode::COORDINATOR_NOT_AVAILABLE; count]),
-                Some(broker) if broker == self.peers.node_id => return self.ask_here(verification),
+                Some(broker) if broker == self.peers.node_id => return self.verify_locally(verification),
                 Some(broker) => broker,
             };
-        let (reply, answer) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         let mut queues = self.queues.lock();
         let queue = queues.entry(broker).or_insert_with(|| {
             let (queue, queued) = mpsc::unbounded_channel();
@@ -225,11 +225,11 @@ impl TransactionVerifier {
         // The task ends only after the queue is gone.
         let _ = queue.send(Pending { verification: verification.clone(), reply });
         Reply::Later(Box::pin(async move {
-            answer.await.unwrap_or_else(|_| vec![ErrorCode::NETWORK_EXCEPTION; count])
+            receiver.await.unwrap_or_else(|_| vec![ErrorCode::NETWORK_EXCEPTION; count])
         }))
     }
 
-    fn ask_here(&self, verification: &Verification) -> Reply<Vec<ErrorCode>> {
+    fn verify_locally(&self, verification: &Verification) -> Reply<Vec<ErrorCode>> {
         let Verification { transaction, partitions, protocol } = verification;
         let OpenTransaction { transactional_id, producer_id, producer_epoch } = transaction;
         let producer = Producer { id: *producer_id, epoch: *producer_epoch };
@@ -239,12 +239,12 @@ impl TransactionVerifier {
                 all.entry(topic.clone()).or_default().insert(*partition);
             }
             let count = partitions.len();
-            let by = Adding { producer, version: TransactionVersion::V2, may_wait: true };
-            let added = self.transactions.add(transactional_id, by, &all);
+            let adding = Adding { producer, version: TransactionVersion::V2, may_wait: true };
+            let added = self.transactions.add(transactional_id, adding, &all);
             return added.map(move |code| vec![code; count]);
         }
-        let known = self.transactions.verify(transactional_id, producer);
-        let code = |TopicPartition { topic, partition }: &TopicPartition| match &known {
+        let result = self.transactions.verify(transactional_id, producer);
+        let code = |TopicPartition { topic, partition }: &TopicPartition| match &result {
             Ok(transaction) if transaction.has(topic, *partition) => ErrorCode::NONE,
             Ok(_) => ErrorCode::TRANSACTION_ABORTABLE,
             Err(error) => *error,
@@ -277,11 +277,11 @@ impl Verification {
 
     /// One code for each partition. A partition that the response does not name is accepted, as in Kafka: a coordinator that
     /// cannot check transactions names none.
-    fn codes(&self, answer: &[AddPartitionsToTxnTopicResult]) -> Vec<ErrorCode> {
-        let code = |wanted: &TopicPartition| {
-            let topic = answer.iter().find(|topic| *topic.name.0 == *wanted.topic);
+    fn codes(&self, topic_results: &[AddPartitionsToTxnTopicResult]) -> Vec<ErrorCode> {
+        let code = |requested: &TopicPartition| {
+            let topic = topic_results.iter().find(|topic| *topic.name.0 == *requested.topic);
             let results = topic.into_iter().flat_map(|topic| &topic.results_by_partition);
-            let mut results = results.filter(|result| result.partition_index == wanted.partition);
+            let mut results = results.filter(|result| result.partition_index == requested.partition);
             results.next().map_or(ErrorCode::NONE, |result| ErrorCode(result.partition_error_code))
         };
         self.partitions.iter().map(code).collect()
@@ -307,14 +307,14 @@ impl Peer {
                 let mut ids = HashSet::new();
                 let is_first =
                     |sent: &Pending| ids.insert(sent.verification.transaction.transactional_id.clone());
-                let (asked, later) = waiting.into_iter().partition(is_first);
+                let (batch, later) = waiting.into_iter().partition(is_first);
                 waiting = later;
-                self.ask(asked).await;
+                self.send_request(batch).await;
             }
         }
     }
 
-    async fn ask(&self, sent: Vec<Pending>) {
+    async fn send_request(&self, sent: Vec<Pending>) {
         let broker = self.broker;
         let queued = sent.iter().map(|sent| sent.verification.for_broker()).collect();
         let request = |_| AddPartitionsToTxnRequest::default().with_transactions(queued);
@@ -324,11 +324,11 @@ impl Peer {
             peer.keep();
             Ok(response)
         };
-        let answered = self.peers.while_alive(broker, exchange).await;
-        if let Err(error) = &answered {
+        let outcome = self.peers.while_alive(broker, exchange).await;
+        if let Err(error) = &outcome {
             tracing::warn!("cannot verify transactions with broker {broker}: {error}");
         }
-        let results = match answered {
+        let results = match outcome {
             Ok(response) if response.error_code == 0 => Ok(response.results_by_transaction),
             Ok(response) => Err(match ErrorCode(response.error_code) {
                 // Clients must not take this for their own lack of permissions.

@@ -21,9 +21,9 @@ use crate::metrics::error_codes;
 /// The response to an unknown version.
 pub(crate) fn unsupported(listener: Listener, correlation_id: i32, out: &mut Outbox) {
     error_codes::note(ErrorCode::UNSUPPORTED_VERSION);
-    let mut answer = BytesMut::new();
-    put_api_versions_unsupported(listener, correlation_id, &mut answer);
-    push(&answer, out);
+    let mut encoded = BytesMut::new();
+    put_api_versions_unsupported(listener, correlation_id, &mut encoded);
+    push(&encoded, out);
 }
 
 /// Lists the APIs and features of this broker.
@@ -33,7 +33,7 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         Ok(request) => request,
         Err(e) => return RequestOutcome::Close(format!("undecodable ApiVersions request: {e}")),
     };
-    let mut answer = BytesMut::new();
+    let mut encoded = BytesMut::new();
     let error = match request.cluster_id.as_deref() {
         _ if !is_valid(header.api_version, &request) => ErrorCode::INVALID_REQUEST,
         Some(cluster) if cluster != ctx.config.cluster_id || request.node_id != ctx.config.node_id => {
@@ -43,7 +43,7 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     };
     if error.is_error() {
         error_codes::note(error);
-        put_api_versions_error(header.api_version, header.correlation_id, error, &mut answer);
+        put_api_versions_error(header.api_version, header.correlation_id, error, &mut encoded);
     } else {
         error_codes::note(ErrorCode::NONE);
         let image = ctx.metadata.image();
@@ -64,28 +64,28 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         };
         let is_served = |key| served(key).is_some();
         let (version, id) = (header.api_version, header.correlation_id);
-        put_api_versions(ctx.listeners, version, id, is_served, &features, &mut answer);
-        if connection.release.is_some_and(|release| narrow(release, version, &mut answer).is_none()) {
+        put_api_versions(ctx.listeners, version, id, is_served, &features, &mut encoded);
+        if connection.release.is_some_and(|release| restrict(release, version, &mut encoded).is_none()) {
             return RequestOutcome::Close(
                 "cannot restrict the ApiVersions response to the versions of --apis".to_owned(),
             );
         }
     }
-    push(&answer, out);
+    push(&encoded, out);
     RequestOutcome::Answered
 }
 
 /// Makes an encoded response that of an older release.
 #[cold]
-fn narrow(release: Release, version: i16, answer: &mut BytesMut) -> Option<()> {
-    let body = answer.split_off(size_of::<i32>()).freeze();
+fn restrict(release: Release, version: i16, encoded: &mut BytesMut) -> Option<()> {
+    let body = encoded.split_off(size_of::<i32>()).freeze();
     let mut response = guard::decode_response::<ApiVersionsRequest>(version, body).ok()?;
     release.narrow(&mut response);
-    response.encode(answer, version).ok()
+    response.encode(encoded, version).ok()
 }
 
-fn push(answer: &[u8], out: &mut Outbox) {
+fn push(encoded: &[u8], out: &mut Outbox) {
     let mark = out.begin_frame();
-    out.buffer().extend_from_slice(answer);
+    out.buffer().extend_from_slice(encoded);
     out.end_frame(mark);
 }

@@ -117,8 +117,8 @@ impl Request<'_> {
                 access: ctx.access(connection, header.api_key),
             },
             connection_number: connection.number,
-            refusal: connection.refusal.clone(),
-            body: header.body_start,
+            injected_error: connection.refusal.clone(),
+            body_start: header.body_start,
             frame: Bytes::copy_from_slice(frame),
         }
     }
@@ -130,10 +130,10 @@ pub(super) struct Call {
     responder: Responder,
     client: Client,
     connection_number: u64,
-    refusal: Option<Arc<Refusal>>,
+    injected_error: Option<Arc<Refusal>>,
     /// The whole frame: header and body.
     frame: Bytes,
-    body: usize,
+    body_start: usize,
 }
 
 /// A decoded request. [`Decoded::check`] removes its unauthorized parts.
@@ -188,7 +188,7 @@ impl Call {
             Err(reason) => return RequestOutcome::Close(reason),
         }
         error_codes::note(code);
-        self.responder.answer(&response, |_, _| {}, out)
+        self.responder.respond(&response, |_, _| {}, out)
     }
 
     pub(super) fn listener(&self) -> versions::Listener {
@@ -216,8 +216,8 @@ impl<Req, Res> Decoded<Req, Res> {
     where
         Res: 'static,
     {
-        let Some(refusal) = self.call.refusal.clone() else { return self };
-        self.and(|request| take(&refusal, request))
+        let Some(injected_error) = self.call.injected_error.clone() else { return self };
+        self.and(|request| take(&injected_error, request))
     }
 
     /// Calls `last` on the request now. The function that `last` returns is applied to the response after
@@ -234,7 +234,7 @@ impl<Req, Res> Decoded<Req, Res> {
                     complete(response);
                     last(response);
                 }),
-                refused @ Checked::Refused(_) => refused,
+                rejected @ Checked::Refused(_) => rejected,
             };
             (request, checked)
         });
@@ -244,7 +244,7 @@ impl<Req, Res> Decoded<Req, Res> {
 
 impl<Req, Res: Encodable> Decoded<Req, Res> {
     /// Calls a synchronous handler, and writes its response.
-    pub(super) fn now(
+    pub(super) fn immediate(
         self,
         handler: impl FnOnce(&Context, &Client, Req) -> Res,
         codes: CodesOf<Res>,
@@ -253,14 +253,14 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
         let Call { ctx, client, responder, .. } = &self.call;
         match self.request {
             Ok((request, checked)) => {
-                responder.answer(&checked.answer_with(|| handler(ctx, client, request)), codes, out)
+                responder.respond(&checked.answer_with(|| handler(ctx, client, request)), codes, out)
             }
             Err(reason) => RequestOutcome::Close(reason),
         }
     }
 
     /// Calls an asynchronous handler. The request is parked if the response is not ready immediately.
-    pub(super) fn later<Fut>(
+    pub(super) fn deferred<Fut>(
         self,
         handler: impl FnOnce(&Context, Client, Req) -> Fut,
         codes: CodesOf<Res>,
@@ -273,7 +273,7 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
         let Call { ctx, client, responder, .. } = self.call;
         match self.request {
             Ok((request, Checked::Allowed)) => {
-                responder.answer_when_ready(handler(&ctx, client, request), codes, out)
+                responder.respond_when_ready(handler(&ctx, client, request), codes, out)
             }
             Ok((request, Checked::Partly(complete))) => {
                 let response = handler(&ctx, client, request);
@@ -282,9 +282,9 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
                     complete(&mut response);
                     response
                 };
-                responder.answer_when_ready(completed, codes, out)
+                responder.respond_when_ready(completed, codes, out)
             }
-            Ok((_, Checked::Refused(response))) => responder.answer(&response, codes, out),
+            Ok((_, Checked::Refused(response))) => responder.respond(&response, codes, out),
             Err(reason) => RequestOutcome::Close(reason),
         }
     }
@@ -302,11 +302,11 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
     {
         let Call { ctx, client, responder, .. } = self.call;
 
-        let who = client.context();
-        let answer = |request| handler(&ctx.groups, client.version, who, request);
+        let client_context = client.context();
+        let handle = |request| handler(&ctx.groups, client.version, client_context, request);
         let reply = match self.request {
-            Ok((request, Checked::Allowed)) => answer(request),
-            Ok((request, Checked::Partly(complete))) => answer(request).map(move |mut response| {
+            Ok((request, Checked::Allowed)) => handle(request),
+            Ok((request, Checked::Partly(complete))) => handle(request).map(move |mut response| {
                 complete(&mut response);
                 response
             }),
@@ -315,9 +315,9 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
         };
 
         match reply {
-            Reply::Ready(Some(response)) => responder.answer(&response, codes, out),
+            Reply::Ready(Some(response)) => responder.respond(&response, codes, out),
             Reply::Ready(None) => RequestOutcome::Close("cannot respond to the request".to_owned()),
-            Reply::Later(later) => responder.answer_when_ready(later, codes, out),
+            Reply::Later(later) => responder.respond_when_ready(later, codes, out),
         }
     }
 
@@ -333,7 +333,7 @@ impl<Req, Res: Encodable> Decoded<Req, Res> {
         Fut: Future<Output = Res> + Send + 'static,
     {
         match ControlContext::of(&self.call.ctx, self.call.connection_number) {
-            Some(broker) => self.later(|_, _, request| handler(broker, request), codes, out),
+            Some(broker) => self.deferred(|_, _, request| handler(broker, request), codes, out),
             None => RequestOutcome::Close("only a broker in ZooKeeper mode accepts this request".to_owned()),
         }
     }
@@ -344,39 +344,39 @@ impl Call {
     /// applied the metadata change, so that a client can use a topic here as soon as it has created it. If no
     /// controller can be reached, the connection is closed.
     pub(super) fn controller<Res: Decodable + 'static>(self, codes: CodesOf<Res>) -> RequestOutcome {
-        let answer = self.ctx.controller.call(
+        let reply = self.ctx.controller.call(
             self.client.access.requester().cloned().map_or(Origin::Broker, Origin::Client),
             self.frame.clone(),
         );
-        self.forwarded(answer, codes)
+        self.forwarded(reply, codes)
     }
 
     /// Passes another broker's request to the controller in this process (only in ZooKeeper mode). The sender
     /// needs the ClusterAction permission.
     pub(super) fn controller_here<Res: Decodable + Encodable + 'static>(
         self,
-        refuse: fn(i16) -> Res,
+        error_response: fn(i16) -> Res,
         codes: CodesOf<Res>,
         out: &mut Outbox,
     ) -> RequestOutcome {
         if !self.client.access.may(Operation::ClusterAction, Resource::CLUSTER) {
-            let refused = refuse(ErrorCode::CLUSTER_AUTHORIZATION_FAILED.code());
-            return self.responder.answer(&refused, codes, out);
+            let response = error_response(ErrorCode::CLUSTER_AUTHORIZATION_FAILED.code());
+            return self.responder.respond(&response, codes, out);
         }
 
-        let answer = self.ctx.controller.answer_here(self.frame.clone());
-        self.forwarded(answer, codes)
+        let reply = self.ctx.controller.answer_here(self.frame.clone());
+        self.forwarded(reply, codes)
     }
 
     fn forwarded<Res: Decodable + 'static>(
         self,
-        answer: ControllerCall,
+        reply: ControllerCall,
         codes: CodesOf<Res>,
     ) -> RequestOutcome {
         let Self { ctx, responder, .. } = self;
         RequestOutcome::Exclusive(Box::pin(async move {
-            let answer = match answer.await {
-                Ok(answer) => answer,
+            let reply = match reply.await {
+                Ok(reply) => reply,
                 Err(e) => {
                     tracing::warn!("cannot forward request {}: {e}", responder.correlation_id);
                     return None;
@@ -384,16 +384,16 @@ impl Call {
             };
 
             // Wait until this broker has applied the change, so that the client's next request sees it.
-            ctx.metadata.wait_for(answer.committed_offset).await;
+            ctx.metadata.wait_for(reply.committed_offset).await;
 
-            error_codes::note_frame(responder.key, responder.version, &answer.response, codes);
-            if let Ok((_, body)) = parse_response_header(responder.key, responder.version, &answer.response) {
-                results::note_body(responder.key, responder.version, &answer.response[body..]);
+            error_codes::note_frame(responder.key, responder.version, &reply.response, codes);
+            if let Ok((_, body)) = parse_response_header(responder.key, responder.version, &reply.response) {
+                results::note_body(responder.key, responder.version, &reply.response[body..]);
             }
 
             let mut out = Outbox::new();
             let mark = out.begin_frame();
-            out.buffer().extend_from_slice(&answer.response);
+            out.buffer().extend_from_slice(&reply.response);
             out.end_frame(mark);
             Some(out)
         }))
@@ -401,7 +401,7 @@ impl Call {
 
     fn decode<Req: Decodable>(&self) -> Result<Req, String> {
         let Responder { key, version, .. } = self.responder;
-        guard::decode_checked(version, self.frame.slice(self.body..))
+        guard::decode_checked(version, self.frame.slice(self.body_start..))
             .map_err(|e| format!("undecodable request: API key {key} version {version}: {e}"))
     }
 }
@@ -416,7 +416,7 @@ struct Responder {
 
 impl Responder {
     /// Writes the response now.
-    fn answer<R: Encodable>(self, response: &R, codes: CodesOf<R>, out: &mut Outbox) -> RequestOutcome {
+    fn respond<R: Encodable>(self, response: &R, codes: CodesOf<R>, out: &mut Outbox) -> RequestOutcome {
         match self.encode(response, codes, out) {
             Ok(()) => RequestOutcome::Answered,
             Err(reason) => RequestOutcome::Close(reason),
@@ -425,7 +425,7 @@ impl Responder {
 
     /// Polls the response future once, and writes the response if it is ready, as most are. Otherwise the
     /// request is parked.
-    fn answer_when_ready<R, F>(self, response: F, codes: CodesOf<R>, out: &mut Outbox) -> RequestOutcome
+    fn respond_when_ready<R, F>(self, response: F, codes: CodesOf<R>, out: &mut Outbox) -> RequestOutcome
     where
         R: Encodable + 'static,
         F: Future<Output = R> + Send + 'static,
@@ -433,7 +433,7 @@ impl Responder {
         let mut response = Box::pin(response);
         // A no-op waker is enough: if the future is pending, the connection polls it again with a real waker.
         match response.as_mut().poll(&mut task::Context::from_waker(Waker::noop())) {
-            Poll::Ready(response) => self.answer(&response, codes, out),
+            Poll::Ready(response) => self.respond(&response, codes, out),
             Poll::Pending => RequestOutcome::Exclusive(Box::pin(async move {
                 let mut out = Outbox::new();
                 let encoded = self.encode(&response.await, codes, &mut out);
@@ -457,7 +457,7 @@ impl Responder {
         let mark = begin_response(out, correlation_id, flexible);
         let start = out.buffer().len();
         let encoded = response.encode(out.buffer(), version);
-        let failed = match encoded {
+        let reason = match encoded {
             Ok(()) if out.buffer().len() - start <= MAX_RESPONSE_BYTES => {
                 results::note_body(key, version, &out.buffer()[start..]);
                 out.end_frame(mark);
@@ -468,6 +468,6 @@ impl Responder {
         };
 
         out.cancel_frame(mark);
-        Err(format!("API key {key} version {version}: the response cannot be encoded: {failed}"))
+        Err(format!("API key {key} version {version}: the response cannot be encoded: {reason}"))
     }
 }

@@ -47,11 +47,11 @@ pub(crate) async fn update_metadata(
         .zk_metadata
         .read_configs(request.topic_states.iter().map(|topic| (topic.topic_name.as_str(), topic.topic_id)))
         .await;
-    let zk_metadata = broker.zk_metadata.update_metadata(broker.arrival, &request);
-    if let Ok(offset) = zk_metadata {
+    let result = broker.zk_metadata.update_metadata(broker.arrival, &request);
+    if let Ok(offset) = result {
         broker.metadata.has_applied(offset).await;
     }
-    UpdateMetadataResponse { error_code: zk_metadata.err().unwrap_or(ErrorCode::NONE).code() }
+    UpdateMetadataResponse { error_code: result.err().unwrap_or(ErrorCode::NONE).code() }
 }
 
 pub(crate) async fn leader_and_isr(
@@ -65,8 +65,8 @@ pub(crate) async fn leader_and_isr(
         .await;
     let logs = |topic_id, replica: &_| replicas.log_state(topic_id, replica);
     let (offset, mut response) = match zk_metadata.leader_and_isr(arrival, &request, &logs) {
-        Ok(zk_metadata) => zk_metadata,
-        Err(code) => return refused(&request, code),
+        Ok(accepted) => accepted,
+        Err(code) => return error_response(&request, code),
     };
     metadata.has_applied(offset).await;
     for (topic, results) in request.topic_states.iter().zip(&mut response.topics) {
@@ -100,7 +100,7 @@ pub(crate) async fn stop_replica(broker: ControlContext, request: StopReplicaReq
     }
 }
 
-fn refused(request: &LeaderAndIsrRequest, code: ErrorCode) -> LeaderAndIsrResponse {
+fn error_response(request: &LeaderAndIsrRequest, code: ErrorCode) -> LeaderAndIsrResponse {
     let error_code = code.code();
     let error = |partition_index| LeaderAndIsrPartitionError {
         partition_index,

@@ -65,7 +65,7 @@ const PARTITION_BYTES: usize = 60;
 
 /// The first version with a size limit for the whole response (KIP-74). From this version on, clients change
 /// the order of the partitions between requests, so that no partition is starved.
-const TAKES_TURNS: i16 = 3;
+const ROTATES_PARTITIONS: i16 = 3;
 
 /// Requests with up to this many partitions are not checked for duplicates.
 const FEW_PARTITIONS: usize = 64;
@@ -83,11 +83,11 @@ struct Fetch {
     /// The partitions that the client may not read.
     forbidden: Vec<PartitionRequest>,
     /// The partitions with an injected error.
-    refused: Option<Box<Refused>>,
+    injected: Option<Box<Refused>>,
     limits: Limits,
     min_bytes: usize,
     /// The consumer's principal and client id, if client quotas are enabled.
-    limited: Option<(Arc<Principal>, String)>,
+    quota_client: Option<(Arc<Principal>, String)>,
     /// The state of the down-conversion to an old message format. Set only for Fetch versions before 4.
     conversion: Option<Box<Conversion>>,
 }
@@ -130,9 +130,9 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
         connection.muting.follower();
     }
 
-    let limited = (ctx.client_quotas.is_on() && follower.is_none())
+    let quota_client = (ctx.client_quotas.is_on() && follower.is_none())
         .then(|| (connection.principal.clone(), header.client_id(frame).unwrap_or_default().into_owned()));
-    let limits = read_limits(ctx, request, version, follower, limited.as_ref());
+    let limits = read_limits(ctx, request, version, follower, quota_client.as_ref());
     let min_bytes = if limits.wants_records { to_size(request.min_bytes).min(limits.max_bytes) } else { 1 };
     // Do not wait for records if fault injection adds an error to this fetch.
     let max_wait_ms = if connection.refusal.is_some() { 0 } else { request.max_wait_ms };
@@ -140,9 +140,9 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
 
     // Merge the request into its fetch session, and remove the partitions that must not be read.
     let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
-    let asked = session_request(request, &limits, access.as_ref());
-    let resolved = resolve(ctx, access.as_ref(), connection.refusal.as_deref(), &limits, asked);
-    let (session, forbidden, refused) = match resolved {
+    let requested = session_request(request, &limits, access.as_ref());
+    let resolved = resolve(ctx, access.as_ref(), connection.refusal.as_deref(), &limits, requested);
+    let (session, forbidden, injected) = match resolved {
         Ok(resolved) => resolved,
         Err(error) => {
             error_codes::note(error);
@@ -159,10 +159,10 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
         correlation_id: header.correlation_id,
         session,
         forbidden,
-        refused,
+        injected,
         limits,
         min_bytes,
-        limited,
+        quota_client,
         conversion: (version < BATCHES).then(|| Box::new(Conversion::new(ctx, connection))),
     };
 
@@ -178,7 +178,7 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
 
     // Respond from this thread, unless records must be loaded from disk or converted first.
     if is_due && !is_cold && stalled.is_none() && version >= BATCHES {
-        fetch.answer(results, out);
+        fetch.respond(results, out);
         return RequestOutcome::Answered;
     }
 
@@ -193,18 +193,18 @@ fn to_size(bytes: i32) -> usize {
     usize::try_from(bytes).unwrap_or(0)
 }
 
-/// Computes how many bytes a request may read, and up to which offset. `limited` is the consumer's principal
+/// Computes how many bytes a request may read, and up to which offset. `quota_client` is the consumer's principal
 /// and client id if client quotas apply to it.
 fn read_limits(
     ctx: &Context,
     request: &FetchRequest,
     version: i16,
     follower: Option<FollowerId>,
-    limited: Option<&(Arc<Principal>, String)>,
+    quota_client: Option<&(Arc<Principal>, String)>,
 ) -> Limits {
     let mut max_bytes =
         to_size(request.max_bytes).min(to_size(ctx.settings().fetch_max_bytes)).min(MAX_ANSWER_BYTES);
-    if let Some(client) = limited {
+    if let Some(client) = quota_client {
         max_bytes = max_bytes.min(ctx.client_quotas.most_fetched(&ctx.metadata.image(), consumer(client)));
     }
 
@@ -223,16 +223,16 @@ type Resolved = (FetchContext, Vec<PartitionRequest>, Option<Box<Refused>>);
 fn resolve(
     ctx: &Context,
     access: Option<&Access>,
-    refusal: Option<&Refusal>,
+    injected_error: Option<&Refusal>,
     limits: &Limits,
-    asked: SessionRequest,
+    requested: SessionRequest,
 ) -> Result<Resolved, ErrorCode> {
-    let (mut session, forbidden) = authorize::session(ctx, access, limits.follower.is_some(), asked)?;
+    let (mut session, forbidden) = authorize::session(ctx, access, limits.follower.is_some(), requested)?;
     session.name_topics(|id| ctx.metadata.image().topics.by_id(id).map(|topic| topic.name.clone()));
-    let Some(refusal) = refusal else { return Ok((session, forbidden, None)) };
+    let Some(injected_error) = injected_error else { return Ok((session, forbidden, None)) };
 
-    match Refused::take(refusal, &mut session, limits.version) {
-        Ok(refused) => Ok((session, forbidden, Some(refused))),
+    match Refused::take(injected_error, &mut session, limits.version) {
+        Ok(injected) => Ok((session, forbidden, Some(injected))),
         Err(error) => {
             // Close the session. A response with a top-level error carries no session id, so the client would
             // never use this session again.
@@ -279,11 +279,11 @@ impl Fetch {
 
             // The ACLs may have changed during the wait.
             if let Some(access) = access.and_then(|access| self.ctx.changed_access(&access)) {
-                self.check_again(&access, &mut results);
+                self.reauthorize(&access, &mut results);
             }
 
             let mut out = Outbox::new();
-            self.answer(results, &mut out);
+            self.respond(results, &mut out);
             Some(out)
         }))
     }
@@ -293,7 +293,7 @@ impl Fetch {
     async fn wait(&mut self, wait: &Arc<Wait>, mut timer: Pin<&mut Sleep>) -> Vec<ReadResult> {
         let is_replicating = self.limits.follower.is_some() && self.limits.wants_records;
         let event = if is_replicating { WaitsFor::Appends } else { WaitsFor::Commits };
-        let _turn = is_replicating.then(|| wait.turn());
+        let _wakeup_guard = is_replicating.then(|| wait.turn());
 
         let mut registrations = Vec::new();
         let mut registered = 0;
@@ -325,8 +325,8 @@ impl Fetch {
             // Sleep until the missing bytes have arrived. With read_committed, the end of a transaction can
             // make any number of bytes readable, so every change must wake the fetch.
             if self.limits.bound != ReadBound::LastStableOffset {
-                let have: usize = results.iter().map(ReadResult::len).sum();
-                wait.expect((self.min_bytes - have) as i64);
+                let available: usize = results.iter().map(ReadResult::len).sum();
+                wait.expect((self.min_bytes - available) as i64);
             }
             tokio::select! {
                 biased;
@@ -351,7 +351,7 @@ impl Fetch {
         // partition with records is guaranteed to return some. These clients always list their partitions in
         // the same order, so the later ones could starve.
         let first = match self.version {
-            TAKES_TURNS.. => 0,
+            ROTATES_PARTITIONS.. => 0,
             _ => RandomState::new().hash_one(()) as usize % self.session.partitions.len().max(1),
         };
         self.session.partitions.rotate_left(first);
@@ -361,15 +361,15 @@ impl Fetch {
             let before = offsets(&self.session.partitions);
             let requests = &mut self.session.partitions;
             conversion.convert(&self.ctx, requests, &mut results, &self.limits).await;
-            let has_news = results.iter().any(|result| result.len() > 0 || result.error != ErrorCode::NONE);
-            if has_news || wait.is_ended() || offsets(requests) == before {
+            let has_result = results.iter().any(|result| result.len() > 0 || result.error != ErrorCode::NONE);
+            if has_result || wait.is_ended() || offsets(requests) == before {
                 break results;
             }
         };
 
         self.session.partitions.rotate_right(first);
         results.rotate_right(first);
-        if let Some(client) = &self.limited {
+        if let Some(client) = &self.quota_client {
             conversion.count_time(&self.ctx, consumer(client));
         }
         self.conversion = Some(conversion);
@@ -378,13 +378,13 @@ impl Fetch {
 
     /// Authorizes the partitions again after the ACLs have changed during the wait. Drops the results of
     /// those that the client may not read any more.
-    fn check_again(&mut self, access: &Access, results: &mut Vec<ReadResult>) {
+    fn reauthorize(&mut self, access: &Access, results: &mut Vec<ReadResult>) {
         let image = self.ctx.metadata.image();
         let is_follower = self.limits.follower.is_some();
-        let lost = authorize::forbidden(&image, access, is_follower, &mut self.session.partitions);
-        let keys: HashSet<_> = lost.iter().map(|partition| &partition.key).collect();
+        let denied = authorize::forbidden(&image, access, is_follower, &mut self.session.partitions);
+        let keys: HashSet<_> = denied.iter().map(|partition| &partition.key).collect();
         results.retain(|result| !keys.contains(&result.key));
-        self.forbidden.extend(lost);
+        self.forbidden.extend(denied);
     }
 
     /// Replaces UNKNOWN_TOPIC_ID with a more specific error if the topic was deleted during the session, as
@@ -403,10 +403,10 @@ impl Fetch {
 
     /// Completes the fetch. Adds results for the partitions that are unauthorized or have an injected error,
     /// charges the quota, updates the fetch session, and writes the response.
-    fn answer(&self, mut results: Vec<ReadResult>, out: &mut Outbox) {
+    fn respond(&self, mut results: Vec<ReadResult>, out: &mut Outbox) {
         self.explain_deleted_topics(&mut results);
-        if let Some(refused) = &self.refused {
-            refused.add_to(&mut results);
+        if let Some(injected) = &self.injected {
+            injected.add_to(&mut results);
         }
         if self.version < old_versions::STORAGE_ERROR {
             old_versions::hide_storage_errors(&mut results);
@@ -426,27 +426,27 @@ impl Fetch {
                 self.ctx.sessions.close(session_id);
                 session_id = NO_SESSION;
             }
-            let answer = FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms, results: Vec::new() };
-            return self.encode(&answer, out);
+            let response = FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms, results: Vec::new() };
+            return self.encode(&response, out);
         }
 
         self.update_session(&mut results);
         let session_id = self.session.session_id;
-        let answer = FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms: 0, results };
-        answer.results.iter().for_each(|result| count(&self.ctx, result));
-        self.encode(&answer, out);
+        let response = FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms: 0, results };
+        response.results.iter().for_each(|result| count(&self.ctx, result));
+        self.encode(&response, out);
     }
 
-    fn encode(&self, answer: &FetchAnswer, out: &mut Outbox) {
+    fn encode(&self, response: &FetchAnswer, out: &mut Outbox) {
         match &self.conversion {
             None => encode(
                 &self.ctx.metadata.leaders(&self.listener),
                 self.version,
                 self.correlation_id,
-                answer,
+                response,
                 out,
             ),
-            Some(conversion) => conversion.encode(self.version, self.correlation_id, answer, out),
+            Some(conversion) => conversion.encode(self.version, self.correlation_id, response, out),
         }
     }
 }
@@ -459,8 +459,8 @@ impl Fetch {
 
         let mut quiet = Vec::new();
         results.retain(|result| {
-            let is_news = !result.is_stalled && session.keep(&result.key, found(result), &mut quiet);
-            is_news || !self.session.incremental
+            let is_included = !result.is_stalled && session.keep(&result.key, found(result), &mut quiet);
+            is_included || !self.session.incremental
         });
 
         // Release the session's lock first. `mark_idle` locks partitions, and no partition may be locked
@@ -473,15 +473,15 @@ impl Fetch {
 
     /// Charges the response to the consumer's quota. Returns the throttle time if the quota is exceeded.
     fn throttle_ms(&self, results: &[ReadResult]) -> Option<i32> {
-        let client = self.limited.as_ref()?;
+        let client = self.quota_client.as_ref()?;
 
         // Charge only what is sent: an incremental response omits unchanged partitions.
         let session =
-            self.session.session.as_ref().filter(|_| self.session.incremental).map(|known| known.lock());
+            self.session.session.as_ref().filter(|_| self.session.incremental).map(|state| state.lock());
         let is_sent = |result: &&ReadResult| {
             session
                 .as_ref()
-                .is_none_or(|known| !result.is_stalled && known.is_news(&result.key, found(result)))
+                .is_none_or(|state| !result.is_stalled && state.is_news(&result.key, found(result)))
         };
         let bytes: usize = results.iter().filter(is_sent).map(|result| result.len() + PARTITION_BYTES).sum();
         drop(session);
@@ -552,18 +552,18 @@ fn follower(request: &FetchRequest, version: i16) -> Option<FollowerId> {
 
 /// Removes duplicate partitions. As in Kafka, the last entry wins.
 fn keep_last_of_each(partitions: &mut Vec<PartitionRequest>) {
-    let mut places = HashMap::with_capacity(partitions.len());
-    let mut kept: Vec<PartitionRequest> = Vec::with_capacity(partitions.len());
+    let mut indexes = HashMap::with_capacity(partitions.len());
+    let mut unique: Vec<PartitionRequest> = Vec::with_capacity(partitions.len());
     for partition in partitions.drain(..) {
-        match places.entry(partition.key.clone()) {
-            Entry::Occupied(place) => kept[*place.get()] = partition,
-            Entry::Vacant(place) => {
-                place.insert(kept.len());
-                kept.push(partition);
+        match indexes.entry(partition.key.clone()) {
+            Entry::Occupied(entry) => unique[*entry.get()] = partition,
+            Entry::Vacant(entry) => {
+                entry.insert(unique.len());
+                unique.push(partition);
             }
         }
     }
-    *partitions = kept;
+    *partitions = unique;
 }
 
 fn session_request(request: &FetchRequest, limits: &Limits, access: Option<&Access>) -> SessionRequest {

@@ -83,9 +83,9 @@ pub(crate) async fn handle(
 }
 
 /// The error codes of a response. Before version 4 there is one code, later one for each key.
-pub(crate) fn error_codes(answer: &FindCoordinatorResponse) -> impl Iterator<Item = i16> {
-    let whole = answer.coordinators.is_empty().then_some(answer.error_code);
-    whole.into_iter().chain(answer.coordinators.iter().map(|coordinator| coordinator.error_code))
+pub(crate) fn error_codes(response: &FindCoordinatorResponse) -> impl Iterator<Item = i16> {
+    let top_level = response.coordinators.is_empty().then_some(response.error_code);
+    top_level.into_iter().chain(response.coordinators.iter().map(|coordinator| coordinator.error_code))
 }
 
 fn coordinator(key: &StrBytes, found: Found, is_share: bool) -> Coordinator {

@@ -169,10 +169,10 @@ pub fn encode_fetch(
             cold: None,
         }
     });
-    let answer =
+    let fetch_response =
         FetchAnswer { error: ErrorCode(error), session_id, throttle_ms: 0, results: results.collect() };
     let mut out = Outbox::new();
-    response::encode(hints, version, correlation_id, &answer, &mut out);
+    response::encode(hints, version, correlation_id, &fetch_response, &mut out);
     let size = out.len();
     (std::mem::take(out.buffer()), size)
 }

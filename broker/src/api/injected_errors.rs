@@ -21,10 +21,10 @@ use crate::wire::TopicKey;
 pub(super) type Refuse = Option<fn(Call, ErrorCode, &mut Outbox) -> RequestOutcome>;
 
 /// A row has the key, the type of the request, names for the request and its version, and the entries for `fill!`.
-macro_rules! refusals {
-    ($($key:ident: $request:ident($asked:pat, $version:pat) { $($entries:tt)* })+) => {$(
+macro_rules! error_responses {
+    ($($key:ident: $request:ident($request_name:pat, $version:pat) { $($entries:tt)* })+) => {$(
         pub(super) const $key: Refuse = Some(|call, code, out| {
-            call.refuse::<$request>(code, out, |$asked, $version, response, code| {
+            call.refuse::<$request>(code, out, |$request_name, $version, response, code| {
                 fill!(response, code, $($entries)*);
             })
         });
@@ -36,7 +36,7 @@ pub(super) const FETCH: Refuse = None;
 
 /// The response still has the brokers. It creates no topic.
 pub(super) const METADATA: Refuse = Some(|call, code, out| {
-    call.check(|_, _, _| Checked::Allowed).later(
+    call.check(|_, _, _| Checked::Allowed).deferred(
         |b, client, request: MetadataRequest| {
             let has_code = client.version >= 13;
             let request = request.with_allow_auto_topic_creation(false);
@@ -67,7 +67,7 @@ pub(super) const API_VERSIONS: Refuse = Some(|call, code, out| {
 });
 
 // Topics and their partitions.
-refusals! {
+error_responses! {
     LIST_OFFSETS: ListOffsetsRequest(r, _) {
         topics[t in r.topics] {
             name = t.name; partitions[p in t.partitions] { partition_index = p.partition_index; code; };
@@ -120,7 +120,7 @@ refusals! {
 }
 
 // Groups and their offsets.
-refusals! {
+error_responses! {
     FIND_COORDINATOR: FindCoordinatorRequest(r, version) {
         if (version < 4) { node_id = BrokerId(-1); port = -1; error; };
         coordinators[key in r.coordinator_keys] { key = key; node_id = BrokerId(-1); port = -1; error; };
@@ -157,9 +157,9 @@ refusals! {
 }
 
 /// Rows for the requests to the share coordinator, which all have the same fields.
-macro_rules! of_share_states {
+macro_rules! share_state_rows {
     ($($key:ident: $request:ident,)+) => {
-        refusals! {$(
+        error_responses! {$(
             $key: $request(r, _) {
                 results[t in r.topics] {
                     topic_id = t.topic_id; partitions[p in t.partitions] { partition = p.partition; error; };
@@ -169,7 +169,7 @@ macro_rules! of_share_states {
     };
 }
 
-of_share_states! {
+share_state_rows! {
     INITIALIZE_SHARE_GROUP_STATE: InitializeShareGroupStateRequest,
     READ_SHARE_GROUP_STATE: ReadShareGroupStateRequest,
     WRITE_SHARE_GROUP_STATE: WriteShareGroupStateRequest,
@@ -178,7 +178,7 @@ of_share_states! {
 }
 
 // Share groups.
-refusals! {
+error_responses! {
     SHARE_GROUP_HEARTBEAT: ShareGroupHeartbeatRequest(_, _) { error; }
     SHARE_GROUP_DESCRIBE: ShareGroupDescribeRequest(r, _) { groups[id in r.group_ids] { group_id = id; error; }; }
     SHARE_FETCH: ShareFetchRequest(_, _) { error; }
@@ -191,7 +191,7 @@ refusals! {
 }
 
 // Producers and transactions.
-refusals! {
+error_responses! {
     INIT_PRODUCER_ID: InitProducerIdRequest(_, _) { producer_epoch = -1; code; }
     ADD_PARTITIONS_TO_TXN: AddPartitionsToTxnRequest(r, version) {
         if (version >= 4) { code; };
@@ -221,7 +221,7 @@ refusals! {
 }
 
 // Logins, permissions and quotas.
-refusals! {
+error_responses! {
     SASL_HANDSHAKE: SaslHandshakeRequest(_, _) { code; }
     SASL_AUTHENTICATE: SaslAuthenticateRequest(_, _) { error; }
     DESCRIBE_ACLS: DescribeAclsRequest(_, _) { error; }
@@ -252,7 +252,7 @@ fn users(request: AlterUserScramCredentialsRequest) -> BTreeSet<StrBytes> {
 }
 
 // The cluster and its settings.
-refusals! {
+error_responses! {
     DESCRIBE_CONFIGS: DescribeConfigsRequest(r, _) {
         results[c in r.resources] { resource_type = c.resource_type; resource_name = c.resource_name; error; };
     }
@@ -273,7 +273,7 @@ refusals! {
 }
 
 // Between the nodes in ZooKeeper mode.
-refusals! {
+error_responses! {
     LEADER_AND_ISR: LeaderAndIsrRequest(r, _) {
         code;
         topics[t in r.topic_states] {
@@ -291,16 +291,16 @@ refusals! {
 
 /// Takes the refused topics out of a request. Returns what adds their errors to the response.
 pub(super) fn metadata_topics(
-    refusal: &Refusal,
-    asked: &mut MetadataRequest,
+    injected_error: &Refusal,
+    request: &mut MetadataRequest,
 ) -> Completion<MetadataResponse> {
-    let (code, topics) = (refusal.code, asked.topics.get_or_insert_default());
+    let (code, topics) = (injected_error.code, request.topics.get_or_insert_default());
     let failed = split_off(topics, |topic| {
         let key = match topic.name.as_ref().filter(|_| topic.topic_id.is_nil()) {
             Some(name) => TopicKey::Name(name.as_str().into()),
             None => TopicKey::Id(topic.topic_id),
         };
-        !refusal.hits(&key, WHOLE_TOPIC)
+        !injected_error.hits(&key, WHOLE_TOPIC)
     });
     let is_none_left = topics.is_empty();
     Box::new(move |response| {
@@ -312,22 +312,22 @@ pub(super) fn metadata_topics(
     })
 }
 
-macro_rules! in_part {
+macro_rules! partial_failures {
     ($($name:ident($request:ty) -> $response:ty;)+) => {$(
         /// Takes the refused partitions out of a request. Returns what adds their errors to the response.
-        pub(super) fn $name(refusal: &Refusal, asked: &mut $request) -> Completion<$response> {
-            let (code, mut refused) = (refusal.code, Vec::new());
-            asked.topics.retain_mut(|topic| {
+        pub(super) fn $name(injected_error: &Refusal, request: &mut $request) -> Completion<$response> {
+            let (code, mut failed_topics) = (injected_error.code, Vec::new());
+            request.topics.retain_mut(|topic| {
                 let key = TopicKey::Name(topic.name.as_str().into());
-                let failed = split_off(&mut topic.partitions, |p| !refusal.hits(&key, p.partition_index));
-                refused.extend((!failed.is_empty()).then(|| (topic.name.clone(), failed)));
+                let failed = split_off(&mut topic.partitions, |p| !injected_error.hits(&key, p.partition_index));
+                failed_topics.extend((!failed.is_empty()).then(|| (topic.name.clone(), failed)));
                 !topic.partitions.is_empty()
             });
             Box::new(move |response| {
                 // Some clients keep only one entry for each topic.
-                let places: HashMap<_, usize> = response.topics.iter().map(|topic| topic.name.clone()).zip(0..).collect();
-                for (name, failed) in refused {
-                    let topic = match places.get(&name) {
+                let indexes: HashMap<_, usize> = response.topics.iter().map(|topic| topic.name.clone()).zip(0..).collect();
+                for (name, failed) in failed_topics {
+                    let topic = match indexes.get(&name) {
                         Some(at) => &mut response.topics[*at],
                         None => push_default(&mut response.topics),
                     };
@@ -338,7 +338,7 @@ macro_rules! in_part {
     )+};
 }
 
-in_part! {
+partial_failures! {
     list_offsets(ListOffsetsRequest) -> ListOffsetsResponse;
     offset_commit(OffsetCommitRequest) -> OffsetCommitResponse;
 }

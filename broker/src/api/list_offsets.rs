@@ -50,7 +50,7 @@ pub(crate) async fn handle(
     };
     let lookup = Lookup { replicas, version, bound, any_replica: request.replica_id.0 == DEBUGGING_REPLICA };
     // A partition that is named twice gets one error.
-    let mut refused = HashSet::new();
+    let mut reported = HashSet::new();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
@@ -58,12 +58,12 @@ pub(crate) async fn handle(
             let key = (topic.name.clone(), partition.partition_index);
             let found = if !duplicates.contains(&key) {
                 lookup.find(&topic.name.0, partition).await
-            } else if refused.insert(key) {
+            } else if reported.insert(key) {
                 Err(ErrorCode::INVALID_REQUEST)
             } else {
                 continue;
             };
-            partitions.push(lookup.answer(partition.partition_index, found));
+            partitions.push(lookup.partition_response(partition.partition_index, found));
         }
         topics.push(ListOffsetsTopicResponse::default().with_name(topic.name).with_partitions(partitions));
     }
@@ -101,7 +101,7 @@ struct Lookup {
 }
 
 impl Lookup {
-    fn answer(&self, index: i32, found: Result<Found, ErrorCode>) -> ListOffsetsPartitionResponse {
+    fn partition_response(&self, index: i32, found: Result<Found, ErrorCode>) -> ListOffsetsPartitionResponse {
         let (error, found) = match found {
             Ok(found) => (ErrorCode::NONE, found),
             Err(error) => (error, Found::NOTHING),
@@ -126,9 +126,9 @@ impl Lookup {
         ) {
             return self.end_of_log(&partition, request);
         }
-        drop(self.enter(&partition, request)?);
+        drop(self.lock_checked(&partition, request)?);
         let found = self.search(&partition, request.timestamp).await?;
-        let state = self.enter(&partition, request)?;
+        let state = self.lock_checked(&partition, request)?;
         let offsets = partition.offsets(&state);
         match found {
             Some(found) if found.offset < offsets.bound(self.bound) => Ok(Found {
@@ -144,7 +144,7 @@ impl Lookup {
     }
 
     /// Locks a partition, and checks that this broker may respond for it.
-    fn enter<'a>(
+    fn lock_checked<'a>(
         &self,
         partition: &'a Partition,
         request: &ListOffsetsPartition,
@@ -159,7 +159,7 @@ impl Lookup {
     }
 
     fn end_of_log(&self, partition: &Partition, request: &ListOffsetsPartition) -> Result<Found, ErrorCode> {
-        let state = self.enter(partition, request)?;
+        let state = self.lock_checked(partition, request)?;
         let offsets = partition.offsets(&state);
         match request.timestamp {
             LATEST => {

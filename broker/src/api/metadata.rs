@@ -43,21 +43,21 @@ pub(crate) async fn handle(
         && let Some(topics) = &request.topics
         && topics.iter().any(|topic| topic.name.is_none() || !topic.topic_id.is_nil())
     {
-        return refused(topics);
+        return lookup_by_id_error(topics);
     }
-    let mut wanted = Wanted::of(&request, client.version);
+    let mut requested = Requested::of(&request, client.version);
     let mut forbidden = Vec::new();
     let (mut image, mut missing_error) = (metadata.image(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-    if let Wanted::Topics(topics) = &mut wanted {
+    if let Requested::Topics(topics) = &mut requested {
         if client.access.is_limited() {
             forbidden = split_off(topics, |topic| may_see(&client.access, &image, topic));
         }
         if request.allow_auto_topic_creation && auto_topics.are_enabled() {
             let is_missing =
-                |t: &WantedTopic| t.name.as_ref().is_some_and(|name| image.topics.by_name(name).is_none());
+                |t: &RequestedTopic| t.name.as_ref().is_some_and(|name| image.topics.by_name(name).is_none());
             if topics.iter().any(is_missing) && !client.access.may_also(Operation::Create, Resource::CLUSTER)
             {
-                let may_create = |t: &WantedTopic| may(&client.access, Operation::Create, t.name.as_ref());
+                let may_create = |t: &RequestedTopic| may(&client.access, Operation::Create, t.name.as_ref());
                 forbidden.extend(split_off(topics, |topic| !is_missing(topic) || may_create(topic)));
             }
             let missing = topics.iter().filter(|t| is_missing(t)).filter_map(|t| t.name.as_ref());
@@ -79,14 +79,14 @@ pub(crate) async fn handle(
             client.access.cluster_operations(request.include_cluster_authorized_operations),
         );
     let describe = Describe { image: &image, client: &client, request: &request, missing_error };
-    response.topics = match wanted {
-        Wanted::All => {
-            let sees = |topic: &&Arc<TopicImage>| {
+    response.topics = match requested {
+        Requested::All => {
+            let may_describe = |topic: &&Arc<TopicImage>| {
                 client.access.may_also(Operation::Describe, Resource::topic(&topic.name))
             };
-            image.topics.iter().filter(sees).map(|topic| describe.topic(topic)).collect()
+            image.topics.iter().filter(may_describe).map(|topic| describe.topic(topic)).collect()
         }
-        Wanted::Topics(topics) => topics.iter().map(|topic| describe.wanted(topic)).collect(),
+        Requested::Topics(topics) => topics.iter().map(|topic| describe.requested(topic)).collect(),
     };
     response.topics.extend(forbidden.into_iter().map(|topic| {
         MetadataResponseTopic::default()
@@ -98,8 +98,8 @@ pub(crate) async fn handle(
 }
 
 /// Whether the client may know of this topic. It may know that there is no topic with some id.
-fn may_see(access: &Access, image: &MetadataImage, wanted: &WantedTopic) -> bool {
-    let name = wanted.name.as_ref().or_else(|| image.topics.by_id(wanted.id).map(|topic| &topic.name));
+fn may_see(access: &Access, image: &MetadataImage, requested: &RequestedTopic) -> bool {
+    let name = requested.name.as_ref().or_else(|| image.topics.by_id(requested.id).map(|topic| &topic.name));
     may(access, Operation::Describe, name)
 }
 
@@ -108,7 +108,7 @@ fn may(access: &Access, operation: Operation, name: Option<&StrBytes>) -> bool {
 }
 
 /// The error for a lookup by id in versions 10 and 11. They have a field for topic ids, but no lookup by id.
-fn refused(topics: &[MetadataRequestTopic]) -> MetadataResponse {
+fn lookup_by_id_error(topics: &[MetadataRequestTopic]) -> MetadataResponse {
     let topic = |topic: &MetadataRequestTopic| {
         MetadataResponseTopic::default()
             .with_error_code(ErrorCode::INVALID_REQUEST.code())
@@ -121,17 +121,17 @@ fn refused(topics: &[MetadataRequestTopic]) -> MetadataResponse {
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct WantedTopic {
+struct RequestedTopic {
     name: Option<StrBytes>,
     id: Uuid,
 }
 
-enum Wanted {
+enum Requested {
     All,
-    Topics(Vec<WantedTopic>),
+    Topics(Vec<RequestedTopic>),
 }
 
-impl Wanted {
+impl Requested {
     fn of(request: &MetadataRequest, version: i16) -> Self {
         match &request.topics {
             None => Self::All,
@@ -141,7 +141,7 @@ impl Wanted {
                 topics
                     .iter()
                     .filter(|t| !t.topic_id.is_nil())
-                    .map(|t| WantedTopic { name: None, id: t.topic_id })
+                    .map(|t| RequestedTopic { name: None, id: t.topic_id })
                     .collect::<BTreeSet<_>>()
                     .into_iter()
                     .collect(),
@@ -150,7 +150,7 @@ impl Wanted {
             Some(topics) => Self::Topics(
                 topics
                     .iter()
-                    .map(|t| WantedTopic { name: t.name.as_ref().map(|n| n.0.clone()), id: t.topic_id })
+                    .map(|t| RequestedTopic { name: t.name.as_ref().map(|n| n.0.clone()), id: t.topic_id })
                     .collect::<BTreeSet<_>>()
                     .into_iter()
                     .collect(),
@@ -187,12 +187,12 @@ struct Describe<'a> {
 }
 
 impl Describe<'_> {
-    fn wanted(&self, wanted: &WantedTopic) -> MetadataResponseTopic {
-        let found = match &wanted.name {
+    fn requested(&self, requested: &RequestedTopic) -> MetadataResponseTopic {
+        let found = match &requested.name {
             Some(name) => self.image.topics.by_name(name),
-            None => self.image.topics.by_id(wanted.id),
+            None => self.image.topics.by_id(requested.id),
         };
-        match (found, &wanted.name) {
+        match (found, &requested.name) {
             (Some(topic), _) => self.topic(topic),
             (None, Some(name)) => {
                 let error = if auto_topics::is_valid_name(name) {
@@ -200,23 +200,23 @@ impl Describe<'_> {
                 } else {
                     ErrorCode::INVALID_TOPIC_EXCEPTION
                 };
-                self.missing(error, wanted)
+                self.missing(error, requested)
             }
-            (None, None) => self.missing(ErrorCode::UNKNOWN_TOPIC_ID, wanted),
+            (None, None) => self.missing(ErrorCode::UNKNOWN_TOPIC_ID, requested),
         }
     }
 
-    fn missing(&self, error: ErrorCode, wanted: &WantedTopic) -> MetadataResponseTopic {
+    fn missing(&self, error: ErrorCode, requested: &RequestedTopic) -> MetadataResponseTopic {
         MetadataResponseTopic::default()
             .with_error_code(error.code())
-            .with_name(match &wanted.name {
+            .with_name(match &requested.name {
                 Some(name) => Some(TopicName(name.clone())),
                 // Before version 12, the name cannot be null.
                 None => (self.client.version < 12).then(TopicName::default),
             })
-            .with_topic_id(wanted.id)
-            .with_is_internal(wanted.name.as_deref().is_some_and(is_internal))
-            .with_topic_authorized_operations(self.operations(wanted.name.as_deref()))
+            .with_topic_id(requested.id)
+            .with_is_internal(requested.name.as_deref().is_some_and(is_internal))
+            .with_topic_authorized_operations(self.operations(requested.name.as_deref()))
     }
 
     fn operations(&self, topic: Option<&str>) -> i32 {
@@ -235,8 +235,8 @@ impl Describe<'_> {
 
     fn partition(&self, id: i32, p: &PartitionRegistration) -> MetadataResponsePartition {
         let leader = self.image.cluster.broker(p.leader).filter(|broker| !broker.fenced);
-        let (replicas, isr) = (self.shown(&p.replicas), self.shown(&p.isr));
-        let is_whole = replicas.len() == p.replicas.len() && isr.len() == p.isr.len();
+        let (replicas, isr) = (self.visible_replicas(&p.replicas), self.visible_replicas(&p.isr));
+        let is_complete = replicas.len() == p.replicas.len() && isr.len() == p.isr.len();
         let error = match leader {
             None => ErrorCode::LEADER_NOT_AVAILABLE,
             Some(leader) if leader.listener(&self.client.listener).is_none() => {
@@ -246,7 +246,7 @@ impl Describe<'_> {
                     ErrorCode::LEADER_NOT_AVAILABLE
                 }
             }
-            Some(_) if !is_whole => ErrorCode::REPLICA_NOT_AVAILABLE,
+            Some(_) if !is_complete => ErrorCode::REPLICA_NOT_AVAILABLE,
             Some(_) => ErrorCode::NONE,
         };
         let has_leader = matches!(error, ErrorCode::NONE | ErrorCode::REPLICA_NOT_AVAILABLE);
@@ -261,7 +261,7 @@ impl Describe<'_> {
     }
 
     /// The replicas in the response. Only v0 leaves out some of them.
-    fn shown(&self, replicas: &[i32]) -> Vec<BrokerId> {
+    fn visible_replicas(&self, replicas: &[i32]) -> Vec<BrokerId> {
         let is_reachable = |id: &&i32| {
             let broker = self.image.cluster.broker(**id).filter(|broker| !broker.fenced);
             broker.is_some_and(|broker| broker.listener(&self.client.listener).is_some())

@@ -28,10 +28,10 @@ pub(crate) async fn handle(
                 .partitions
                 .iter()
                 .map(|p| {
-                    let answer = EpochEndOffset::default().with_partition(p.partition);
+                    let result = EpochEndOffset::default().with_partition(p.partition);
                     match find(&replicas, &topic.topic.0, p) {
-                        Ok((epoch, end)) => answer.with_leader_epoch(epoch).with_end_offset(end),
-                        Err(error) => answer.with_error_code(error.code()),
+                        Ok((epoch, end)) => result.with_leader_epoch(epoch).with_end_offset(end),
+                        Err(error) => result.with_error_code(error.code()),
                     }
                 })
                 .collect();

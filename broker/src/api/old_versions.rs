@@ -44,9 +44,9 @@ pub(super) fn translated(
             Some(()) => RequestOutcome::Answered,
             None => RequestOutcome::Close("cannot convert the response to the requested version".to_owned()),
         },
-        RequestOutcome::Pending(answer) => RequestOutcome::Pending(translator.later(answer)),
-        RequestOutcome::Exclusive(answer) => RequestOutcome::Exclusive(translator.later(answer)),
-        RequestOutcome::Last(answer) => RequestOutcome::Last(translator.later(answer)),
+        RequestOutcome::Pending(pending) => RequestOutcome::Pending(translator.translate_later(pending)),
+        RequestOutcome::Exclusive(pending) => RequestOutcome::Exclusive(translator.translate_later(pending)),
+        RequestOutcome::Last(pending) => RequestOutcome::Last(translator.translate_later(pending)),
         other @ (RequestOutcome::Unanswered | RequestOutcome::Early(_) | RequestOutcome::Close(_)) => other,
     }
 }
@@ -68,9 +68,9 @@ struct ResponseTranslator {
 }
 
 impl ResponseTranslator {
-    fn later(self, answer: PendingResponse) -> PendingResponse {
+    fn translate_later(self, pending: PendingResponse) -> PendingResponse {
         Box::pin(async move {
-            let (response, mut out) = (answer.await?, Outbox::new());
+            let (response, mut out) = (pending.await?, Outbox::new());
             self.put(response, &mut out).map(|()| out)
         })
     }

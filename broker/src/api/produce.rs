@@ -89,14 +89,14 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     // Decide which partitions may be written. A transactional request may have to wait for the coordinator.
     let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
     let produced = &mut connection.produced;
-    let refusal = connection.refusal.as_deref();
+    let injected_error = connection.refusal.as_deref();
     let received = Received { header, frame, request, listener: &connection.listener };
-    let decide = || authorize::decide(ctx, access.as_ref(), refusal, &received);
+    let decide = || authorize::decide(ctx, access.as_ref(), injected_error, &received);
     if received.request.has_transactional_id() {
         if let Some(wait) = transaction::check(ctx, &received, produced, decide) {
             return wait;
         }
-    } else if access.is_some() || refusal.is_some() {
+    } else if access.is_some() || injected_error.is_some() {
         produced.permits = authorize::permits(decide());
     }
 
@@ -139,7 +139,7 @@ fn handle(
 
     // With acks=0 there is no response, so closing the connection is the only way to report an error.
     if acks == 0 {
-        note_results(&request.topics);
+        report_results(&request.topics);
         let failed = request.topics.iter().flat_map(|t| &t.partitions).find(|p| p.error != ErrorCode::NONE);
         return match failed {
             None => RequestOutcome::Unanswered,
@@ -173,7 +173,7 @@ fn handle(
         }
 
         let mut topics = request.topics;
-        topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(PartitionResult::settle);
+        topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(PartitionResult::complete);
         let mut out = Outbox::new();
         encode(&ctx.metadata.leaders(&listener), version, correlation_id, &topics, &mut out);
         Some(out)
@@ -181,7 +181,7 @@ fn handle(
 }
 
 /// Reports each partition's result to the request log and the fault injection rules of `dev`.
-fn note_results(topics: &[TopicResult]) {
+fn report_results(topics: &[TopicResult]) {
     if !results::is_observed() {
         return;
     }
@@ -306,14 +306,14 @@ impl Appending<'_> {
         }
 
         // The decompressed messages are in memory twice while they are converted.
-        let fitting = (self.ctx.decompressions.free_memory() / 2).max(ALWAYS_ALLOWED);
+        let memory_limit = (self.ctx.decompressions.free_memory() / 2).max(ALWAYS_ALLOWED);
         match message_set::to_batch(
             set,
-            max_decompressed(set.len().min(max_bytes), CLIENT_RATIO).min(fitting),
+            max_decompressed(set.len().min(max_bytes), CLIENT_RATIO).min(memory_limit),
         ) {
             Ok(Some(mut batch)) => self.append(partition, &mut batch, result),
             Ok(None) => self.append(partition, set, result),
-            Err(refused) => result.error = refused.code(),
+            Err(error) => result.error = error.code(),
         }
     }
 
@@ -322,15 +322,15 @@ impl Appending<'_> {
         let now_ms = clock::now_ms();
         let settings = partition.settings();
         let args = settings.validate_args(&partition.name, now_ms);
-        if let Err(refused) = validate::check_request(self.header.api_version, records) {
-            result.error = refused.code();
+        if let Err(error) = validate::check_request(self.header.api_version, records) {
+            result.error = error.code();
             return;
         }
 
         let validated = match self.produced.unpacking.validate(records, &args, &self.ctx.decompressions) {
             Ok(validated) => validated,
-            Err(refused) => {
-                result.refuse(&refused, partition);
+            Err(error) => {
+                result.reject(&error, partition);
                 return;
             }
         };
@@ -367,20 +367,20 @@ impl Appending<'_> {
         let reserve = ctx.replicas.reserve_of(partition);
         if reserve.blocks(&partition.name.topic) && state.is_leader() {
             ctx.replicas.step_aside(partition, &mut state);
-            return result.refuse_for_space(ctx.config.node_id);
+            return result.reject_for_space(ctx.config.node_id);
         }
         if self.acks == -1
             && let Some(follower) = state.needed_follower_without_space()
         {
-            return result.refuse_for_space(follower);
+            return result.reject_for_space(follower);
         }
         if let Err(error) = writable(partition, &state, self.acks) {
             result.error = error;
             return;
         }
 
-        let by = ProducerArgs { origin: AppendOrigin::Client, guard: self.guard };
-        let info = match partition.append_as_leader(&mut state, records, by, now_ms) {
+        let producer_args = ProducerArgs { origin: AppendOrigin::Client, guard: self.guard };
+        let info = match partition.append_as_leader(&mut state, records, producer_args, now_ms) {
             Ok(info) => info,
             Err(error) => {
                 drop(state);
@@ -462,17 +462,17 @@ fn log_start_for_error(error: ErrorCode, partition: &Partition) -> i64 {
 impl PartitionResult {
     /// Called when the batch has finished waiting for replication or an fsync. If the wait failed or timed
     /// out, stores the error in this result.
-    fn settle(&mut self) {
+    fn complete(&mut self) {
         let Some(ack) = self.ack.take() else { return };
-        let verdict = ack.verdict().unwrap_or(ErrorCode::REQUEST_TIMED_OUT);
-        if verdict != ErrorCode::NONE {
-            self.error = verdict;
+        let error = ack.verdict().unwrap_or(ErrorCode::REQUEST_TIMED_OUT);
+        if error != ErrorCode::NONE {
+            self.error = error;
             self.base_offset = -1;
         }
     }
 
     #[cold]
-    fn refuse_for_space(&mut self, node_id: i32) {
+    fn reject_for_space(&mut self, node_id: i32) {
         self.error = ErrorCode::KAFKA_STORAGE_ERROR;
         self.message = Some(format!(
             "The disk of broker {node_id} is nearly full: its free space is below log.dir.reserved.space. \
@@ -482,11 +482,11 @@ impl PartitionResult {
 
     /// Records a validation error in this result. As in Kafka, the response has an error message only if
     /// individual records were rejected.
-    fn refuse(&mut self, refused: &ValidateError, partition: &Partition) {
-        self.error = refused.code();
+    fn reject(&mut self, error: &ValidateError, partition: &Partition) {
+        self.error = error.code();
         self.log_start_offset = log_start_for_error(self.error, partition);
-        let errors = refused.record_errors();
-        self.message = (!errors.is_empty()).then(|| refused.to_string());
+        let errors = error.record_errors();
+        self.message = (!errors.is_empty()).then(|| error.to_string());
         self.record_errors = errors.iter().map(|e| (e.batch_index, e.message(&partition.name))).collect();
     }
 }
@@ -499,7 +499,7 @@ pub(crate) fn encode(
     topics: &[TopicResult],
     out: &mut Outbox,
 ) {
-    note_results(topics);
+    report_results(topics);
 
     let flexible = version >= FLEXIBLE;
     let mark = begin_response(out, correlation_id, flexible);

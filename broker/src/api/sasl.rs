@@ -9,12 +9,12 @@ use crate::metrics::error_codes;
 
 /// Answers ILLEGAL_SASL_STATE. The connection goes on.
 pub(super) fn out_of_place(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
-    let Some(answer) = security::sasl::server::answer_out_of_place(request.header) else {
+    let Some(response) = security::sasl::server::answer_out_of_place(request.header) else {
         return RequestOutcome::Close("the response to a SASL request cannot be encoded".to_owned());
     };
     error_codes::note(ErrorCode::ILLEGAL_SASL_STATE);
     let mark = out.begin_frame();
-    out.buffer().extend_from_slice(&answer);
+    out.buffer().extend_from_slice(&response);
     out.end_frame(mark);
     RequestOutcome::Answered
 }

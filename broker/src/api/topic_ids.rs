@@ -35,13 +35,13 @@ fn name_of(image: &MetadataImage, id: Uuid) -> TopicName {
 /// The id of a topic of a response. If no topic has it, that becomes the error of its partitions, unless the whole request has
 /// failed.
 fn id_of<'a>(image: &MetadataImage, name: &str, codes: impl Iterator<Item = &'a mut i16>) -> Option<Uuid> {
-    const OF_TOPIC: [ErrorCode; 3] =
+    const TOPIC_LEVEL_CODES: [ErrorCode; 3] =
         [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::TOPIC_AUTHORIZATION_FAILED];
     let Some(unknown) = name.strip_prefix(UNKNOWN) else {
         return image.topics.by_name(name).map(|topic| topic.id);
     };
     codes
-        .filter(|code| OF_TOPIC.contains(&ErrorCode(**code)))
+        .filter(|code| TOPIC_LEVEL_CODES.contains(&ErrorCode(**code)))
         .for_each(|code| *code = ErrorCode::UNKNOWN_TOPIC_ID.code());
     parse_base64_id(unknown)
 }

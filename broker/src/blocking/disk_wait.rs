@@ -15,11 +15,11 @@ const FIRST_WARNING: Duration = Duration::from_secs(3);
 const MAX_WARNING_INTERVAL: Duration = Duration::from_secs(300);
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-static WAITS: Mutex<Waits> = Mutex::new(Waits { next: 0, under_way: BTreeMap::new(), is_watched: false });
+static WAITS: Mutex<Waits> = Mutex::new(Waits { next: 0, active: BTreeMap::new(), is_watched: false });
 
 struct Waits {
     next: u64,
-    under_way: BTreeMap<u64, Wait>,
+    active: BTreeMap<u64, Wait>,
     is_watched: bool,
 }
 
@@ -51,7 +51,7 @@ impl DiskWait {
         let mut waits = WAITS.lock();
         let id = waits.next;
         waits.next += 1;
-        waits.under_way.insert(id, wait);
+        waits.active.insert(id, wait);
         if !waits.is_watched {
             // If no thread can be started, the work goes on without warnings.
             waits.is_watched =
@@ -63,7 +63,7 @@ impl DiskWait {
 
 impl Drop for DiskWait {
     fn drop(&mut self) {
-        WAITS.lock().under_way.remove(&self.0);
+        WAITS.lock().active.remove(&self.0);
     }
 }
 
@@ -71,11 +71,11 @@ fn watch() {
     loop {
         std::thread::sleep(CHECK_INTERVAL);
         let mut waits = WAITS.lock();
-        if waits.under_way.is_empty() {
+        if waits.active.is_empty() {
             waits.is_watched = false;
             return;
         }
-        for wait in waits.under_way.values_mut() {
+        for wait in waits.active.values_mut() {
             let waited = wait.began.elapsed();
             if wait.is_due(waited) {
                 let (seconds, path) = (waited.as_secs(), wait.path.display());

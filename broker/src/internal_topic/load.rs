@@ -23,13 +23,13 @@ const PIECE_BYTES: usize = 256 << 10;
 pub(crate) struct Loader {
     tasks: Tasks,
     /// Locked while records are applied. So all loads together use at most one processor, and the others serve clients.
-    turn: Arc<Mutex<()>>,
+    apply_lock: Arc<Mutex<()>>,
     running: watch::Sender<usize>,
 }
 
 impl Loader {
     pub(crate) fn new() -> Self {
-        Self { tasks: Tasks::new(), turn: Arc::default(), running: watch::Sender::new(0) }
+        Self { tasks: Tasks::new(), apply_lock: Arc::default(), running: watch::Sender::new(0) }
     }
 
     /// Reads the log of a partition on another thread. An empty log
@@ -46,9 +46,9 @@ impl Loader {
         }
         self.running.send_modify(|running| *running += 1);
         let running = Running(self.running.clone());
-        let (partition, turn, cancelled) = (partition.clone(), self.turn.clone(), self.tasks.cancelled());
+        let (partition, apply_lock, cancelled) = (partition.clone(), self.apply_lock.clone(), self.tasks.cancelled());
         self.tasks.spawn_blocking(move || {
-            read(&partition, &coordinator, load, &turn, &cancelled);
+            read(&partition, &coordinator, load, &apply_lock, &cancelled);
             drop(running);
         });
     }
@@ -78,18 +78,18 @@ fn read<S: Shard>(
     partition: &Arc<Partition>,
     coordinator: &Coordinator<S>,
     mut load: Load<S>,
-    turn: &Mutex<()>,
+    apply_lock: &Mutex<()>,
     cancelled: &CancellationToken,
 ) {
     for piece in pieces(partition) {
         if cancelled.is_cancelled() || !coordinator.is_wanted(&load) {
             return;
         }
-        let _turn = turn.lock();
-        let taken = piece
+        let _guard = apply_lock.lock();
+        let result = piece
             .map_err(|error| error.to_string())
             .and_then(|piece| load.batches(&piece).map_err(|error| error.to_string()));
-        if let Err(error) = taken {
+        if let Err(error) = result {
             // If this broker has lost the replica, the log may be deleted during the read. This is not an error.
             if coordinator.is_wanted(&load) {
                 tracing::error!("{}: the log cannot be loaded: {error}", partition.name);

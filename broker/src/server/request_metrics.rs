@@ -61,9 +61,9 @@ pub(crate) fn call(
             watch.end(ctx, watch.started.elapsed(), Duration::ZERO, out.len().saturating_sub(before));
             outcome
         }
-        RequestOutcome::Pending(answer) => RequestOutcome::Pending(Waiting::begin(ctx, watch, answer)),
-        RequestOutcome::Exclusive(answer) => RequestOutcome::Exclusive(Waiting::begin(ctx, watch, answer)),
-        RequestOutcome::Last(answer) => RequestOutcome::Last(Waiting::begin(ctx, watch, answer)),
+        RequestOutcome::Pending(pending) => RequestOutcome::Pending(Waiting::begin(ctx, watch, pending)),
+        RequestOutcome::Exclusive(pending) => RequestOutcome::Exclusive(Waiting::begin(ctx, watch, pending)),
+        RequestOutcome::Last(pending) => RequestOutcome::Last(Waiting::begin(ctx, watch, pending)),
         outcome @ (RequestOutcome::Close(_) | RequestOutcome::Early(_)) => {
             error_codes::end();
             outcome
@@ -73,8 +73,8 @@ pub(crate) fn call(
 
 impl Watch {
     fn begin(connection: &ConnectionState, frame: &[u8]) -> Self {
-        let word = |at: usize| frame.get(at..at + 2).map_or(-1, |b| i16::from_be_bytes([b[0], b[1]]));
-        let (api_key, version) = (word(0), word(2));
+        let i16_at = |at: usize| frame.get(at..at + 2).map_or(-1, |b| i16::from_be_bytes([b[0], b[1]]));
+        let (api_key, version) = (i16_at(0), i16_at(2));
         let line = is_logged().then(|| Box::new(Line::of(connection, frame)));
         Self { api_key, version, started: Instant::now(), line }
     }
@@ -126,15 +126,15 @@ struct Waiting {
     ctx: Arc<Context>,
     watch: Watch,
     local: Duration,
-    answer: PendingResponse,
+    pending: PendingResponse,
 }
 
 impl Waiting {
-    fn begin(ctx: &Arc<Context>, watch: Watch, answer: PendingResponse) -> PendingResponse {
+    fn begin(ctx: &Arc<Context>, watch: Watch, pending: PendingResponse) -> PendingResponse {
         error_codes::end();
         ctx.metrics.wait(watch.api_key, 1);
         let local = watch.started.elapsed();
-        Box::pin(Self { ctx: ctx.clone(), watch, local, answer })
+        Box::pin(Self { ctx: ctx.clone(), watch, local, pending })
     }
 }
 
@@ -144,7 +144,7 @@ impl Future for Waiting {
     fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         error_codes::begin();
         let began = Instant::now();
-        let mut polled = self.answer.as_mut().poll(cx);
+        let mut polled = self.pending.as_mut().poll(cx);
         let ended = Instant::now();
         self.local += ended - began;
         if let Poll::Ready(Some(out)) = &mut polled {

@@ -16,7 +16,7 @@ use crate::context::Context;
 use crate::limits::client_quotas::{Consumer, Limited, Muting};
 
 /// Requests of brokers. No quota counts them.
-const OF_BROKERS: [i16; 7] = [
+const INTER_BROKER_APIS: [i16; 7] = [
     ApiKey::LEADER_AND_ISR,
     ApiKey::STOP_REPLICA,
     ApiKey::UPDATE_METADATA,
@@ -48,7 +48,7 @@ pub(crate) fn call(
         return RequestOutcome::Early(Box::pin(tokio::time::sleep_until(until)));
     }
     let Ok(header) = HeaderView::parse(frame) else { return serve(connection, frame, out) };
-    let bill = QuotaCharge {
+    let charge = QuotaCharge {
         ctx: ctx.clone(),
         muting: connection.muting.clone(),
         principal: connection.principal.clone(),
@@ -63,35 +63,35 @@ pub(crate) fn call(
     match outcome {
         RequestOutcome::Answered => {
             let bytes = out.len().saturating_sub(bytes_before);
-            bill.settle(out.buffer().get_mut(before..).unwrap_or_default(), bytes, bill.count_request(nanos));
+            charge.complete(out.buffer().get_mut(before..).unwrap_or_default(), bytes, charge.count_request(nanos));
             RequestOutcome::Answered
         }
         RequestOutcome::Unanswered | RequestOutcome::Close(_) => {
             // The client does not wait for a response, so its time does not count.
-            bill.count_request(0.0);
+            charge.count_request(0.0);
             outcome
         }
-        RequestOutcome::Pending(answer) => RequestOutcome::Pending(bill.settle_later(answer, nanos)),
-        RequestOutcome::Exclusive(answer) => RequestOutcome::Exclusive(bill.settle_later(answer, nanos)),
+        RequestOutcome::Pending(pending) => RequestOutcome::Pending(charge.complete_later(pending, nanos)),
+        RequestOutcome::Exclusive(pending) => RequestOutcome::Exclusive(charge.complete_later(pending, nanos)),
         other => other,
     }
 }
 
 impl QuotaCharge {
     /// The request counts at once: its client can leave before the response is ready.
-    fn settle_later(self, answer: PendingResponse, nanos: f64) -> PendingResponse {
+    fn complete_later(self, pending: PendingResponse, nanos: f64) -> PendingResponse {
         let throttle_ms = self.count_request(nanos);
         Box::pin(async move {
-            let mut out = answer.await?;
+            let mut out = pending.await?;
             let bytes = out.len();
-            self.settle(out.buffer(), bytes, throttle_ms);
+            self.complete(out.buffer(), bytes, throttle_ms);
             Some(out)
         })
     }
 
-    fn is_free(&self) -> bool {
+    fn is_exempt(&self) -> bool {
         let key = self.header.api_key;
-        OF_BROKERS.contains(&key) || (key == ApiKey::FETCH && self.muting.is_follower())
+        INTER_BROKER_APIS.contains(&key) || (key == ApiKey::FETCH && self.muting.is_follower())
     }
 
     /// Counts an amount, and mutes the connection if it is too much. Returns the throttle time.
@@ -109,7 +109,7 @@ impl QuotaCharge {
 
     /// Counts the time and the bytes of the request. Returns the throttle time.
     fn count_request(&self, nanos: f64) -> u64 {
-        if self.is_free() {
+        if self.is_exempt() {
             return 0;
         }
         let for_time = self.count(Limited::RequestTime, nanos * 100.0 / 1e9);
@@ -122,8 +122,8 @@ impl QuotaCharge {
     /// Counts the response, and writes the throttle time into it. `frame` is the response with its size field. It may already
     /// have a throttle time: Fetch counts its bytes itself, and the controller counts changes of the metadata. `response_bytes`
     /// includes the parts in files.
-    fn settle(&self, frame: &mut [u8], response_bytes: usize, mut throttle_ms: u64) {
-        if self.is_free() {
+    fn complete(&self, frame: &mut [u8], response_bytes: usize, mut throttle_ms: u64) {
+        if self.is_exempt() {
             return;
         }
         let (key, version) = (self.header.api_key, self.header.api_version);

@@ -47,11 +47,11 @@ impl Permits {
         let Self { mut each, asked } = self;
         if let Some(Asked { places, protocol, codes, .. }) = asked {
             let codes = codes.get().map_or(&[][..], Vec::as_slice);
-            for (at, place) in places.into_iter().enumerate() {
-                let code = codes.get(at).copied().unwrap_or(ErrorCode::NETWORK_EXCEPTION);
-                match (code, &mut each[place]) {
+            for (index, position) in places.into_iter().enumerate() {
+                let code = codes.get(index).copied().unwrap_or(ErrorCode::NETWORK_EXCEPTION);
+                match (code, &mut each[position]) {
                     (ErrorCode::NONE, Permit::Append(guard)) => *guard = protocol.guard_after_answer(*guard),
-                    (code, permit) => *permit = refusal(code, protocol),
+                    (code, permit) => *permit = rejection(code, protocol),
                 }
             }
         }
@@ -61,7 +61,7 @@ impl Permits {
 
 /// Translates the coordinator's errors for producers. Some old clients do not retry after them as they should.
 /// NOT_ENOUGH_REPLICAS makes them retry without a new look at the metadata.
-fn refusal(code: ErrorCode, protocol: Protocol) -> Permit {
+fn rejection(code: ErrorCode, protocol: Protocol) -> Permit {
     match code {
         ErrorCode::INVALID_TXN_STATE => {
             Permit::Refused(code, Some("Partition was not added to the transaction".to_owned()))
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn coordinator_errors_are_translated_so_that_producers_retry() {
-        let told = |code, protocol| match refusal(code, protocol) {
+        let told = |code, protocol| match rejection(code, protocol) {
             Permit::Refused(code, _) => code,
             Permit::Append(_) | Permit::Forbidden(_) => ErrorCode::NONE,
         };

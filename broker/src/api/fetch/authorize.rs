@@ -27,38 +27,38 @@ pub(super) fn session(
     ctx: &Context,
     access: Option<&Access>,
     is_follower: bool,
-    mut asked: SessionRequest,
+    mut request: SessionRequest,
 ) -> Result<(FetchContext, Vec<PartitionRequest>), ErrorCode> {
     let Some(access) = access else {
-        return Ok((ctx.sessions.resolve(asked, net::steady_ms())?, Vec::new()));
+        return Ok((ctx.sessions.resolve(request, net::steady_ms())?, Vec::new()));
     };
 
     let image = ctx.metadata.image();
-    let mut refused = forbidden(&image, access, is_follower, &mut asked.partitions);
+    let mut denied = forbidden(&image, access, is_follower, &mut request.partitions);
 
     // Open a session only if the client has permission for at least one partition. A partition with an
     // unknown topic id does not count, because it passed the check above without any permission.
-    let is_authorized = asked.partitions.iter().any(|partition| match &partition.key.0 {
+    let is_authorized = request.partitions.iter().any(|partition| match &partition.key.0 {
         TopicKey::Id(id) => is_follower || image.topics.by_id(*id).is_some(),
         TopicKey::Name(_) => true,
     });
-    if !is_authorized || !refused.is_empty() {
-        asked.open_none();
+    if !is_authorized || !denied.is_empty() {
+        request.open_none();
     }
 
-    let mut fetch = ctx.sessions.resolve(asked, net::steady_ms())?;
+    let mut fetch = ctx.sessions.resolve(request, net::steady_ms())?;
     if fetch.incremental {
-        if !refused.is_empty() {
+        if !denied.is_empty() {
             ctx.sessions.close(std::mem::replace(&mut fetch.session_id, NO_SESSION));
-            let named: HashSet<_> = refused.iter().map(|partition| &partition.key).collect();
-            fetch.partitions.retain(|partition| !named.contains(&partition.key));
+            let denied_keys: HashSet<_> = denied.iter().map(|partition| &partition.key).collect();
+            fetch.partitions.retain(|partition| !denied_keys.contains(&partition.key));
         }
 
         // Also authorize the partitions that are in the session but not in this request. Idle partitions need
         // no check, because they stop being idle when the ACLs change.
-        refused.extend(forbidden(&image, access, is_follower, &mut fetch.partitions));
+        denied.extend(forbidden(&image, access, is_follower, &mut fetch.partitions));
     }
-    Ok((fetch, refused))
+    Ok((fetch, denied))
 }
 
 /// Takes the partitions that the client may not read out of `partitions`, and returns them.
@@ -82,17 +82,17 @@ pub(super) fn forbidden(
     let counts: Vec<(TopicKey, usize)> =
         partitions.chunk_by(|a, b| a.key.0 == b.key.0).map(|of| (topic(&of[0]), of.len())).collect();
 
-    let mut decided = Vec::with_capacity(partitions.len());
+    let mut decisions = Vec::with_capacity(partitions.len());
     for (key, count) in counts {
         let name = match &key {
             TopicKey::Name(name) => Some(&**name),
             TopicKey::Id(id) => image.topics.by_id(*id).map(|topic| &*topic.name),
         };
         // An unknown topic id is reported later, by the read.
-        let may = name.is_none_or(|name| access.may_each(Operation::Read, Resource::topic(name), count));
-        decided.extend((0..count).map(|_| may));
+        let is_allowed = name.is_none_or(|name| access.may_each(Operation::Read, Resource::topic(name), count));
+        decisions.extend((0..count).map(|_| is_allowed));
     }
 
-    let mut decided = decided.into_iter();
-    split_off(partitions, |_| decided.next().unwrap_or(false))
+    let mut decisions = decisions.into_iter();
+    split_off(partitions, |_| decisions.next().unwrap_or(false))
 }

@@ -18,7 +18,7 @@ use crate::replica::waiters::{IdleRegistration, WaitsFor};
 /// Marks partitions as idle, so that later requests of the session skip them. `quiet` lists the partitions
 /// that had nothing new in this fetch. Each is checked again under its lock before it is marked.
 pub(super) fn mark_idle(ctx: &Context, fetch: &FetchContext, limits: &Limits, quiet: &[Quiet]) {
-    let places = quiet.iter().filter_map(|quiet| {
+    let registrations = quiet.iter().filter_map(|quiet| {
         let request = &quiet.request;
         let partition = ctx.replicas.find(&request.key.0, request.key.1).ok()?;
         let is_redirected = |state: &PartitionState| preferred(ctx, state, request, limits).is_some();
@@ -26,7 +26,7 @@ pub(super) fn mark_idle(ctx: &Context, fetch: &FetchContext, limits: &Limits, qu
     });
 
     // Collect first, because no partition may be locked while the session is locked.
-    fetch.set_idle(places.collect());
+    fetch.set_idle(registrations.collect());
 }
 
 /// Registers a partition as idle in the session. Returns `None` if it is not idle, for example because it has

@@ -26,26 +26,26 @@ impl Refused {
     /// error.
     #[cold]
     pub(super) fn take(
-        refusal: &Refusal,
+        injected_error: &Refusal,
         fetch: &mut FetchContext,
         version: i16,
     ) -> Result<Box<Self>, ErrorCode> {
-        let code = refusal.code;
-        let is_hit = |key: &&PartitionKey| refusal.hits(&key.0, key.1);
-        let mut keys: HashSet<_> = fetch.partitions.iter().map(|p| &p.key).filter(is_hit).cloned().collect();
+        let code = injected_error.code;
+        let is_affected = |key: &&PartitionKey| injected_error.hits(&key.0, key.1);
+        let mut keys: HashSet<_> = fetch.partitions.iter().map(|p| &p.key).filter(is_affected).cloned().collect();
         if let Some(session) = &fetch.session {
             // Idle partitions fail too.
-            keys.extend(session.lock().keys().filter(is_hit).cloned());
+            keys.extend(session.lock().keys().filter(is_affected).cloned());
         }
 
         // Use the top-level error code for session errors, or if there is no partition to put the error on.
-        let is_of_session = matches!(
+        let is_session_error = matches!(
             code,
             ErrorCode::FETCH_SESSION_ID_NOT_FOUND
                 | ErrorCode::INVALID_FETCH_SESSION_EPOCH
                 | ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR
         );
-        if version >= SESSIONS && (is_of_session || (keys.is_empty() && refusal.only.is_none())) {
+        if version >= SESSIONS && (is_session_error || (keys.is_empty() && injected_error.only.is_none())) {
             return Err(code);
         }
 

@@ -41,9 +41,9 @@ pub(super) const STORAGE_ERROR: i16 = 6;
 /// Once a response has this many bytes of converted messages, its remaining partitions return no records.
 const MAX_BYTES: usize = 8 * 1024 * 1024;
 /// The size limit for a response while memory is short, used instead of [`MAX_BYTES`].
-const FEW_BYTES: usize = 1024 * 1024;
+const LOW_MEMORY_MAX_BYTES: usize = 1024 * 1024;
 /// Once this many bytes have been decompressed for a response, its remaining partitions return no records.
-const MAX_OPENED_BYTES: usize = 8 * MAX_BYTES;
+const MAX_DECOMPRESSED_BYTES: usize = 8 * MAX_BYTES;
 /// How many times a fetch tries to reserve memory for the conversion, and the pause between attempts. If all
 /// attempts fail, the response has no records.
 const MEMORY_TRIES: usize = 20;
@@ -91,7 +91,7 @@ impl Conversion {
 
         // Divide the response evenly among the partitions that have records.
         let mut left = limits.max_bytes.min(granted.unwrap_or(0));
-        let mut opened_bytes = 0;
+        let mut decompressed_bytes = 0;
         let share = left / results.iter().filter(|result| result.len() > 0).count().max(1);
 
         for (request, result) in requests.iter_mut().zip(results) {
@@ -105,13 +105,13 @@ impl Conversion {
             // Convert until the size limits are reached. The limits are ignored until one partition has
             // yielded messages, so that the consumer always makes progress.
             let room = usize::try_from(request.max_bytes).unwrap_or(0).min(share);
-            while result.len() > 0 && (self.sets.is_empty() || (left > 0 && opened_bytes < MAX_OPENED_BYTES))
+            while result.len() > 0 && (self.sets.is_empty() || (left > 0 && decompressed_bytes < MAX_DECOMPRESSED_BYTES))
             {
-                match self.in_turn(ctx, result, request.fetch_offset, limits.version, room).await {
+                match self.convert_partition(ctx, result, request.fetch_offset, limits.version, room).await {
                     Err(error) => *result = ReadResult::failed(request.key.clone(), error),
                     Ok(set) if !set.bytes.is_empty() => {
                         left = left.saturating_sub(set.bytes.len());
-                        opened_bytes += set.opened_bytes;
+                        decompressed_bytes += set.opened_bytes;
                         self.sets.insert(request.key.clone(), set.bytes);
                         break;
                     }
@@ -146,7 +146,7 @@ impl Conversion {
 
         for _ in 0..MEMORY_TRIES {
             let granted =
-                [MAX_BYTES, FEW_BYTES].into_iter().find(|most| self.memory.try_hold(stored.min(*most)));
+                [MAX_BYTES, LOW_MEMORY_MAX_BYTES].into_iter().find(|limit| self.memory.try_hold(stored.min(*limit)));
             if granted.is_some() {
                 return granted;
             }
@@ -156,7 +156,7 @@ impl Conversion {
     }
 
     /// Converts the records of one partition.
-    async fn in_turn(
+    async fn convert_partition(
         &mut self,
         ctx: &Context,
         result: &ReadResult,
@@ -167,15 +167,15 @@ impl Conversion {
         let convert = |log: &[u8]| {
             message_set::to_messages(log, i8::from(version >= 2), offset, room).map_err(|error| error.code())
         };
-        let whole = || convert(&stored(result, room)?);
+        let whole = || convert(&read_batches(result, room)?);
         let light = || {
-            let log = stored(result, room.min(LIGHT_BYTES))?;
+            let log = read_batches(result, room.min(LIGHT_BYTES))?;
             Some(light_part(&log)).filter(|part| !part.is_empty()).map(convert).transpose()
         };
 
         // Convert all batches if a decompression slot is free. Otherwise convert only the leading batches
         // that are cheap to convert. If even the first batch is expensive, wait for a decompression slot.
-        if let Ok(_turn) = ctx.unpackers.take() {
+        if let Ok(_slot) = ctx.unpackers.take() {
             return aside(|| self.timed(whole));
         }
         match ctx.converters.run_in_turn(|| self.timed(light)).await? {
@@ -210,15 +210,15 @@ impl Conversion {
     }
 
     /// Writes the whole response frame.
-    pub(super) fn encode(&self, version: i16, correlation_id: i32, answer: &FetchAnswer, out: &mut Outbox) {
+    pub(super) fn encode(&self, version: i16, correlation_id: i32, response: &FetchAnswer, out: &mut Outbox) {
         let mark = begin_response(out, correlation_id, false);
-        out.buffer().reserve(answer.results.iter().map(|result| result.len() + super::PARTITION_BYTES).sum());
+        out.buffer().reserve(response.results.iter().map(|result| result.len() + super::PARTITION_BYTES).sum());
         let mut w = FieldWriter::new(out.buffer(), false);
         if version >= 1 {
-            w.i32(answer.throttle_ms);
+            w.i32(response.throttle_ms);
         }
 
-        let topics = answer.results.chunk_by(|a, b| a.key.0 == b.key.0);
+        let topics = response.results.chunk_by(|a, b| a.key.0 == b.key.0);
         w.array(topics.clone().count());
         for topic in topics {
             let mut w = FieldWriter::new(out.buffer(), false);
@@ -251,7 +251,7 @@ fn is_enabled(ctx: &Context, topic: &TopicKey) -> bool {
 }
 
 /// Reads enough batches of a result to yield about `room` bytes of messages.
-fn stored(result: &ReadResult, room: usize) -> Result<Vec<u8>, ErrorCode> {
+fn read_batches(result: &ReadResult, room: usize) -> Result<Vec<u8>, ErrorCode> {
     let failed =
         |error| result.owner.as_ref().map_or(ErrorCode::KAFKA_STORAGE_ERROR, |owner| owner.failed(error));
     result.slice.as_ref().map_or(Ok(Vec::new()), |slice| read(slice, room)).map_err(failed)

@@ -167,8 +167,8 @@ pub(crate) fn read_all(
         let result = match ctx.replicas.find(&request.key.0, request.key.1) {
             Ok(partition) => {
                 let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(left);
-                let how = ReadOne { max_bytes, min_one_batch: is_first, pass };
-                read_one(ctx, &partition, request, limits, how).unwrap_or_else(|error| {
+                let options = ReadOne { max_bytes, min_one_batch: is_first, pass };
+                read_one(ctx, &partition, request, limits, options).unwrap_or_else(|error| {
                     if error == ErrorCode::CORRUPT_MESSAGE {
                         partition.traffic.add(Flow::FetchFailures, 1);
                     }
@@ -264,7 +264,7 @@ fn read_one(
     partition: &Arc<Partition>,
     request: &PartitionRequest,
     limits: &Limits,
-    how: ReadOne,
+    options: ReadOne,
 ) -> Result<ReadResult, ErrorCode> {
     if partition.is_offline() {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
@@ -288,7 +288,7 @@ fn read_one(
     match result.preferred {
         None => result.diverging = state.diverging(&reader)?,
         // The consumer must not find an old high watermark there, and take it for the end of the log.
-        Some(_) if how.pass == ReadPass::First => partition.waiters.end_follower_fetches(),
+        Some(_) if options.pass == ReadPass::First => partition.waiters.end_follower_fetches(),
         Some(_) => {}
     }
     if result.preferred.is_some() || result.diverging.is_some() || !limits.wants_records {
@@ -299,22 +299,22 @@ fn read_one(
 
     // Locate the records, unless that would block this thread on the disk.
     let read_failed = |error| ctx.replicas.read_failed(partition, &error);
-    let cold = match how.pass {
+    let cold = match options.pass {
         ReadPass::Blocking => None,
-        _ => state.log.cold_part(request.fetch_offset, how.max_bytes).map_err(read_failed)?,
+        _ => state.log.cold_part(request.fetch_offset, options.max_bytes).map_err(read_failed)?,
     };
 
     let slice = match cold {
         Some(_) => None,
         None => {
             let (offset, bound) = (request.fetch_offset, limits.bound);
-            let slice = partition.read(&state, offset, how.max_bytes, bound, how.min_one_batch);
+            let slice = partition.read(&state, offset, options.max_bytes, bound, options.min_one_batch);
             Some(slice.map_err(read_failed)?)
         }
     };
 
-    if let Some(follower) = limits.follower.filter(|_| how.pass == ReadPass::First) {
-        note_follower(ctx, partition, &mut state, request, follower)?;
+    if let Some(follower) = limits.follower.filter(|_| options.pass == ReadPass::First) {
+        record_follower_fetch(ctx, partition, &mut state, request, follower)?;
     }
     result.set_offsets(&partition.offsets(&state));
 
@@ -375,7 +375,7 @@ fn is_over_the_rate(ctx: &Context) -> bool {
 }
 
 /// Records a follower's fetch offset, which may advance the high watermark or add the follower to the ISR.
-fn note_follower(
+fn record_follower_fetch(
     ctx: &Context,
     partition: &Arc<Partition>,
     state: &mut PartitionState,

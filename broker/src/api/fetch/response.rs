@@ -22,7 +22,7 @@ const FLEXIBLE: i16 = 12;
 ///
 /// In measurements, copying was 10 to 20 % cheaper than `sendfile` for a few new batches, as followers fetch
 /// them, and 10 % cheaper for consumer fetches of 16 KiB. For 1 MiB it was several times more expensive.
-const READ_IN_BYTES: usize = 128 * 1024;
+const MAX_COPIED_BYTES: usize = 128 * 1024;
 
 /// The content of a response.
 pub(crate) struct FetchAnswer {
@@ -45,22 +45,22 @@ pub(crate) fn encode(
     leaders: &impl Leaders,
     version: i16,
     correlation_id: i32,
-    answer: &FetchAnswer,
+    response: &FetchAnswer,
     out: &mut Outbox,
 ) {
     let flexible = version >= FLEXIBLE;
     let mark = begin_response(out, correlation_id, flexible);
     let mut w = FieldWriter::new(out.buffer(), flexible);
-    w.i32(answer.throttle_ms);
+    w.i32(response.throttle_ms);
     if version >= 7 {
-        w.i16(answer.error.code());
-        w.i32(answer.session_id);
+        w.i16(response.error.code());
+        w.i32(response.session_id);
     }
 
     // Consecutive partitions of the same topic share one topic entry. A topic may have several entries.
-    let topics = answer.results.chunk_by(|a, b| a.key.0 == b.key.0);
+    let topics = response.results.chunk_by(|a, b| a.key.0 == b.key.0);
     w.array(topics.clone().count());
-    let mut named: Vec<i32> = Vec::new();
+    let mut hinted_leaders: Vec<i32> = Vec::new();
     for topic in topics {
         let mut w = FieldWriter::new(out.buffer(), flexible);
         match &topic[0].key.0 {
@@ -69,13 +69,13 @@ pub(crate) fn encode(
         }
         w.array(topic.len());
         for result in topic {
-            encode_partition(leaders, version, result, out, &mut named);
+            encode_partition(leaders, version, result, out, &mut hinted_leaders);
         }
         FieldWriter::new(out.buffer(), flexible).no_tags();
     }
 
     let mut w = FieldWriter::new(out.buffer(), flexible);
-    let endpoints = if version >= 16 { leaders.node_endpoints(&named) } else { Vec::new() };
+    let endpoints = if version >= 16 { leaders.node_endpoints(&hinted_leaders) } else { Vec::new() };
     put_node_endpoints(&mut w, &endpoints);
     out.end_frame(mark);
 }
@@ -85,7 +85,7 @@ fn encode_partition(
     version: i16,
     result: &ReadResult,
     out: &mut Outbox,
-    named: &mut Vec<i32>,
+    hinted_leaders: &mut Vec<i32>,
 ) {
     let flexible = version >= FLEXIBLE;
     let mut w = FieldWriter::new(out.buffer(), flexible);
@@ -127,7 +127,7 @@ fn encode_partition(
     // The tagged fields: the diverging epoch and the current leader.
     let leader = leader_hint(leaders, version, result);
     if let Some(leader) = leader {
-        named.push(leader.id);
+        hinted_leaders.push(leader.id);
     }
     w.tags(u32::from(result.diverging.is_some()) + u32::from(leader.is_some()));
     if let Some((epoch, end_offset)) = result.diverging {
@@ -167,8 +167,8 @@ pub(crate) fn encode_records(result: &ReadResult, out: &mut Outbox, flexible: bo
         return Ok(());
     };
 
-    let reads_in = slice.len < SENDFILE_MIN_BYTES || out.len() + slice.len <= READ_IN_BYTES;
-    if !reads_in {
+    let is_copied = slice.len < SENDFILE_MIN_BYTES || out.len() + slice.len <= MAX_COPIED_BYTES;
+    if !is_copied {
         FieldWriter::new(out.buffer(), flexible).bytes_length(slice.len);
         let file = Arc::new(Source { segment: slice.segment.clone(), owner: result.owner.clone() });
         out.push_file(FileRange { file, position: slice.position, len: slice.len });

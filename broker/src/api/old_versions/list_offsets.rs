@@ -49,9 +49,9 @@ pub(crate) fn answer(request: Request<'_>, _: &mut Outbox) -> RequestOutcome {
     };
     let (replicas, access) = (ctx.replicas.clone(), ctx.access(connection, header.api_key));
     let correlation_id = header.correlation_id;
-    let refusal = connection.refusal.clone();
+    let injected_error = connection.refusal.clone();
     RequestOutcome::Exclusive(Box::pin(async move {
-        let response = find_all(&replicas, &access, refusal.as_deref(), request).await;
+        let response = find_all(&replicas, &access, injected_error.as_deref(), request).await;
         for topic in &response.topics {
             for found in &topic.partitions {
                 let error = ErrorCode(found.error_code);
@@ -76,7 +76,7 @@ pub(crate) fn answer(request: Request<'_>, _: &mut Outbox) -> RequestOutcome {
 async fn find_all(
     replicas: &ReplicaManager,
     access: &Access,
-    refusal: Option<&Refusal>,
+    injected_error: Option<&Refusal>,
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
     let mut response = ListOffsetsResponse::default();
@@ -90,8 +90,8 @@ async fn find_all(
             let index = requested.partition_index;
             let max_offsets = usize::try_from(requested.max_num_offsets).unwrap_or(0);
             let query = Query { timestamp: requested.timestamp, max_offsets };
-            let found = match (refusal, replicas.by_name(name, index)) {
-                (Some(refusal), _) if refusal.hits(&key, index) => Err(refusal.code),
+            let found = match (injected_error, replicas.by_name(name, index)) {
+                (Some(injected_error), _) if injected_error.hits(&key, index) => Err(injected_error.code),
                 _ if !may_see => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
                 _ if query.timestamp < EARLIEST => Err(ErrorCode::UNSUPPORTED_VERSION),
                 (_, Err(error)) => Err(error),

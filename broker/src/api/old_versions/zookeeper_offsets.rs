@@ -31,7 +31,7 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn of(ctx: &Context) -> Self {
         Self {
-            znodes: ctx.zk_metadata.as_ref().map(|told| told.znodes()),
+            znodes: ctx.zk_metadata.as_ref().map(|zk_metadata| zk_metadata.znodes()),
             image: ctx.metadata.image(),
             metadata_max: ctx.groups.config().offset_metadata_max,
             deadline: Instant::now() + clock::millis(ctx.settings().request_timeout_ms.into()),
@@ -111,11 +111,11 @@ impl Store {
         Ok((znodes, format!("/consumers/{group}/offsets/{topic}/{index}")))
     }
 
-    async fn before_deadline<F: Future>(&self, ask: impl FnOnce() -> F) -> Result<F::Output, ErrorCode> {
+    async fn before_deadline<F: Future>(&self, operation: impl FnOnce() -> F) -> Result<F::Output, ErrorCode> {
         if Instant::now() >= self.deadline {
             return Err(ErrorCode::REQUEST_TIMED_OUT);
         }
-        timeout_at(self.deadline, ask()).await.map_err(|_| ErrorCode::REQUEST_TIMED_OUT)
+        timeout_at(self.deadline, operation()).await.map_err(|_| ErrorCode::REQUEST_TIMED_OUT)
     }
 }
 

@@ -20,11 +20,11 @@ const DISCARDED: ErrorCode = ErrorCode(i16::MIN);
 pub(super) fn decide(
     ctx: &Context,
     access: Option<&Access>,
-    refusal: Option<&Refusal>,
+    injected_error: Option<&Refusal>,
     received: &Received<'_>,
 ) -> Vec<ErrorCode> {
     let codes = access.map(|access| check_acls(ctx, access, received)).unwrap_or_default();
-    let Some(refusal) = refusal else { return codes };
+    let Some(injected_error) = injected_error else { return codes };
 
     // An injected error replaces the result of the authorization. The exception is the fault that discards
     // the records: it applies only to authorized partitions, and the others keep their authorization error.
@@ -37,8 +37,8 @@ pub(super) fn decide(
         };
         for partition in &topic.partitions {
             let code = acl_codes.next().unwrap_or(ErrorCode::NONE);
-            codes.push(match refusal.hits(&key, partition.index) {
-                true if refusal.code.is_error() => refusal.code,
+            codes.push(match injected_error.hits(&key, partition.index) {
+                true if injected_error.code.is_error() => injected_error.code,
                 true if !code.is_error() => DISCARDED,
                 _ => code,
             });

@@ -20,7 +20,7 @@ pub(super) fn in_turn<'a>(
     handle: impl FnOnce(Received<'a>, &mut Produced) -> RequestOutcome,
 ) -> RequestOutcome {
     let wait = match ctx.unpackers.take() {
-        Ok(_turn) => return aside(|| handle(received, produced)),
+        Ok(_slot) => return aside(|| handle(received, produced)),
         Err(freed) => RequestOutcome::Early(Box::pin(freed)),
     };
 

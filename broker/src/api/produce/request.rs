@@ -80,10 +80,10 @@ impl ProduceRequest {
         let timeout = Duration::from_millis(u64::try_from(fields.i32().ok()?).unwrap_or(0));
 
         // Limit the allocations in proportion to the size of the request.
-        let mut spare = guard::max_decoded(frame.len() - header.body_start);
+        let mut budget = guard::max_decoded(frame.len() - header.body_start);
         let mut topics = Topics::new();
         for _ in 0..fields.count(form).ok()? {
-            spare = spare.checked_sub(size_of::<TopicResult>())?;
+            budget = budget.checked_sub(size_of::<TopicResult>())?;
             let topic = match version {
                 13.. => ProducedTopic::Id(fields.uuid().ok()?),
                 _ => ProducedTopic::Name(CompactString::from(fields.nullable_string(form).ok()??)),
@@ -91,7 +91,7 @@ impl ProduceRequest {
 
             let mut partitions = SmallVec::new();
             for _ in 0..fields.count(form).ok()? {
-                spare = spare.checked_sub(size_of::<PartitionResult>())?;
+                budget = budget.checked_sub(size_of::<PartitionResult>())?;
                 let index = fields.i32().ok()?;
                 let records = fields.nullable_bytes(form).ok()?.map(|bytes| last_read(fields, bytes.len()));
                 fields.end_struct(form).ok()?;

@@ -59,7 +59,7 @@ pub(super) fn wait(
                 let received = Received { header: &header, frame: &mut frame, request, listener: &listener };
                 // Another directory may have stalled meanwhile.
                 match wait(&ctx, &received, &mut produced) {
-                    Some(waits_on) => waits_on,
+                    Some(next_wait) => next_wait,
                     None => handle(&ctx, received, &mut produced, &mut out),
                 }
             }
@@ -69,9 +69,9 @@ pub(super) fn wait(
         drop(frame);
         match outcome {
             RequestOutcome::Answered | RequestOutcome::Unanswered => Some(out),
-            RequestOutcome::Pending(answer)
-            | RequestOutcome::Exclusive(answer)
-            | RequestOutcome::Last(answer) => answer.await,
+            RequestOutcome::Pending(pending)
+            | RequestOutcome::Exclusive(pending)
+            | RequestOutcome::Last(pending) => pending.await,
             RequestOutcome::Early(_) => None,
             RequestOutcome::Close(reason) => {
                 tracing::info!("closing a connection: {reason}");

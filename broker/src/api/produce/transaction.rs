@@ -44,7 +44,7 @@ pub(super) fn check(
     let transactional_id = request.transactional_id(frame)?.to_owned();
     let protocol = Protocol::of_produce(header.api_version);
     let mut verification =
-        Verification { ctx, protocol, transactional_id, transaction: None, unknown: Vec::new() };
+        Verification { ctx, protocol, transactional_id, transaction: None, unverified: Vec::new() };
     let mut each = Vec::new();
     for (topic, data) in request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (&t.topic, p))) {
         each.push(match codes.get(each.len()) {
@@ -55,37 +55,37 @@ pub(super) fn check(
             }
         });
     }
-    let Verification { transaction, unknown, .. } = verification;
-    let Some(transaction) = transaction.filter(|_| !unknown.is_empty()) else {
+    let Verification { transaction, unverified, .. } = verification;
+    let Some(transaction) = transaction.filter(|_| !unverified.is_empty()) else {
         produced.permits = Some(Permits { each, asked: None });
         return None;
     };
 
     // Ask the coordinator whether these partitions are in the transaction. Its response is stored in `codes`,
     // where the permits can read it.
-    let (places, partitions) = unknown.into_iter().unzip();
+    let (places, partitions) = unverified.into_iter().unzip();
     let retries = earlier_retries.unwrap_or_else(|| ctx.verifier.retries(protocol));
-    let answer = ctx.verifier.ask(transaction, partitions, protocol);
+    let reply = ctx.verifier.ask(transaction, partitions, protocol);
     let codes = Arc::new(OnceLock::new());
-    let asked = Asked { places, protocol, codes: codes.clone(), retries };
-    produced.permits = Some(Permits { each, asked: Some(asked) });
+    let pending = Asked { places, protocol, codes: codes.clone(), retries };
+    produced.permits = Some(Permits { each, asked: Some(pending) });
 
     // A coordinator on this broker may respond at once, in which case the request need not wait.
-    let answer = match answer {
-        Reply::Ready(Some(known)) if !retries.is_asking_again(&known) => {
+    let reply = match reply {
+        Reply::Ready(Some(result_codes)) if !retries.is_asking_again(&result_codes) => {
             // `codes` is new and is set only once, so this cannot fail.
-            let _ = codes.set(known);
+            let _ = codes.set(result_codes);
             return None;
         }
-        answer => answer,
+        reply => reply,
     };
 
     Some(RequestOutcome::Early(Box::pin(async move {
-        let known = answer.await;
-        if retries.is_asking_again(&known) {
+        let result_codes = reply.await;
+        if retries.is_asking_again(&result_codes) {
             retries.pause().await;
         }
-        let _ = codes.set(known);
+        let _ = codes.set(result_codes);
     })))
 }
 
@@ -97,7 +97,7 @@ struct Verification<'a> {
     /// The producer's transaction. `None` until the first transactional batch of the request has been seen.
     transaction: Option<OpenTransaction>,
     /// The partitions to verify, each with its position in the request.
-    unknown: Vec<(usize, TopicPartition)>,
+    unverified: Vec<(usize, TopicPartition)>,
 }
 
 impl Verification<'_> {
@@ -106,7 +106,7 @@ impl Verification<'_> {
         topic: &ProducedTopic,
         data: &PartitionResult,
         frame: &[u8],
-        place: usize,
+        position: usize,
     ) -> Result<Permit, ErrorCode> {
         let records = data.records.clone().and_then(|range| frame.get(range)).unwrap_or_default();
         // A malformed batch is rejected later, by the append.
@@ -127,10 +127,10 @@ impl Verification<'_> {
         }
 
         let partition = find(self.ctx, topic, data.index)?;
-        let checks = &self.ctx.verifier;
-        let guard = checks.begin(&partition, transaction, batch.base_sequence, self.protocol)?;
+        let verifier = &self.ctx.verifier;
+        let guard = verifier.begin(&partition, transaction, batch.base_sequence, self.protocol)?;
         if guard.is_some_and(|guard| guard != VerificationGuard::NONE) {
-            self.unknown.push((place, partition.name.clone()));
+            self.unverified.push((position, partition.name.clone()));
         }
         Ok(Permit::Append(guard))
     }
