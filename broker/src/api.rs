@@ -95,8 +95,7 @@ impl Work {
 }
 
 enum Handler {
-    /// Like `Raw`, but two steps are left to the handler: checking that the request is well-formed, and
-    /// applying injected errors.
+    /// Like `Raw`, but the handler also validates the request's bytes and applies injected errors itself.
     InPlace(fn(Request<'_>, &mut Outbox) -> RequestOutcome),
     /// The handler parses the request directly from the connection's buffer, and writes the response field by
     /// field. It also records the response's error codes for the metrics.
@@ -192,7 +191,7 @@ macro_rules! apis {
 }
 
 apis! {
-    /// The APIs that are served. The broker does not advertise any other API, and refuses requests for it.
+    /// The APIs that are served. The broker does not advertise any other API, and rejects requests for it.
     APIS:
     PRODUCE, Records, [handler], in_place(produce::answer);
     FETCH, BySize, [handler], raw(fetch::answer);
@@ -517,9 +516,12 @@ fn dispatch_old(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     };
 
     let is_heavy = api.work.is_heavy(request.frame.len());
+
     let serve = |request: Request<'_>, out: &mut Outbox| {
         api.handle(request.ctx, request.connection, request.header, request.frame, out)
     };
+    // Produce, ListOffsets and Fetch handle their old versions themselves. Any other request is translated to a
+    // newer version first.
     let handle = || match key {
         ApiKey::PRODUCE | ApiKey::LIST_OFFSETS => serve(request, out),
         ApiKey::FETCH => fetch::answer_old(request, out),

@@ -4,8 +4,8 @@ pub(crate) mod disk_wait;
 
 pub(crate) use net::tasks::{aside, blocking, lock};
 
-/// The number of threads that serve clients. Half of them are spare. They serve clients
-/// while a disk hangs and blocks the threads that write to it.
+/// The number of threads that serve clients. Half of them are spares, which take over while other threads are
+/// blocked on a hung disk.
 pub fn serving_threads() -> usize {
     2 * net::process::processors()
 }

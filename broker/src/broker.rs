@@ -83,8 +83,8 @@ const STOP_GRACE: Duration = Duration::from_secs(5);
 /// `__consumer_offsets` log does not delay all other clients.
 const GROUP_LOAD_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// How long a broker with many logs waits for metadata at startup. It needs the metadata to tell which logs
-/// must be opened before it registers, and which can be opened later.
+/// How long a broker with many logs waits for metadata at startup. The metadata determines which logs must be
+/// opened before the broker registers, and which can be opened later.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 /// Extends [`METADATA_TIMEOUT`] for each unopened log, by about the time that it would take to open it.
 const TIMEOUT_PER_LOG: Duration = Duration::from_micros(200);
@@ -93,7 +93,7 @@ const TIMEOUT_PER_LOG: Duration = Duration::from_micros(200);
 /// many logs, but also flushes the data of other programs.
 const MAX_SINGLE_LOG_SYNCS: usize = 16;
 
-/// Why a broker did not start.
+/// The reason why a broker failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The port of a listener is not available.
@@ -108,8 +108,8 @@ pub enum StartError {
     /// A log has an intact batch that this version cannot read.
     #[error("{0}")]
     UnknownFormat(String),
-    /// A partition has a log in two directories. Only in ZooKeeper mode, where the metadata does not say
-    /// which one is valid.
+    /// A partition has a log in two directories. This occurs only in ZooKeeper mode, where the metadata does not
+    /// say which of the logs is valid.
     #[error(
         "Duplicate log directories for {name} are found in both {} and {}. Either one of the directories was missing \
          at an earlier start, or a failure interrupted a move between them. Delete one of the two: the newer one, \
@@ -125,7 +125,7 @@ pub enum StartError {
     /// The node is already stopping.
     #[error("metadata updates stopped before the broker was ready")]
     NoMetadata,
-    /// The start was cancelled.
+    /// The startup was cancelled.
     #[error("the start was cancelled")]
     Cancelled,
 }
@@ -150,7 +150,7 @@ pub struct Broker {
     lifecycle: Arc<Lifecycle>,
     /// The listeners and their connections.
     serving: Tasks,
-    /// The applier, the heartbeats and the maintenance.
+    /// The metadata applier, the heartbeats and the other background tasks.
     background: Tasks,
     /// The checks for stalled log directories, which must run until the logs are closed.
     watching: Tasks,
@@ -158,7 +158,8 @@ pub struct Broker {
 }
 
 impl BoundListeners {
-    /// Reserves the port of every listener. For a port of 0 the system chooses one, which is written back to `config`.
+    /// Reserves the port of every listener. If a port is 0, the operating system chooses one, which is written back
+    /// to `config`.
     pub async fn bind(config: &mut BrokerConfig) -> Result<Self, BindError> {
         let mut listeners = Vec::new();
         for listener in &config.listeners {
@@ -181,7 +182,7 @@ impl BoundListeners {
         Self { listeners, front }
     }
 
-    /// Lets the ports take connections, which wait until they are served.
+    /// Starts listening on the ports. Incoming connections are queued until the listeners are served.
     fn open(&mut self) -> Result<(), BindError> {
         self.listeners.iter_mut().try_for_each(net::Listener::open)
     }
@@ -199,9 +200,9 @@ pub struct NodeServices {
     /// The runtime for heartbeats. A stalled data disk cannot block this runtime, so the broker's session
     /// with the controller does not expire.
     pub control: Handle,
-    /// Shows the progress of the start.
+    /// Receives the progress of the startup.
     pub probe: Arc<Probe>,
-    /// Cancels the start.
+    /// Cancels the startup.
     pub cancel: CancellationToken,
 }
 
@@ -276,6 +277,8 @@ impl Broker {
             opened.replicas.stall_detector().faults.get_or_init(|| faults);
         }
 
+        // Run the rest of the startup, which can be cancelled at any point. It adds its tasks to `tasks`, so that they
+        // can be stopped below.
         let metadata = opened.metadata.clone();
         let replicas = opened.replicas.clone();
         let tasks = StartedTasks::default();
@@ -325,6 +328,7 @@ impl Broker {
             &node.control,
         );
 
+        // Register with the controller. No metadata has been applied yet, so only the static configuration is used.
         let settings = settings_source.broker(&MetadataImage::empty());
         probe.enter(Stage::Registering);
         let channel = node.channel.clone();
@@ -342,6 +346,7 @@ impl Broker {
         };
         let lifecycle = tasks.lifecycle.get_or_init(|| Arc::new(lifecycle)).clone();
 
+        // Build the state that the handlers and the background tasks share.
         let (ctx, pending_markers) = context(config, settings_source, metadata, replicas, &node, &lifecycle);
         let ctx = Arc::new(ctx);
         probe.attach(&ctx);
@@ -353,6 +358,7 @@ impl Broker {
         let serving = tasks.serving.clone();
         background.spawn(marker_sender::run(ctx.clone(), pending_markers, background.cancelled()));
 
+        // Catch up with the metadata, and mark the logs that do not belong to this broker as strays.
         let listeners = if ctx.zk_metadata.is_some() {
             // The metadata arrives in control requests, so the listeners must open first. The logs of deleted
             // topics stay until the controller sends StopReplica for them.
@@ -364,11 +370,14 @@ impl Broker {
         } else {
             catch_up(&ctx, &mut *node.metadata, backlog, lifecycle.registered_at()).await?;
             tokio::task::block_in_place(|| ctx.replicas.mark_strays());
-            // The next heartbeat unfences this broker, and others may learn of that before it does.
+
+            // Open the ports now. The next heartbeat unfences this broker, and other nodes may learn of that and
+            // connect before this broker has seen the change.
             bound.open()?;
             Some(bound)
         };
 
+        // Start the background tasks. They include the heartbeats, which get this broker unfenced.
         start_background(&ctx, &lifecycle, &background, node.metadata, task_receivers, &node.control);
         probe.enter(Stage::Unfencing);
         lifecycle.unfenced().await;
@@ -376,6 +385,7 @@ impl Broker {
             tokio::task::block_in_place(|| ctx.replicas.end_restore());
         }
 
+        // In the background, make sure that producer ids which are already in use are not allocated again.
         let skip = ctx.producer_ids.clone().skip_used(ctx.metadata.image().next_producer_id);
         let cancelled = background.cancelled();
         background.spawn(async move { cancelled.run_until_cancelled(skip).await.unwrap_or(()) });
@@ -390,12 +400,12 @@ impl Broker {
         Ok(Self { ctx, lifecycle, serving, background, watching, probe })
     }
 
-    /// The listeners with their real ports.
+    /// The listeners, with the ports that they are bound to.
     pub fn listeners(&self) -> &[ListenerConfig] {
         &self.ctx.config.listeners
     }
 
-    /// The handlers of this broker.
+    /// The service that handles this broker's requests.
     pub fn service(&self) -> Arc<BrokerService> {
         Arc::new(BrokerService { ctx: self.ctx.clone() })
     }
@@ -453,6 +463,7 @@ impl Broker {
             tracing::warn!("{running} connections did not close in time");
         }
 
+        // Without a controlled shutdown, notify the controller only now that the connections are closed.
         if !has_left {
             self.lifecycle.shut_down().await;
         }
@@ -514,14 +525,15 @@ async fn open(
         tokio::task::block_in_place(|| loaded.open_urgent(&dirs, &log_config, &image, config.node_id));
     }
 
+    // Fail the startup if the logs cannot be used.
     if let Some(error) = loaded.unknown_format {
         return Err(StartError::UnknownFormat(error));
     }
     if dirs.iter().all(DirState::is_offline) {
         return Err(StartError::NoLogDir);
     }
-    // A ZooKeeper controller does not assign directories, so there is no way to tell which duplicate is
-    // valid.
+    // A ZooKeeper controller does not assign directories, so there is no way to determine which of two duplicate
+    // logs is valid.
     if let Some((name, paths)) = zk_metadata.and_then(|_| loaded.duplicate()) {
         return Err(StartError::DuplicateLogs { name, paths });
     }
@@ -813,6 +825,8 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
     let partitions = replicas.all();
     partitions.iter().for_each(|partition| partition.resign());
 
+    // Sync and close the logs, and then the copies that are being moved between directories. A directory in which
+    // this fails goes offline, so it gets no clean shutdown marker.
     for (dir_index, dir) in replicas.dirs().iter().enumerate() {
         let dir_partitions: Vec<_> = partitions.iter().filter(|p| p.log_dir() == dir_index && !p.is_offline()).collect();
         let closed = close_dir(&dir.dir, &dir_partitions).and_then(|()| Ok(replicas.close_unclaimed(dir_index)?));

@@ -26,38 +26,40 @@ static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 
 /// The state of one connection to a client.
 pub struct ConnectionState {
-    /// A later connection has a higher number.
+    /// A sequence number. Connections that were opened later have higher numbers.
     pub(crate) number: u64,
     pub(crate) listener: Arc<str>,
     pub(crate) peer: SocketAddr,
-    /// Who sends the requests.
+    /// The authenticated user.
     pub(crate) principal: Arc<Principal>,
-    /// The address of this broker for this client, if it is not the advertised one.
+    /// The address to report to this client for this broker, if it replaces the advertised address.
     pub(crate) reached: Option<Arc<Reached>>,
     pub(crate) produced: Produced,
-    /// What the last request keeps if it waits. Most Produce requests keep nothing: their records are in the log.
+    /// The memory that the latest request holds while it waits. Most Produce requests hold none, because their
+    /// records are already in the log.
     pub(crate) kept: Kept,
-    /// Whether requests wait because of a client quota.
+    /// Whether the connection is muted because the client has exceeded a quota.
     pub(crate) muting: Arc<Muting>,
     /// The share session that the client has opened. It ends with the connection.
     pub(crate) share_session: Option<SessionGuard>,
-    /// Set only during a request that a test makes fail.
+    /// The error that fault injection has chosen for the current request, if any.
     pub(crate) refusal: Option<Arc<Refusal>>,
-    /// The release whose versions ApiVersions offers, if it is an older one.
+    /// The older Kafka release whose API versions are advertised to this client, if any (`dev --apis`).
     pub(crate) release: Option<Release>,
-    /// Under `dev`, shows that the group members on this connection are running.
+    /// Under `dev`, signals to the group coordinator that the members on this connection are still running.
     pub(crate) connected: Option<Arc<Connected>>,
-    /// Counts as an open connection until it is dropped.
+    /// Keeps this connection in the count of open connections until it is dropped.
     _open: Option<OpenConnection>,
 }
 
-/// Takes the place of a partition in a [`Refusal`] if the request names only topics.
+/// The partition index that a [`Refusal`] uses for requests that name topics but no partitions.
 pub(crate) const WHOLE_TOPIC: i32 = -1;
 
-/// The error that a test has chosen for a request.
+/// An error that fault injection has chosen for a request.
 pub(crate) struct Refusal {
     pub(crate) code: ErrorCode,
-    /// The partitions that fail, by the name and by the id of their topic. `None` if the whole request fails.
+    /// The partitions that fail. Each topic is listed under both its name and its id. `None` if the whole request
+    /// fails.
     pub(crate) only: Option<HashMap<TopicKey, HashSet<i32>>>,
 }
 
@@ -68,13 +70,14 @@ impl Refusal {
     }
 }
 
-/// The effects of the Produce requests in one turn of a connection. They are processed at the end of the turn.
+/// The state of the Produce requests in one turn of a connection. Their deferred effects are applied when the
+/// turn ends.
 #[derive(Default)]
 pub(crate) struct Produced {
-    /// Partitions with new records, for which followers or consumers may wait.
+    /// The partitions that have new records and whose waiting fetches must be woken.
     pub(crate) grown: Vec<Arc<Partition>>,
     pub(crate) unpacking: DecompressionBudget,
-    /// Whether the next request may append the batches of its transaction.
+    /// For each partition of the Produce request that is being handled, whether its batch may be appended.
     pub(crate) permits: Option<Permits>,
 }
 
@@ -97,12 +100,12 @@ impl ConnectionState {
         }
     }
 
-    /// Makes ApiVersions offer only what an older release has. The broker still serves all versions.
+    /// Makes ApiVersions advertise only the versions of an older release. The broker still serves all versions.
     pub fn offer_apis_of(&mut self, release: Option<Release>) {
         self.release = release;
     }
 
-    /// A copy for the request log. It does not count as a connection.
+    /// Copies the client's identity for the request log. The copy does not count as an open connection.
     pub(crate) fn without_connection(&self) -> Self {
         Self {
             number: self.number,

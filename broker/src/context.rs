@@ -33,33 +33,33 @@ use crate::replica::quota::Throttles;
 use crate::share::SharePartitions;
 use crate::verification::TransactionVerifier;
 
-/// The parts of a running broker.
+/// The components of a running broker.
 pub(crate) struct Context {
-    /// The configuration from the start of the node.
+    /// The configuration that the node was started with.
     pub(crate) config: BrokerConfig,
-    /// The current settings of the broker: the static settings, overridden by the dynamic ones.
+    /// The broker's current configuration: the static properties, overridden by the dynamic ones.
     pub(crate) settings: Arc<ArcSwap<BrokerSettings>>,
     pub(crate) settings_source: Arc<SettingsSource>,
-    /// `None`: everybody may do everything.
+    /// `None` if authorization is disabled, in which case every request is allowed.
     pub(crate) authorizer: Option<NodeAuthorizer>,
-    /// How clients log in with delegation tokens. `None`: there are no tokens.
+    /// Authenticates clients that use delegation tokens. `None` if delegation tokens are disabled.
     pub(crate) tokens: Option<TokenLogins>,
     pub(crate) client_quotas: ClientQuotas,
-    /// The limits for connections and for the memory of requests.
+    /// The limits on connections and on request memory.
     pub(crate) bounds: Arc<net::Bounds>,
-    /// Runs requests that cause much work, a few at a time.
+    /// Runs expensive requests, a few at a time.
     pub(crate) heavy: Heavy,
-    /// Runs Produce requests whose batches decompress to much data, a few at a time.
+    /// Runs Produce requests that are expensive to decompress, a few at a time.
     pub(crate) unpackers: Heavy,
     pub(crate) decompressions: DecompressionSlots,
-    /// The shares of the memory, with the settings of the properties file.
+    /// How the node's memory is divided among its uses, including any overrides from the properties file.
     pub(crate) memory_shares: MemoryShares,
-    /// Runs light conversions for old clients while `unpackers` has no free slot.
+    /// Runs cheap record conversions for old clients while `unpackers` has no free slot.
     pub(crate) converters: Heavy,
     pub(crate) metadata: Arc<MetadataCache>,
     /// The state from LeaderAndIsr, UpdateMetadata and ZooKeeper. `None` in KRaft mode.
     pub(crate) zk_metadata: Option<ZkMetadata>,
-    /// The kind of all listeners. It decides which APIs and versions they have.
+    /// The type of this broker's listeners, which determines the APIs and versions that they serve.
     pub(crate) listeners: Listener,
     /// Delays client requests until the broker is ready.
     pub(crate) gate: Gate,
@@ -81,13 +81,16 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// The current settings.
+    /// The broker's current configuration.
     pub(crate) fn settings(&self) -> Arc<BrokerSettings> {
         self.settings.load_full()
     }
 
-    /// The metadata for authentication and authorization. In ZooKeeper mode the controller must pass both to send the first
-    /// UpdateMetadata. Until then, the credentials and ACLs that this broker has read from ZooKeeper apply.
+    /// The metadata to use for authentication and authorization.
+    ///
+    /// In ZooKeeper mode, the controller must be authenticated and authorized before it can send the first
+    /// UpdateMetadata request. Until that request arrives, this returns the credentials and ACLs that the broker
+    /// has read from ZooKeeper itself.
     pub(crate) fn security_image(&self) -> Arc<MetadataImage> {
         let image = self.metadata.image();
         let has_no_metadata = image.provenance.last_offset < 0;
@@ -95,7 +98,8 @@ impl Context {
         observed.map_or(image, Arc::new)
     }
 
-    /// What the client of a connection may do with a request of this API. Only a request of this process has no listener.
+    /// The permissions of a connection's client, for a request of this API. In-process requests, which are the
+    /// only ones without a listener name, are not restricted.
     pub(crate) fn access(&self, connection: &ConnectionState, api_key: i16) -> Access {
         if connection.listener.is_empty() {
             return Access::unlimited(api_key);
@@ -105,7 +109,8 @@ impl Context {
         Access::new(authorizer, requester, api_key)
     }
 
-    /// What the sender of a request that has waited may do now. `None` if no ACL has changed meanwhile.
+    /// Re-evaluates a client's permissions after its request has waited. Returns `None` if no ACL has changed
+    /// in the meantime.
     pub(crate) fn changed_access(&self, before: &Access) -> Option<Access> {
         before.under(self.authorizer.as_ref()?.at(&self.security_image()))
     }

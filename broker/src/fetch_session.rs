@@ -1,14 +1,15 @@
-//! Incremental fetch sessions (KIP-227). The broker remembers the partitions that a client
-//! follows. So a request names only the partitions that have changed, and so does a response.
+//! Incremental fetch sessions (KIP-227). The broker remembers which partitions a client is fetching, so requests
+//! and responses need to list only the partitions that have changed.
 //!
 //! Invariants:
 //! - A session's epoch is the epoch of its next incremental request.
 //!   It runs from 1 to `i32::MAX`, and then starts at 1 again.
 //! - A session uses either topic ids or topic names, never both.
-//! - A partition that has returned data goes to the end of the order.
-//!   So every partition gets its turn when the response is full.
-//! - A partition is either due or idle. A request visits only those that are due, so idle ones cost nothing. An idle one is due
-//!   again when a request names it, when it changes, or when the session gets another reader.
+//! - A partition that has returned records moves to the end of the read order, so that no partition is starved
+//!   when responses reach their size limit.
+//! - A partition is either *due* or *idle*. A request reads only the due partitions, so idle ones cost nothing.
+//!   An idle partition becomes due again when a request lists it, when it changes, or when the session's
+//!   [`SessionReader`] changes.
 
 mod eviction;
 
@@ -30,9 +31,9 @@ use crate::wire::{PartitionKey, TopicKey};
 
 /// The session id of a request without a session.
 pub(crate) const NO_SESSION: i32 = 0;
-/// The epoch of a request that opens a session, or reads once without one: `FetchMetadata.INITIAL_EPOCH`.
+/// The epoch of a full fetch that opens a session if there is room: `FetchMetadata.INITIAL_EPOCH`.
 const INITIAL_EPOCH: i32 = 0;
-/// The epoch of a request that closes its session: `FetchMetadata.FINAL_EPOCH`.
+/// The epoch of a full fetch that closes its session, or uses none: `FetchMetadata.FINAL_EPOCH`.
 pub(crate) const FINAL_EPOCH: i32 = -1;
 
 /// The data for one partition in a request.
@@ -50,18 +51,18 @@ pub(crate) struct PartitionRequest {
 
 struct CachedPartition {
     request: PartitionRequest,
-    /// The name behind the topic id, which is kept after the topic is deleted.
+    /// The topic's name, if the request identifies it by id. It is kept after the topic is deleted.
     topic_name: Option<StrBytes>,
     order: u64,
-    /// The high watermark and the log start in the last response.
-    /// If this is `None`, the next response must include the partition.
+    /// The high watermark and the log start offset that were last sent to the client. If this is `None`, the next
+    /// response must include the partition.
     sent_offsets: Option<(i64, i64)>,
     /// `None` while the partition is due.
     idle: Option<IdleRegistration>,
 }
 
 impl CachedPartition {
-    /// Returns whether the partition was idle.
+    /// Marks the partition as due. Returns whether it was idle before.
     fn make_due(&mut self, due: &mut BTreeMap<u64, PartitionKey>) -> bool {
         self.idle.take().is_some() && due.insert(self.order, self.request.key.clone()).is_none()
     }
@@ -71,7 +72,7 @@ impl CachedPartition {
     }
 }
 
-/// The result of a fetch for one partition, as far as a session must know it.
+/// The parts of a partition's fetch result that the session tracks.
 #[derive(Clone, Copy)]
 pub(crate) struct FoundInPartition {
     pub(crate) high_watermark: i64,
@@ -79,19 +80,20 @@ pub(crate) struct FoundInPartition {
     pub(crate) has_records: bool,
     /// Whether there are records, an error, a diverging epoch or a preferred replica.
     pub(crate) is_noteworthy: bool,
-    /// Whether there is an error or a diverging epoch. A follower must then
-    /// truncate its log first, and it ignores the high watermark.
+    /// Whether there is an error or a diverging epoch. In that case the offsets do not count as sent: a follower
+    /// ignores the high watermark, and must first truncate its log.
     pub(crate) is_void: bool,
 }
 
-/// A partition that a response has left out, because it had no news. It may be idle.
+/// A partition that was omitted from a response because nothing had changed. It is a candidate for becoming idle.
 pub(crate) struct Quiet {
     pub(crate) request: PartitionRequest,
     /// The high watermark and the log start that the client knows.
     pub(crate) sent_offsets: (i64, i64),
 }
 
-/// Who reads. All of it can change the response for a partition that has not changed.
+/// The properties of the client that affect its fetch results. If any of them changes, even unchanged partitions
+/// must be read again.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct SessionReader {
     /// The id of a follower, and the epoch of its broker.
@@ -106,7 +108,8 @@ pub(crate) struct SessionReader {
 pub(crate) struct FetchSession {
     state: Mutex<SessionState>,
     pub(crate) idle: Arc<IdlePartitions>,
-    /// For the leader of a partition that is idle: the follower is still there.
+    /// The time of the session's last fetch. The leader of an idle partition reads it to see that the follower is
+    /// still fetching.
     pub(crate) last_fetch_ms: Arc<AtomicI64>,
 }
 
@@ -116,20 +119,22 @@ impl FetchSession {
     }
 }
 
-/// What a session remembers from one request to the next.
+/// The state that a session keeps between requests.
 pub(crate) struct SessionState {
     epoch: i32,
     uses_ids: bool,
-    /// Whether a topic id may still lack its name.
+    /// Whether some partitions may have a topic id that has not been resolved to a name yet.
     has_unnamed: bool,
     reader: SessionReader,
     partitions: HashMap<PartitionKey, CachedPartition>,
-    /// The partitions that are not idle, by their place in the order.
+    /// The partitions that are not idle, keyed by their position in the read order.
     due: BTreeMap<u64, PartitionKey>,
     next_order: u64,
-    /// The parked request. A follower may send another one, for a partition that cannot wait. That request ends this wait.
+    /// The wait of the session's parked request. The next request in the session ends this wait. A follower sends
+    /// such a request early if it has a partition that must be fetched without delay.
     parked: Option<Arc<Wait>>,
-    /// The timer of the last wait. Setting it to a later time is free, while a new one wakes the thread that keeps the timers.
+    /// The timer of the previous wait, kept for reuse. Resetting a timer to a later time is cheap, whereas creating
+    /// one wakes the runtime's timer thread.
     pub(crate) timer: Option<Pin<Box<Sleep>>>,
     /// The number of partitions in all sessions.
     total: Arc<AtomicUsize>,
@@ -145,7 +150,7 @@ impl SessionState {
     fn upsert(&mut self, request: PartitionRequest) {
         match self.partitions.get_mut(&request.key) {
             Some(cached) => {
-                // In a new epoch, a follower starts again. It no longer knows the offsets from earlier responses.
+                // A follower starts over in a new epoch, and forgets the offsets from earlier responses.
                 let epochs = |of: &PartitionRequest| (of.current_leader_epoch, of.last_fetched_epoch);
                 if epochs(&cached.request) != epochs(&request) {
                     cached.sent_offsets = None;
@@ -166,17 +171,17 @@ impl SessionState {
         }
     }
 
-    /// All partitions of the session, in no order.
+    /// All partitions of the session, in arbitrary order.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &PartitionKey> {
         self.partitions.keys()
     }
 
-    /// What the client has last requested of each partition, in no order.
+    /// The client's latest request for each partition, in arbitrary order.
     pub(crate) fn requested(&self) -> impl Iterator<Item = &PartitionRequest> {
         self.partitions.values().map(|cached| &cached.request)
     }
 
-    /// Stores the request that is parked now. Returns the timer for it.
+    /// Registers the wait of a request that is being parked. Returns the session's reusable timer, if it has one.
     pub(crate) fn park(&mut self, wait: &Arc<Wait>) -> Option<Pin<Box<Sleep>>> {
         self.parked = Some(wait.clone());
         self.timer.take()
@@ -189,7 +194,7 @@ impl SessionState {
         }
     }
 
-    /// The partitions that a request of `reader` must visit, in order.
+    /// The partitions that a request must read, in order. `changed` lists the idle partitions that have changed.
     fn due_for(&mut self, reader: SessionReader, changed: &[PartitionKey]) -> Vec<PartitionRequest> {
         if reader != self.reader {
             self.reader = reader;
@@ -199,13 +204,13 @@ impl SessionState {
         self.due.values().filter_map(|key| self.partitions.get(key)).map(|c| c.request.clone()).collect()
     }
 
-    /// `None` if the partition was not idle.
+    /// Marks a partition as due, and returns the client's request for it. Returns `None` if it was not idle.
     fn make_due(&mut self, key: &PartitionKey) -> Option<&PartitionRequest> {
         let cached = self.partitions.get_mut(key)?;
         cached.make_due(&mut self.due).then_some(&cached.request)
     }
 
-    /// The client's position in a partition without news.
+    /// The client's position in an unchanged partition. `None` if the client does not know the partition's offsets.
     pub(crate) fn quiet(&self, key: &PartitionKey) -> Option<Quiet> {
         let cached = self.partitions.get(key)?;
         Some(Quiet { request: cached.request.clone(), sent_offsets: cached.sent_offsets? })
@@ -216,7 +221,7 @@ impl SessionState {
         self.partitions.get(key).is_none_or(|cached| cached.is_news(found))
     }
 
-    /// Like [`SessionState::include`]. A partition without news goes to `quiet`.
+    /// Like [`SessionState::include`], but also adds the partition to `quiet` if the response omits it.
     pub(crate) fn keep(
         &mut self,
         key: &PartitionKey,
@@ -230,18 +235,21 @@ impl SessionState {
         is_news
     }
 
-    /// Whether an incremental response must include the partition. Also notes the offsets that the response then has.
+    /// Returns whether an incremental response must include the partition, and records its offsets as sent.
     pub(crate) fn include(&mut self, key: &PartitionKey, found: FoundInPartition) -> bool {
         let next_order = self.next_order;
         let Some(cached) = self.partitions.get_mut(key) else { return true };
         let offsets = (found.high_watermark, found.log_start);
         let is_included = cached.is_news(found);
-        // After an error, the next good response must include the partition.
+
+        // After an error, the next successful response must include the partition.
         cached.sent_offsets = if found.is_void { None } else { Some(offsets) };
         if is_included {
-            // A later request of the session may have been answered first.
+            // A later request in the session may have completed first and marked the partition as idle.
             cached.make_due(&mut self.due);
         }
+
+        // Move the partition to the end of the read order, so that the other partitions are not starved.
         if found.has_records {
             self.due.remove(&cached.order);
             cached.order = next_order;
@@ -254,27 +262,29 @@ impl SessionState {
 
 /// The partitions that a fetch request reads, and the form of its response.
 pub(crate) struct FetchContext {
-    /// The partitions to read, in order. Those that are idle in the session are not among them.
+    /// The partitions to read, in order. The session's idle partitions are not included.
     pub(crate) partitions: Vec<PartitionRequest>,
     /// The session id for the response. 0 means no session.
     pub(crate) session_id: i32,
-    /// The session, if it must remember the response.
+    /// The session to update with the response. `None` for a fetch without a session.
     pub(crate) session: Option<Arc<FetchSession>>,
     /// Whether the response has only partitions with changes.
     pub(crate) incremental: bool,
     /// Whether the session has idle partitions.
     pub(crate) has_idle: bool,
-    /// The epoch of the session until its next request.
+    /// The session's epoch after this request. If the session has another epoch, a later request has arrived.
     epoch: i32,
 }
 
 impl FetchContext {
-    /// The session, unless a later request has come. The idle partitions then belong to that request.
+    /// Locks the session. Returns `None` if a later request has arrived, because only the latest request may
+    /// change which partitions are idle.
     fn lock_if_last(&self) -> Option<MutexGuard<'_, SessionState>> {
         Some(self.session.as_ref()?.lock()).filter(|state| state.epoch == self.epoch)
     }
 
-    /// Stores the topic names of the partitions that are new in the session. The next request retries unknown ids.
+    /// Resolves and stores the topic names of the partitions that are new in the session. Unknown topic ids are
+    /// looked up again in the next request.
     pub(crate) fn name_topics(&self, name_of: impl Fn(Uuid) -> Option<StrBytes>) {
         let Some(mut state) = self.lock_if_last().filter(|state| state.has_unnamed) else { return };
         let mut has_unnamed = false;
@@ -294,7 +304,8 @@ impl FetchContext {
         self.session.as_ref()?.lock().partitions.get(key)?.topic_name.clone()
     }
 
-    /// Adds the idle partitions that have changed. The next change wakes `wait`.
+    /// Adds the session's idle partitions that have changed to this fetch, and arranges for the next change to wake
+    /// `wait`.
     pub(crate) fn add_changed(&mut self, wait: &Arc<Wait>) {
         let Some(session) = self.session.as_ref().filter(|_| self.has_idle) else { return };
         let mut state = session.lock();
@@ -305,7 +316,7 @@ impl FetchContext {
         }
     }
 
-    /// Later requests leave out these partitions.
+    /// Marks partitions as idle, so that later requests skip them.
     pub(crate) fn set_idle(&self, registrations: Vec<(&PartitionKey, IdleRegistration)>) {
         let Some(mut state) = self.lock_if_last() else { return };
         let state = &mut *state;
@@ -324,9 +335,9 @@ pub(crate) struct FetchSessions {
     /// The limit for the partitions in all sessions together. `total` is their current number.
     max_partitions: usize,
     total: Arc<AtomicUsize>,
-    /// Sessions that were evicted for new ones.
+    /// The number of sessions that were evicted to make room for new ones.
     evictions: AtomicU64,
-    /// Requests for a session that found no room.
+    /// The number of sessions that were not created because the cache was full.
     rejections: AtomicU64,
     rejection_warnings: LogPause,
     cache: Mutex<HashMap<i32, Arc<FetchSession>>>,
@@ -344,7 +355,7 @@ pub(crate) struct SessionRequest {
 }
 
 impl SessionRequest {
-    /// If the request would open a session, it now reads once without one.
+    /// Turns a request that would open a session into a full fetch without a session.
     pub(crate) fn open_none(&mut self) {
         if self.epoch == INITIAL_EPOCH {
             self.epoch = FINAL_EPOCH;
@@ -353,8 +364,8 @@ impl SessionRequest {
 }
 
 impl FetchSessions {
-    /// `slots` is `max.incremental.fetch.session.cache.slots`. Kafka does not limit the
-    /// partitions in these slots. Here too many partitions lead to an eviction as well.
+    /// `slots` is `max.incremental.fetch.session.cache.slots`. Unlike Kafka, this cache also limits the total number
+    /// of partitions, and evicts sessions to stay within `max_partitions`.
     pub(crate) fn new(slots: usize, max_partitions: usize) -> Self {
         let (total, evictions, rejections, rejection_warnings, cache) = Default::default();
         Self { slots, max_partitions, total, evictions, rejections, rejection_warnings, cache }
@@ -362,7 +373,7 @@ impl FetchSessions {
 
     /// The number of sessions, and the number of partitions in all of them.
     pub(crate) fn size(&self) -> (usize, usize) {
-        // Do not lock a session while the cache is locked: a request may take these locks in the other order.
+        // Copy the sessions first, so that the cache, which every fetch needs, is not locked while waiting for them.
         let sessions: Vec<_> = self.cache.lock().values().cloned().collect();
         (sessions.len(), sessions.iter().map(|session| session.lock().partitions.len()).sum())
     }
@@ -372,25 +383,27 @@ impl FetchSessions {
         self.evictions.load(Ordering::Relaxed)
     }
 
-    /// The number of requests for a session that have found no room since the start.
+    /// The number of sessions that were not created because the cache was full, since the start.
     pub(crate) fn refusals(&self) -> u64 {
         self.rejections.load(Ordering::Relaxed)
     }
 
-    /// Ends the stale sessions that have been idle for longer than a connection may be.
+    /// Removes the sessions that have been unused for longer than both `connections.max.idle.ms` and
+    /// [`EVICT_AFTER_MS`].
     pub(crate) fn expire(&self, connections_max_idle_ms: i64, now_ms: i64) {
         let oldest_ms = now_ms.saturating_sub(connections_max_idle_ms.max(EVICT_AFTER_MS));
         let is_expired = |_: &i32, session: &mut Arc<FetchSession>| {
             session.last_fetch_ms.load(Ordering::Relaxed) < oldest_ms
         };
 
-        // Every fetch needs the cache, so the sessions are freed after it is unlocked.
+        // Every fetch needs the cache's lock, so drop the sessions only after it has been released.
         let expired: Vec<_> = self.cache.lock().extract_if(is_expired).collect();
         drop(expired);
     }
 
     /// Finds, opens or closes the session of a request.
     pub(crate) fn resolve(&self, request: SessionRequest, now_ms: i64) -> Result<FetchContext, ErrorCode> {
+        // A full fetch closes the client's previous session. With the initial epoch, it also opens a new one.
         if request.epoch == INITIAL_EPOCH || request.epoch == FINAL_EPOCH {
             if request.id != NO_SESSION {
                 self.cache.lock().remove(&request.id);
@@ -400,6 +413,8 @@ impl FetchSessions {
             }
             return Ok(self.open(request, now_ms));
         }
+
+        // An incremental fetch must match an existing session.
         if request.id == NO_SESSION {
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
@@ -411,19 +426,26 @@ impl FetchSessions {
         if locked.uses_ids != request.uses_ids {
             return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
+
+        // Close the session if its new partitions would exceed the limit. The first check avoids counting them when
+        // there is plenty of room.
         let is_new = |partition: &&PartitionRequest| !locked.partitions.contains_key(&partition.key);
         if !self.has_room(request.partitions.len())
             && !self.has_room(request.partitions.iter().filter(is_new).count())
         {
-            // The client will open a new session.
+            // This error makes the client start over with a full fetch.
             drop(locked);
             self.cache.lock().remove(&request.id);
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
+
+        // This request supersedes any earlier one that is still parked.
         session.last_fetch_ms.store(now_ms, Ordering::Relaxed);
         if let Some(parked) = locked.parked.take() {
             parked.end();
         }
+
+        // Apply the request's changes to the session.
         for partition in request.partitions {
             locked.upsert(partition);
         }
@@ -431,12 +453,14 @@ impl FetchSessions {
             locked.remove(key);
         }
         if locked.partitions.is_empty() {
-            // There is nothing left to remember, so the session ends with this response. It
-            // is unlocked first, because eviction locks sessions while it holds the cache.
+            // The session is empty, so close it. Unlock it first to avoid a deadlock with eviction, which locks
+            // sessions while it holds the cache's lock.
             drop(locked);
             self.cache.lock().remove(&request.id);
             return Ok(sessionless(Vec::new()));
         }
+
+        // Advance the epoch, and collect the partitions that this request must read.
         locked.epoch = if locked.epoch == i32::MAX { 1 } else { locked.epoch + 1 };
         let partitions = locked.due_for(request.reader, &session.idle.take_changed(None));
         let (has_idle, epoch) = (partitions.len() < locked.partitions.len(), locked.epoch);
@@ -459,7 +483,7 @@ impl FetchSessions {
         self.total.load(Ordering::Relaxed).saturating_add(partitions) <= self.max_partitions
     }
 
-    /// Evicts sessions if a new one needs that. Returns false if it gets no room.
+    /// Makes room for a new session, by evicting others if necessary. Returns false if that is not possible.
     fn make_room(&self, cache: &mut HashMap<i32, Arc<FetchSession>>, new: Worth, now_ms: i64) -> bool {
         if cache.len() < self.slots && self.has_room(new.partitions) {
             return true;
@@ -493,6 +517,7 @@ impl FetchSessions {
         }
     }
 
+    /// Opens a session. If the cache has no room for it, the request is served without a session.
     fn open(&self, request: SessionRequest, now_ms: i64) -> FetchContext {
         let worth =
             Worth { is_follower: request.reader.follower.is_some(), partitions: request.partitions.len() };
@@ -509,6 +534,7 @@ impl FetchSessions {
                 break id;
             }
         };
+
         let mut state = SessionState {
             epoch: 1,
             uses_ids: request.uses_ids,
@@ -524,6 +550,7 @@ impl FetchSessions {
         for partition in &request.partitions {
             state.upsert(partition.clone());
         }
+
         let (state, last_fetch_ms) = (Mutex::new(state), Arc::new(AtomicI64::new(now_ms)));
         let session = Arc::new(FetchSession { state, idle: Arc::default(), last_fetch_ms });
         cache.insert(id, session.clone());

@@ -1,4 +1,5 @@
-//! The topics of the coordinators on this broker: coordinators append to them, and load them when this broker leads.
+//! The coordinators' internal topics. A coordinator appends to the partitions that this broker leads, and loads a
+//! partition when this broker becomes its leader.
 
 pub(crate) mod load;
 
@@ -43,8 +44,11 @@ impl TopicLog for InternalTopic {
         if partition.is_offline() {
             return Err(ErrorCode::KAFKA_STORAGE_ERROR);
         }
-        // The log is busy for longer than a request may wait: the client gets the same error as after a late write.
+
+        // If the partition cannot be locked in time, report the same error as for a write that times out.
         let mut state = partition.enter_soon().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
+
+        // The coordinator's state is valid only for the leader epoch in which it was loaded.
         if !state.is_leader() || state.leader_epoch != leader_epoch {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
@@ -54,8 +58,11 @@ impl TopicLog for InternalTopic {
         if batch.len() > state.settings.log.max_message_bytes as usize {
             return Err(ErrorCode::MESSAGE_TOO_LARGE);
         }
+
         let appended = partition.append_as_leader(&mut state, &mut batch, by, clock::now_ms());
         drop(state);
+
+        // Wake the waiting fetches, and sync the finished segment in the background if the append rolled a new one.
         match appended {
             Ok(info) => {
                 partition.waiters.appended();

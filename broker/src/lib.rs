@@ -1,23 +1,23 @@
-//! The broker. It serves clients from the replicas on this node, as the metadata says.
+//! The broker, which serves clients from the replicas that the cluster metadata assigns to this node.
 //!
 //! | modules | purpose |
 //! |---|---|
-//! | `broker`, [`config`] | [`Broker`] starts and stops the parts in order; [`Probe`] shows its state |
-//! | `server`, `connection_state` | the requests of the listeners' connections |
+//! | `broker`, [`config`] | [`Broker`] starts and stops the components in order; [`Probe`] reports its status |
+//! | `server`, `connection_state` | the entry point for requests, and per-connection state |
 //! | `api`, `context` | one file per Kafka API; `produce` and `fetch` are the hot path |
 //! | `replica`, `fetch_session` | partitions with their logs and ISRs; incremental fetches |
 //! | `internal_topic` | writes and loads the topics of the [`coordinator`] crate |
 //! | `share` | delivers records to the members of share groups |
 //! | `verification` | checks that a partition belongs to the producer's transaction |
 //! | `cluster` | registration, heartbeats and other requests to the controller |
-//! | `metadata_source`, `metadata_cache` | where the metadata comes from, and the image that is applied |
+//! | `metadata_source`, `metadata_cache` | receives the metadata, and holds the latest applied image |
 //! | `tasks` | background work: the metadata applier, replica fetchers, the log cleaner and more |
 //! | `limits` | limits for connections, memory and work; client quotas |
-//! | `hooks`, `steered` | what tests can observe and inject |
+//! | `hooks`, `steered` | fault injection hooks, and the operations of the control API |
 //! | `blocking`, `clock`, `metrics`, `wire` | helpers |
 //!
-//! The broker does not know the controller. It sends requests through a [`ControllerChannel`], and gets the committed
-//! metadata from a [`MetadataSource`].
+//! The broker does not depend on the controller crate. It sends requests through a [`ControllerChannel`], and
+//! receives the committed metadata from a [`MetadataSource`].
 
 mod api;
 mod blocking;

@@ -1,7 +1,7 @@
 //! The broker's view of the cluster: the newest metadata image that it has applied.
 //!
-//! Each request loads one snapshot. The applier stores a new image after the
-//! replicas have followed it. So a client that sees a topic here can produce to it.
+//! Each request works with one snapshot of the image. The metadata applier publishes a new image only after it
+//! has updated the replicas, so a client that sees a topic here can produce to it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub(crate) fn is_internal(topic: &str) -> bool {
     [GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, SHARE_STATE_TOPIC].contains(&topic)
 }
 
-/// How long a response waits until this broker has applied the change that it reports.
+/// How long a response may be delayed while this broker applies the metadata change that the response reports.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The applied image, and the identity of this broker.
@@ -39,19 +39,19 @@ pub(crate) struct MetadataCache {
     pub(crate) cluster_id: String,
     inter_broker_listener: String,
     image: ArcSwap<MetadataImage>,
-    /// The image that is being applied, or was applied last.
+    /// The image that is being applied, or else the one that was applied last.
     next_image: ArcSwap<MetadataImage>,
     applied: watch::Sender<i64>,
-    /// The controller, if its brokers serve clients too. `None` in KRaft mode.
+    /// The current controller in ZooKeeper mode, where it is one of the brokers. `None` in KRaft mode.
     controller: Option<watch::Receiver<Option<ControllerNode>>>,
-    /// What holds for the source of the images.
+    /// The behavior that depends on the metadata source, which is the metadata log or control requests.
     pub(crate) rules: Arc<dyn SourceRules>,
     /// Whether, and for how long, requests wait for the rest of the cluster.
     pub(crate) leniency: Leniency,
 }
 
 impl MetadataCache {
-    /// The cache of a broker that knows no metadata yet.
+    /// Creates a cache with an empty image.
     pub(crate) fn new(node_id: i32, cluster_id: &str, inter_broker_listener: &str) -> Self {
         Self {
             node_id,
@@ -66,12 +66,12 @@ impl MetadataCache {
         }
     }
 
-    /// Names this controller to clients.
+    /// Sets the controller that responses report to clients in ZooKeeper mode.
     pub(crate) fn naming(self, controller: Option<watch::Receiver<Option<ControllerNode>>>) -> Self {
         Self { controller, ..self }
     }
 
-    /// Takes its images from a source with these rules.
+    /// Sets the rules of the metadata source.
     pub(crate) fn with_rules(self, rules: Arc<dyn SourceRules>) -> Self {
         Self { rules, ..self }
     }
@@ -81,13 +81,13 @@ impl MetadataCache {
         self.image.load_full()
     }
 
-    /// Notes the image that is applied next. Replicas and coordinators act on it before it is published.
+    /// Records the image that is about to be applied. Replicas and coordinators act on it before it is published.
     pub(crate) fn announce(&self, image: Arc<MetadataImage>) {
         self.next_image.store(image);
     }
 
-    /// Whether a partition that somebody has used is deleted. The published image alone cannot tell: it also lacks
-    /// a partition that is too new.
+    /// Whether a partition that is known to have existed has been deleted. Checking only the published image is not
+    /// enough, because it also lacks the partitions that are just being created.
     pub(crate) fn is_deleted(&self, topic: &str, partition: i32) -> bool {
         let lacks = |image: &MetadataImage| {
             image.topics.by_name(topic).is_none_or(|topic| topic.partition(partition).is_none())
@@ -95,14 +95,14 @@ impl MetadataCache {
         lacks(&self.next_image.load()) && lacks(&self.image.load())
     }
 
-    /// Publishes an image. The replicas must already follow it.
+    /// Makes an image visible to request handlers. It must already have been applied to the replicas.
     pub(crate) fn publish(&self, image: Arc<MetadataImage>) {
         let offset = image.provenance.last_offset;
         self.image.store(image);
         self.applied.send_replace(offset);
     }
 
-    /// Reports changes of the metadata.
+    /// Subscribes to metadata changes. The receiver's value is the last applied offset.
     pub(crate) fn changed(&self) -> watch::Receiver<i64> {
         self.applied.subscribe()
     }
@@ -112,9 +112,9 @@ impl MetadataCache {
         *self.applied.borrow()
     }
 
-    /// Waits until this broker has applied everything up to `offset`. So a client can
-    /// use a change as soon as it gets the response. The wait has a limit, because
-    /// the change is committed even if a disk hangs or the metadata does not arrive.
+    /// Waits until this broker has applied the metadata up to `offset`, so that a client can use a change as soon
+    /// as it gets the response. The wait has a timeout, because the change is already committed, and the client
+    /// should get its response even if a disk hangs or the metadata does not arrive.
     pub(crate) async fn wait_for(&self, offset: i64) {
         let mut applied = self.applied.subscribe();
         let reached = applied.wait_for(|applied| *applied >= offset);
@@ -132,8 +132,10 @@ impl MetadataCache {
         let _ = self.applied.subscribe().wait_for(|_| condition(&self.image.load())).await;
     }
 
-    /// Waits until a broker is dead for the controller. It may still hold its connections open, like a frozen process. So
-    /// whoever waits for its response waits for this too, and then asks the broker that has taken over.
+    /// Waits until the controller has fenced or unregistered a broker.
+    ///
+    /// A dead broker may keep its connections open, for example if its process is frozen. A caller that waits for
+    /// that broker's response should wait for this as well, and then retry with the broker that has taken over.
     pub(crate) async fn broker_is_gone(&self, id: i32) {
         self.wait_until(|image| image.cluster.broker(id).is_none_or(|broker| broker.fenced)).await;
     }
@@ -144,8 +146,8 @@ impl MetadataCache {
         let _ = self.applied.subscribe().wait_for(|applied| *applied >= offset).await;
     }
 
-    /// The controller id in a response; -1 if there is none. In KRaft mode, it is any live
-    /// broker, because all brokers forward requests (KIP-590). This broker, if it is live.
+    /// The controller id to put in a response, or -1 if there is none. In KRaft mode any live broker will do,
+    /// because all brokers forward requests to the controller (KIP-590). This broker reports itself if it is live.
     pub(crate) fn controller_id(&self, image: &MetadataImage) -> i32 {
         if let Some(controller) = &self.controller {
             return controller.borrow().as_ref().map_or(-1, |controller| controller.id);
@@ -154,8 +156,8 @@ impl MetadataCache {
         own_id.or_else(|| Self::alive(image).map(|b| b.id).next()).unwrap_or(-1)
     }
 
-    /// Whether a replica on broker `id` may join an ISR. The broker must be registered with
-    /// this epoch, unfenced and not shutting down (KIP-841, KIP-903). Both epochs may be unknown (-1).
+    /// Whether a replica on broker `id` may join an ISR. The broker must be registered with this epoch, unfenced
+    /// and not shutting down (KIP-841, KIP-903). The epochs are not compared if either is unknown (-1).
     pub(crate) fn may_join_isr(&self, id: i32, epoch: i64) -> bool {
         let image = self.image.load();
         image.cluster.broker(id).is_some_and(|broker| {
@@ -163,15 +165,17 @@ impl MetadataCache {
         })
     }
 
-    /// Whether a leader that lacks records can give the leadership to another replica. In KRaft mode, it reports its directory
-    /// as lost, which needs a metadata version with directories. In ZooKeeper mode, its broker registers anew.
+    /// Whether a leader that has lost records can hand its leadership to another replica.
+    ///
+    /// In KRaft mode it does so by reporting its log directory as lost, which requires a metadata version that
+    /// supports directory assignment. In ZooKeeper mode its broker registers again.
     pub(crate) fn can_hand_over(&self) -> bool {
         let version = self.image.load().features.metadata_version();
         self.is_zookeeper_mode() || version.is_directory_assignment_supported()
     }
 
-    /// Whether the controller keeps eligible leader replicas (KIP-966). Only then does it remove the last member of an ISR
-    /// after a crash.
+    /// Whether the controller tracks eligible leader replicas (KIP-966). Only then does the controller remove the
+    /// last member of an ISR after a crash.
     pub(crate) fn has_elr(&self) -> bool {
         self.image.load().features.level(protocol::features::ELR_VERSION) > 0
     }
@@ -192,7 +196,7 @@ impl MetadataCache {
         image.cluster.brokers.values().filter(|broker| !broker.fenced)
     }
 
-    /// The leaders, with their addresses on this listener.
+    /// Returns a lookup for partition leaders and their addresses on `listener`.
     pub(crate) fn leaders<'a>(&'a self, listener: &'a str) -> impl Leaders {
         ListenerLeaders { image: &self.image, listener }
     }
@@ -246,7 +250,7 @@ impl ShareTopics for MetadataCache {
         self.image().topics.by_id(topic).is_some_and(|topic| topic.partition(partition).is_some())
     }
 
-    /// Without metadata, no topic is deleted.
+    /// Returns false until the first metadata has arrived.
     fn is_topic_deleted(&self, id: Uuid) -> bool {
         let image = self.next_image.load();
         image.provenance.last_offset >= 0 && image.topics.by_id(id).is_none()

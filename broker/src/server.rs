@@ -1,4 +1,4 @@
-//! The broker's side of its listeners: it handles the requests of their connections.
+//! The entry point for requests: the service that the broker's listeners call for each connection and frame.
 
 pub(crate) mod request_metrics;
 pub(crate) mod throttling;
@@ -26,7 +26,7 @@ pub struct BrokerService {
 }
 
 impl BrokerService {
-    /// The host that a listener is configured to advertise, unless that depends on the client.
+    /// The host that a listener is configured to advertise. `None` if the advertised host depends on the client.
     pub fn configured_host(&self, listener: &str) -> Option<&str> {
         let listener = self.ctx.config.listeners.iter().find(|known| known.name == listener)?;
         listener.advertised.as_ref().filter(|_| !listener.advertises_reached).map(|(host, _)| host.as_str())
@@ -82,8 +82,9 @@ impl Service for BrokerService {
         self.serve(connection, frame, out)
     }
 
-    // Other requests wait for their turn, as in Apache Kafka. Otherwise a ListOffsets behind a waiting Fetch reports an older end
-    // of the log than the Fetch. The Java consumer then has a negative lag, and Kafka Streams stops.
+    // Only Produce and Fetch may overtake a waiting request. All others wait, as in Apache Kafka. Otherwise a
+    // ListOffsets sent after a waiting Fetch could report an older log end than that Fetch. The Java consumer would
+    // then compute a negative lag, which stops Kafka Streams.
     fn may_overtake(&self, frame: &[u8]) -> bool {
         let api_key = frame.first_chunk().copied().map(i16::from_be_bytes);
         matches!(api_key, Some(ApiKey::PRODUCE | ApiKey::FETCH))
@@ -102,8 +103,8 @@ impl Service for BrokerService {
         if quotas.is_on() { quotas.muted_until(&connection.muting) } else { None }
     }
 
-    /// Wakes the fetches that wait for records. A fetch that waits for
-    /// several batches of this turn wakes once and reads all of them.
+    /// Wakes the fetches that are waiting for the records appended in this turn. Doing this only at the end of the
+    /// turn lets a fetch wake once and read all new batches.
     fn turn_ended(&self, connection: &mut ConnectionState) {
         let Produced { grown, unpacking, .. } = &mut connection.produced;
         unpacking.turn_ended();

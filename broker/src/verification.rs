@@ -1,11 +1,12 @@
-//! Asks the coordinator of a transaction whether partitions belong to it (KIP-890).
+//! Verifies with the transaction coordinator that partitions belong to a transaction (KIP-890).
 //!
-//! A leader asks before it appends the first batch of a transaction to a partition. Without this, a late batch could
-//! open a transaction that nobody ends. With transactions v2, the same request adds the partitions.
+//! A leader does this before it appends a transaction's first batch to a partition. Otherwise a delayed batch could
+//! open a transaction in the log that is never completed. With transactions v2, the same request also adds the
+//! partitions to the transaction.
 //!
-//! If this broker is the coordinator, it needs no request, and mostly knows the response at once. Each other broker has one
-//! connection with one request in flight. Other verifications queue up, and the next request has all of them. So many
-//! producers need few requests.
+//! If the coordinator is on this broker, it is called directly, and usually responds immediately. For each other
+//! broker there is at most one request in flight. Further verifications are queued and sent together in the next
+//! request, so that many producers cause only a few requests.
 //!
 //! The partition issues a token for each verification (Kafka's *verification guard*), which the append must present. A
 //! transaction marker invalidates the token, so a batch is rejected if its transaction ended in the meantime.
@@ -39,10 +40,10 @@ use crate::metadata_cache::TRANSACTION_STATE_TOPIC;
 use crate::metrics::Verifications;
 use crate::replica::partition::Partition;
 
-/// The versions for brokers. Earlier versions are for clients.
+/// The AddPartitionsToTxn versions that brokers use. Earlier versions are for clients.
 const VERSIONS: std::ops::RangeInclusive<i16> = 4..=5;
 
-/// The transaction of a request.
+/// Identifies the transaction that a request writes to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OpenTransaction {
     pub(crate) transactional_id: String,
@@ -50,14 +51,15 @@ pub(crate) struct OpenTransaction {
     pub(crate) producer_epoch: i16,
 }
 
-/// Who adds partitions to a transaction, and which errors the client knows. The version of its request tells this.
+/// The transaction protocol of a client, derived from its request version. It determines whether the client or the
+/// broker adds partitions to a transaction, and which errors the client understands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Protocol {
-    /// The client adds partitions. It does not know TRANSACTION_ABORTABLE.
+    /// The client adds partitions, and does not understand TRANSACTION_ABORTABLE.
     Old,
-    /// The client adds partitions.
+    /// The client adds partitions, and understands TRANSACTION_ABORTABLE.
     Abortable,
-    /// Transactions v2: the broker that gets the data adds the partition.
+    /// Transactions v2: the broker that receives the records adds the partition.
     Implicit,
 }
 
@@ -80,14 +82,16 @@ impl Protocol {
         }
     }
 
-    /// The guard that the append needs after the coordinator has accepted a partition. With transactions v2, a marker of this
-    /// transaction has a higher epoch, and makes the log refuse a late batch. So the guard is not needed. It may even be
-    /// invalid, because the marker of the previous transaction has come in the meantime.
+    /// The guard that the append must present after the coordinator has accepted a partition.
+    ///
+    /// Transactions v2 need no guard, because the transaction's marker has a higher epoch, which makes the log reject
+    /// a delayed batch. The guard could even be wrongly invalidated, if the previous transaction's marker has
+    /// arrived in the meantime.
     pub(crate) fn guard_after_answer(self, guard: Option<VerificationGuard>) -> Option<VerificationGuard> {
         guard.filter(|_| self != Self::Implicit)
     }
 
-    /// The error for the client, if the coordinator has answered with `code`.
+    /// Translates the coordinator's error code to the one for the client.
     fn translate(self, code: ErrorCode) -> ErrorCode {
         match code {
             ErrorCode::PRODUCER_FENCED => ErrorCode::INVALID_PRODUCER_EPOCH,
@@ -97,8 +101,10 @@ impl Protocol {
     }
 }
 
-/// With transactions v2, a producer begins the next transaction while the coordinator still ends the previous one. That takes
-/// a few milliseconds, and another attempt of the client would take longer. So the broker asks again.
+/// The schedule for retrying a verification that fails with CONCURRENT_TRANSACTIONS.
+///
+/// With transactions v2, a producer starts its next transaction while the coordinator is still completing the
+/// previous one. That takes only a few milliseconds, so a retry in the broker is faster than a retry by the client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Retries {
     pause: Duration,
@@ -106,18 +112,18 @@ pub(crate) struct Retries {
 }
 
 impl Retries {
-    /// Whether the coordinator must be asked again after this answer.
+    /// Whether the verification should be retried after the coordinator has returned these codes.
     pub(crate) fn is_asking_again(&self, codes: &[ErrorCode]) -> bool {
         codes.contains(&ErrorCode::CONCURRENT_TRANSACTIONS) && Instant::now() < self.deadline
     }
 
-    /// Waits before the next question.
+    /// Sleeps for the backoff between attempts.
     pub(crate) async fn pause(&self) {
         tokio::time::sleep(self.pause).await;
     }
 }
 
-/// The partitions that shall get the first records of a transaction.
+/// A verification of the partitions that are about to get their first records of a transaction.
 #[derive(Clone, Debug)]
 struct Verification {
     transaction: OpenTransaction,
@@ -125,19 +131,19 @@ struct Verification {
     protocol: Protocol,
 }
 
-/// A question for another broker.
+/// A verification that is queued for a coordinator on another broker.
 struct Pending {
     verification: Verification,
     reply: oneshot::Sender<Vec<ErrorCode>>,
 }
 
-/// The connections to the coordinators of transactions.
+/// Sends verifications to the transaction coordinators, on this broker or on others.
 pub(crate) struct TransactionVerifier {
     peers: Arc<Peers>,
     settings: Arc<ArcSwap<BrokerSettings>>,
     /// The coordinator in this broker.
     transactions: Arc<TransactionCoordinator>,
-    /// The questions for each other broker.
+    /// The queue of verifications for each other broker.
     queues: Mutex<HashMap<i32, mpsc::UnboundedSender<Pending>>>,
     pub(crate) verifications: Arc<Verifications>,
 }
@@ -152,9 +158,12 @@ impl TransactionVerifier {
         Self { peers: Arc::new(peers), settings, transactions, queues, verifications }
     }
 
-    /// Begins the check before a batch of a transaction is appended to a partition. The append needs the returned guard.
-    /// With [`VerificationGuard::NONE`], the transaction is open there, and the coordinator need not be asked. `None` means
-    /// that nothing is checked (`transaction.partition.verification.enable`). Transactions v2 are always checked.
+    /// Starts a verification in the partition's log, and returns the guard that the append must present.
+    ///
+    /// - [`VerificationGuard::NONE`] means that the transaction is already open in the log, so the coordinator does
+    ///   not have to be contacted.
+    /// - `None` means that `transaction.partition.verification.enable` is off. Transactions v2 ignore that property,
+    ///   and are always verified.
     pub(crate) fn begin(
         &self,
         partition: &Partition,
@@ -166,6 +175,7 @@ impl TransactionVerifier {
         if !is_implicit && !self.settings.load().transaction_partition_verification_enable {
             return Ok(None);
         }
+
         let OpenTransaction { producer_id, producer_epoch, .. } = transaction;
         let mut state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
         if !state.is_leader() {
@@ -176,8 +186,8 @@ impl TransactionVerifier {
         Ok(Some(producers.start_verification(*producer_id, sequence, *producer_epoch, is_implicit, now_ms)))
     }
 
-    /// Returns one error code for each partition: NONE if it belongs to the transaction. The question is
-    /// on its way when this method returns.
+    /// Verifies partitions with the coordinator. The reply has an error code for each partition, which is NONE if the
+    /// partition belongs to the transaction. The verification proceeds even if the reply is not polled.
     pub(crate) fn ask(
         &self,
         transaction: OpenTransaction,
@@ -194,7 +204,7 @@ impl TransactionVerifier {
         self.send(&verification).map(translate)
     }
 
-    /// How long a request that comes now waits for the end of the producer's previous transaction.
+    /// The retry schedule for a request that arrives now. Only transactions v2 are retried.
     pub(crate) fn retries(&self, protocol: Protocol) -> Retries {
         let settings = self.settings.load();
         let max_wait_ms = settings.add_partitions_to_txn_retry_backoff_max_ms.min(settings.request_timeout_ms);
@@ -214,6 +224,8 @@ impl TransactionVerifier {
                 Some(broker) if broker == self.peers.node_id => return self.verify_locally(verification),
                 Some(broker) => broker,
             };
+
+        // Queue the verification for that broker's sender task, which is started on first use.
         let (reply, receiver) = oneshot::channel();
         let mut queues = self.queues.lock();
         let queue = queues.entry(broker).or_insert_with(|| {
@@ -222,7 +234,8 @@ impl TransactionVerifier {
             tokio::spawn(peer.run(queued));
             queue
         });
-        // The task ends only after the queue is gone.
+
+        // This cannot fail, because the task runs until the queue's sender is dropped.
         let _ = queue.send(Pending { verification: verification.clone(), reply });
         Reply::Later(Box::pin(async move {
             receiver.await.unwrap_or_else(|_| vec![ErrorCode::NETWORK_EXCEPTION; count])
@@ -233,6 +246,8 @@ impl TransactionVerifier {
         let Verification { transaction, partitions, protocol } = verification;
         let OpenTransaction { transactional_id, producer_id, producer_epoch } = transaction;
         let producer = Producer { id: *producer_id, epoch: *producer_epoch };
+
+        // With transactions v2, add the partitions to the transaction.
         if *protocol == Protocol::Implicit {
             let mut all = Partitions::new();
             for TopicPartition { topic, partition } in partitions {
@@ -243,6 +258,8 @@ impl TransactionVerifier {
             let added = self.transactions.add(transactional_id, adding, &all);
             return added.map(move |code| vec![code; count]);
         }
+
+        // Otherwise only check that the client has added them.
         let result = self.transactions.verify(transactional_id, producer);
         let code = |TopicPartition { topic, partition }: &TopicPartition| match &result {
             Ok(transaction) if transaction.has(topic, *partition) => ErrorCode::NONE,
@@ -254,6 +271,7 @@ impl TransactionVerifier {
 }
 
 impl Verification {
+    /// Converts this verification to an entry of an AddPartitionsToTxn request.
     fn for_broker(&self) -> AddPartitionsToTxnTransaction {
         let mut topics: Vec<AddPartitionsToTxnTopic> = Vec::new();
         for TopicPartition { topic, partition } in &self.partitions {
@@ -266,6 +284,7 @@ impl Verification {
                 ),
             }
         }
+
         let OpenTransaction { transactional_id, producer_id, producer_epoch } = &self.transaction;
         AddPartitionsToTxnTransaction::default()
             .with_transactional_id(TransactionalId(StrBytes::from_string(transactional_id.clone())))
@@ -275,8 +294,8 @@ impl Verification {
             .with_topics(topics)
     }
 
-    /// One code for each partition. A partition that the response does not name is accepted, as in Kafka: a coordinator that
-    /// cannot check transactions names none.
+    /// Extracts each partition's error code from a response. As in Kafka, a partition that is missing from the
+    /// response is accepted, because a coordinator that cannot verify transactions returns no partitions.
     fn codes(&self, topic_results: &[AddPartitionsToTxnTopicResult]) -> Vec<ErrorCode> {
         let code = |requested: &TopicPartition| {
             let topic = topic_results.iter().find(|topic| *topic.name.0 == *requested.topic);
@@ -295,7 +314,7 @@ struct Peer {
 }
 
 impl Peer {
-    /// Sends questions until the queue is gone.
+    /// Sends the queued verifications, one request at a time, until the queue is closed.
     async fn run(self, mut queued: mpsc::UnboundedReceiver<Pending>) {
         while let Some(first) = queued.recv().await {
             let mut waiting = vec![first];
@@ -303,7 +322,8 @@ impl Peer {
                 while let Ok(more) = queued.try_recv() {
                     waiting.push(more);
                 }
-                // A request names each transactional id once.
+
+                // A request may contain each transactional id only once, so further ones wait for the next request.
                 let mut ids = HashSet::new();
                 let is_first =
                     |sent: &Pending| ids.insert(sent.verification.transaction.transactional_id.clone());
@@ -314,10 +334,13 @@ impl Peer {
         }
     }
 
+    /// Sends the verifications in one AddPartitionsToTxn request, and delivers each result.
     async fn send_request(&self, sent: Vec<Pending>) {
         let broker = self.broker;
         let queued = sent.iter().map(|sent| sent.verification.for_broker()).collect();
         let request = |_| AddPartitionsToTxnRequest::default().with_transactions(queued);
+
+        // The connection is reused only after a successful exchange. Stop waiting if the broker is declared dead.
         let exchange = async {
             let peer = self.peers.reach(broker).await?;
             let (_, response) = peer.connection.request(VERSIONS, request).await?;
@@ -328,17 +351,20 @@ impl Peer {
         if let Err(error) = &outcome {
             tracing::warn!("cannot verify transactions with broker {broker}: {error}");
         }
+
         let results = match outcome {
             Ok(response) if response.error_code == 0 => Ok(response.results_by_transaction),
             Ok(response) => Err(match ErrorCode(response.error_code) {
-                // Clients must not take this for their own lack of permissions.
+                // This broker lacks the permission. The client must not mistake that for its own authorization failure.
                 ErrorCode::CLUSTER_AUTHORIZATION_FAILED => ErrorCode::INVALID_TXN_STATE,
                 error => error,
             }),
-            // An old broker cannot check transactions.
+            // An old broker cannot verify transactions. With no results, every partition is accepted.
             Err(ClientError::UnsupportedVersion { .. }) => Ok(Vec::new()),
             Err(_) => Err(ErrorCode::NETWORK_EXCEPTION),
         };
+
+        // Match the results to the verifications by transactional id.
         let by_id = results.map(|results| {
             let results = results.into_iter();
             results.map(|result| (result.transactional_id, result.topic_results)).collect::<HashMap<_, _>>()

@@ -1,4 +1,5 @@
-//! What the hand-written responses to Produce, Fetch and ShareFetch have in common: topic keys, leader hints and the header.
+//! Shared parts of the hand-written Produce, Fetch and ShareFetch responses: topic keys, leader hints and the
+//! response header.
 
 use std::sync::Arc;
 
@@ -6,7 +7,7 @@ use net::{FrameMark, Outbox};
 use protocol::wire::FieldWriter;
 use uuid::Uuid;
 
-/// The topic in a request: a name up to version 12, an id in later versions.
+/// How a request identifies a topic: by name up to version 12, and by id in later versions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum TopicKey {
     Name(Arc<str>),
@@ -49,12 +50,14 @@ pub(crate) fn begin_response(out: &mut Outbox, correlation_id: i32, flexible: bo
     mark
 }
 
-/// Writes the tagged fields at the end of a Produce or Fetch response: the addresses of the leaders in its hints.
+/// Writes the tagged fields that end a Produce or Fetch response. They hold the addresses of the leaders that the
+/// response's leader hints refer to.
 pub(crate) fn put_node_endpoints(w: &mut FieldWriter<'_>, endpoints: &[NodeEndpoint]) {
     if endpoints.is_empty() {
         w.no_tags();
         return;
     }
+
     w.tags(1);
     w.tag(0, |w| {
         w.array(endpoints.len());

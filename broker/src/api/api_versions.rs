@@ -1,8 +1,10 @@
 //! ApiVersions (key 18), versions 0-5.
 //!
-//! The response header has no tagged fields in any version. If a client sends an unknown, newer version, the response
-//! has version 0. So any client can connect. v3 client software name and version; v4 features with minimum 0;
-//! v5 the cluster and the node that the client means to reach (KIP-1242).
+//! The response header has no tagged fields in any version. A request of an unknown, newer version gets a
+//! version 0 response, which every client can parse, so that the client can retry with a supported version.
+//!
+//! v3 client software name and version; v4 features with a minimum level of 0; v5 the ids of the cluster and
+//! the node that the client expects to reach (KIP-1242).
 
 use bytes::BytesMut;
 use net::{Outbox, RequestOutcome};
@@ -18,7 +20,7 @@ use crate::api::{Request, served};
 use crate::connection_state::Release;
 use crate::metrics::error_codes;
 
-/// The response to an unknown version.
+/// Writes the response to a request of an unsupported version.
 pub(crate) fn unsupported(listener: Listener, correlation_id: i32, out: &mut Outbox) {
     error_codes::note(ErrorCode::UNSUPPORTED_VERSION);
     let mut encoded = BytesMut::new();
@@ -33,6 +35,8 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         Ok(request) => request,
         Err(e) => return RequestOutcome::Close(format!("undecodable ApiVersions request: {e}")),
     };
+
+    // If the client expected another cluster or node, its metadata is stale, and it must bootstrap again.
     let mut encoded = BytesMut::new();
     let error = match request.cluster_id.as_deref() {
         _ if !is_valid(header.api_version, &request) => ErrorCode::INVALID_REQUEST,
@@ -41,6 +45,7 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         }
         _ => ErrorCode::NONE,
     };
+
     if error.is_error() {
         error_codes::note(error);
         put_api_versions_error(header.api_version, header.correlation_id, error, &mut encoded);
@@ -54,7 +59,7 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
             .map(|(name, level)| FinalizedFeature { name, level })
             .collect();
         let features = match ctx.listeners {
-            // There, no broker has features.
+            // Brokers in ZooKeeper mode advertise no features.
             Listener::ZooKeeperBroker => FeatureLevels::default(),
             Listener::Broker | Listener::Controller => FeatureLevels {
                 supported: &FEATURES,
@@ -62,20 +67,25 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
                 finalized_epoch: image.provenance.last_offset,
             },
         };
+
         let is_served = |key| served(key).is_some();
         let (version, id) = (header.api_version, header.correlation_id);
         put_api_versions(ctx.listeners, version, id, is_served, &features, &mut encoded);
+
+        // With `dev --apis`, advertise only the versions of an older Kafka release.
         if connection.release.is_some_and(|release| restrict(release, version, &mut encoded).is_none()) {
             return RequestOutcome::Close(
                 "cannot restrict the ApiVersions response to the versions of --apis".to_owned(),
             );
         }
     }
+
     push(&encoded, out);
     RequestOutcome::Answered
 }
 
-/// Makes an encoded response that of an older release.
+/// Restricts an encoded response to the APIs and versions of an older release. The correlation id at its start
+/// is kept.
 #[cold]
 fn restrict(release: Release, version: i16, encoded: &mut BytesMut) -> Option<()> {
     let body = encoded.split_off(size_of::<i32>()).freeze();

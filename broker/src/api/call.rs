@@ -220,8 +220,8 @@ impl<Req, Res> Decoded<Req, Res> {
         self.and(|request| take(&injected_error, request))
     }
 
-    /// Calls `last` on the request now. The function that `last` returns is applied to the response after
-    /// those added earlier, unless the whole request is refused.
+    /// Calls `last` on the request, and adds the completion that it returns. Completions modify the response in
+    /// the order in which they were added. None of them runs if the whole request is denied.
     fn and(mut self, last: impl FnOnce(&mut Req) -> Completion<Res>) -> Self
     where
         Res: 'static,
@@ -457,6 +457,7 @@ impl Responder {
         let mark = begin_response(out, correlation_id, flexible);
         let start = out.buffer().len();
         let encoded = response.encode(out.buffer(), version);
+
         let reason = match encoded {
             Ok(()) if out.buffer().len() - start <= MAX_RESPONSE_BYTES => {
                 results::note_body(key, version, &out.buffer()[start..]);

@@ -1,9 +1,9 @@
 //! The control requests of ZooKeeper mode: UpdateMetadata (key 6), LeaderAndIsr (key 4) and StopReplica (key 5).
 //!
-//! - The controller sends one request at a time, and repeats it until it gets a response. The response is sent when this
-//!   broker has applied the request. So the controller knows which metadata each broker has.
-//! - KAFKA_STORAGE_ERROR for a partition tells the controller that its log directory has failed.
-//! - If the whole request is refused, every partition in LeaderAndIsr has the error too.
+//! - The controller sends one request at a time, and retries it until it gets a response. This broker responds
+//!   only after it has applied the request, so the controller knows which metadata each broker has.
+//! - KAFKA_STORAGE_ERROR for a partition notifies the controller that the partition's log directory has failed.
+//! - If a whole LeaderAndIsr request is rejected, the response repeats the error for every partition.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(crate) struct ControlContext {
 }
 
 impl ControlContext {
-    /// `None` in KRaft mode.
+    /// Returns `None` in KRaft mode.
     pub(super) fn of(ctx: &Context, connection_number: u64) -> Option<Self> {
         Some(Self {
             zk_metadata: ctx.zk_metadata.clone()?,
@@ -47,6 +47,7 @@ pub(crate) async fn update_metadata(
         .zk_metadata
         .read_configs(request.topic_states.iter().map(|topic| (topic.topic_name.as_str(), topic.topic_id)))
         .await;
+
     let result = broker.zk_metadata.update_metadata(broker.arrival, &request);
     if let Ok(offset) = result {
         broker.metadata.has_applied(offset).await;
@@ -59,16 +60,23 @@ pub(crate) async fn leader_and_isr(
     request: LeaderAndIsrRequest,
 ) -> LeaderAndIsrResponse {
     let ControlContext { zk_metadata, metadata, replicas, arrival } = broker;
+
+    // Read the configurations of new topics before applying the request, because their logs are created with them.
     zk_metadata.begun().await;
     zk_metadata
         .read_configs(request.topic_states.iter().map(|topic| (topic.topic_name.as_str(), topic.topic_id)))
         .await;
+
+    // Turn the request into a metadata change, and wait until the replicas have taken their new roles.
     let logs = |topic_id, replica: &_| replicas.log_state(topic_id, replica);
     let (offset, mut response) = match zk_metadata.leader_and_isr(arrival, &request, &logs) {
         Ok(accepted) => accepted,
         Err(code) => return error_response(&request, code),
     };
     metadata.has_applied(offset).await;
+
+    // Report the replicas that have no usable log as storage errors. This is known only after the change has
+    // been applied.
     for (topic, results) in request.topic_states.iter().zip(&mut response.topics) {
         if logs(topic.topic_id, &TopicPartition::new(&topic.topic_name, 0)) == LogState::OpenWithLostId {
             tracing::error!(

@@ -12,8 +12,9 @@
 //!   v15 replica state; v16 node endpoints; v17 directory id; v18 the replica's high watermark.
 //! - A follower's fetch offset acknowledges the records before it. A broker that is not a replica of the
 //!   partition is rejected.
-//! - A follower's fetch that asks for no bytes and no session waits until the high watermark reaches a fetch
-//!   offset. It acknowledges nothing (see `tasks/replica_fetcher/high_watermarks.rs`).
+//! - A follower can wait for just the high watermark, by fetching 0 bytes without a session. Such a fetch
+//!   completes when the high watermark reaches one of its fetch offsets, and it acknowledges nothing (see
+//!   `tasks/replica_fetcher/high_watermarks.rs`).
 
 mod authorize;
 pub(crate) mod idle;
@@ -92,7 +93,7 @@ struct Fetch {
     conversion: Option<Box<Conversion>>,
 }
 
-/// Handles a Fetch request. The response comes at once, or when there is enough data.
+/// Handles a Fetch request. Responds immediately if there is enough data, and otherwise parks the request.
 pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let header = request.header;
     let mut body = Bytes::copy_from_slice(&request.frame[header.body_start..]);
@@ -182,13 +183,14 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
         return RequestOutcome::Answered;
     }
 
+    // Park the fetch. The connection gets a handle to the wait, so that it can complete the fetch early.
     let wait = Wait::for_bytes(0);
     connection.kept.wait = Some(wait.clone());
     let max_wait = if may_wait { max_wait } else { Duration::ZERO };
     fetch.park(wait, Instant::now() + max_wait, access, stalled)
 }
 
-/// Converts a size from a request or a setting. A negative size means 0.
+/// Converts a size from a request or a property. A negative size means 0.
 fn to_size(bytes: i32) -> usize {
     usize::try_from(bytes).unwrap_or(0)
 }
@@ -242,8 +244,8 @@ fn resolve(
     }
 }
 
-/// Whether the response can be sent now. That is so if there are at least `min_bytes` of records, or if a
-/// partition's result must not be delayed, such as an error.
+/// Whether the response can be sent now: there are at least `min_bytes` of records, or a partition has a
+/// result that must not be delayed, such as an error.
 fn is_enough(results: &[ReadResult], min_bytes: usize) -> bool {
     let bytes: usize = results.iter().map(ReadResult::len).sum();
     bytes >= min_bytes || results.iter().any(ReadResult::is_urgent)
@@ -298,8 +300,8 @@ impl Fetch {
         let mut registrations = Vec::new();
         let mut registered = 0;
         loop {
-            // Ask to be woken as soon as any new data arrives. This comes before the read, so that records
-            // which arrive between the read and the sleep are not missed.
+            // Request a wake-up for any new data. Do this before the read, so that records which arrive between the
+            // read and the sleep are not missed.
             wait.expect(0);
 
             // Register as a waiter on the partitions that were added to this fetch since the last iteration.
@@ -356,6 +358,8 @@ impl Fetch {
         };
         self.session.partitions.rotate_left(first);
 
+        // If all batches converted to no messages, `convert` has advanced the fetch offsets past them. Wait again
+        // from the new offsets.
         let mut results = loop {
             let mut results = self.wait(wait, timer.as_mut()).await;
             let before = offsets(&self.session.partitions);
@@ -367,6 +371,7 @@ impl Fetch {
             }
         };
 
+        // Restore the order of the request for the response.
         self.session.partitions.rotate_right(first);
         results.rotate_right(first);
         if let Some(client) = &self.quota_client {
@@ -376,8 +381,8 @@ impl Fetch {
         results
     }
 
-    /// Authorizes the partitions again after the ACLs have changed during the wait. Drops the results of
-    /// those that the client may not read any more.
+    /// Authorizes the partitions again after the ACLs have changed during the wait, and drops the results of
+    /// those that are now denied.
     fn reauthorize(&mut self, access: &Access, results: &mut Vec<ReadResult>) {
         let image = self.ctx.metadata.image();
         let is_follower = self.limits.follower.is_some();
@@ -452,8 +457,8 @@ impl Fetch {
 }
 
 impl Fetch {
-    /// Records in the session what the response tells the client, and removes unchanged partitions from an
-    /// incremental response.
+    /// Records the response's offsets in the session, and removes unchanged partitions from an incremental
+    /// response.
     fn update_session(&self, results: &mut Vec<ReadResult>) {
         let Some(mut session) = self.session.session.as_ref().map(|session| session.lock()) else { return };
 
@@ -531,7 +536,8 @@ pub(super) fn count(ctx: &Context, result: &ReadResult) {
     }
 }
 
-/// The rack of a consumer that wants to read from a replica nearby. `None` if this broker has no replica selector.
+/// The consumer's rack, for choosing a nearby replica. `None` if the request has no rack, or if this broker has
+/// no replica selector.
 fn rack(ctx: &Context, request: &FetchRequest) -> Option<StrBytes> {
     (!request.rack_id.is_empty() && has_selector(ctx)).then(|| request.rack_id.clone())
 }
@@ -566,6 +572,7 @@ fn keep_last_of_each(partitions: &mut Vec<PartitionRequest>) {
     *partitions = unique;
 }
 
+/// Extracts the parts of a request that its fetch session needs.
 fn session_request(request: &FetchRequest, limits: &Limits, access: Option<&Access>) -> SessionRequest {
     let uses_ids = limits.version >= 13;
     let key = |name: &str, id| if uses_ids { TopicKey::Id(id) } else { TopicKey::Name(Arc::from(name)) };

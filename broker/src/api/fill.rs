@@ -1,11 +1,13 @@
 //! The macro `fill!`, which builds the error responses for denied requests and for injected errors.
 
-/// Sets fields of the struct `$to`. Each entry ends with a semicolon:
+/// Sets fields of the struct `$to`, given the error code `$code`. Each entry ends with a semicolon:
 ///
-/// - `code` sets `error_code`, or with `in` another field; `error` also sets `error_message`;
-/// - `field = value`;
-/// - `list[element in elements] { entries }` adds a struct to the list for each element;
-/// - `if (condition) { entries }`.
+/// - `code` sets `error_code`, and `code in field` stores the code in `field` instead.
+/// - `error` sets both `error_code` and `error_message`.
+/// - `field = value` sets any field.
+/// - `list[element in elements] { entries }` appends a struct to `list` for each element, and fills it with the
+///   nested entries.
+/// - `if (condition) { entries }` applies the nested entries conditionally.
 macro_rules! fill {
     ($to:ident, $code:ident,) => {};
     ($to:ident, $code:ident, code; $($rest:tt)*) => {

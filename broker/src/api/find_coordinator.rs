@@ -1,7 +1,7 @@
 //! FindCoordinator (key 10), versions 0-6: v1 key type, v4 many keys, v6 share groups.
 //!
-//! The first request creates the internal topic. The response waits until
-//! this broker serves the topic, so that the client does not have to retry. [`net::Waits`] can turn that off.
+//! The first request for a key type creates that coordinator's internal topic. The response is delayed until
+//! the topic is ready, so that the client does not have to retry. [`net::Waits`] can disable this delay.
 
 use std::sync::Arc;
 
@@ -42,6 +42,8 @@ pub(crate) async fn handle(
         SHARE if client.version >= 6 => Ok(SHARE_STATE_TOPIC),
         _ => Err(ErrorCode::INVALID_REQUEST),
     };
+
+    // Create the internal topic on first use, and reload the image if the creation waited for the topic.
     let mut image = metadata.image();
     if let Ok(topic) = topic
         && image.topics.by_name(topic).is_none()
@@ -49,6 +51,7 @@ pub(crate) async fn handle(
     {
         image = metadata.image();
     }
+
     let find = |key: &StrBytes| match topic {
         Ok(SHARE_STATE_TOPIC) if !ShareKey::is_coordinator_key(key) => {
             Found { error: ErrorCode::INVALID_REQUEST, node: None }
@@ -56,6 +59,8 @@ pub(crate) async fn handle(
         Ok(topic) => leader(&image, &client, topic, key),
         Err(error) => Found { error, node: None },
     };
+
+    // Before version 4, the request has a single key, and the result goes in the top-level fields.
     if client.version < 4 {
         let found = find(&request.key);
         let (id, host, port) = found.node.unwrap_or((-1, String::new(), -1));
@@ -65,7 +70,7 @@ pub(crate) async fn handle(
             .with_host(StrBytes::from_string(host))
             .with_port(port);
         return if client.version >= 1 {
-            // A successful response to a single key has the message "NONE". With many keys, the message is empty.
+            // On success, these versions have the error message "NONE". Later versions have an empty message.
             let none = || Some(StrBytes::from_static_str("NONE"));
             response.with_error_message(if found.error == ErrorCode::NONE {
                 none()
@@ -76,13 +81,14 @@ pub(crate) async fn handle(
             response
         };
     }
-    // If the key of a share partition has a wrong form, Kafka's response has an empty message.
+
+    // As in Kafka, the error message is empty for a malformed share partition key.
     let is_share = request.key_type == SHARE;
     let coordinators = keys.iter().map(|key| coordinator(key, find(key), is_share)).collect();
     FindCoordinatorResponse::default().with_coordinators(coordinators)
 }
 
-/// The error codes of a response. Before version 4 there is one code, later one for each key.
+/// The error codes of a response: the top-level code before version 4, and one code for each key from then on.
 pub(crate) fn error_codes(response: &FindCoordinatorResponse) -> impl Iterator<Item = i16> {
     let top_level = response.coordinators.is_empty().then_some(response.error_code);
     top_level.into_iter().chain(response.coordinators.iter().map(|coordinator| coordinator.error_code))
@@ -106,7 +112,7 @@ fn message(error: ErrorCode) -> Option<StrBytes> {
     })
 }
 
-/// The leader of the partition that has the state of `key`.
+/// Finds the coordinator of `key`, which is the leader of the internal topic's partition that the key maps to.
 fn leader(image: &MetadataImage, client: &Client, topic: &str, key: &str) -> Found {
     let missing = Found { error: ErrorCode::COORDINATOR_NOT_AVAILABLE, node: None };
     let Some(topic) = image.topics.by_name(topic) else { return missing };

@@ -1,4 +1,5 @@
-//! The hand-written parts of Produce and Fetch for fuzzing, with plain arguments and results.
+//! Exposes the hand-written Produce parser and the Produce and Fetch encoders to the fuzz targets, through plain
+//! data types.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use crate::wire::{LeaderHint, Leaders, NodeEndpoint, TopicKey};
 /// The content of a Produce request.
 #[derive(Debug)]
 pub struct ProduceWalk {
-    /// As in the request.
+    /// The request's `acks` field.
     pub acks: i16,
     /// The topics, in order.
     pub topics: Vec<WalkedTopic>,
@@ -36,7 +37,7 @@ pub struct WalkedTopic {
     pub partitions: Vec<(i32, Option<Range<usize>>)>,
 }
 
-/// Reads a Produce request in the same way as its handler. `None` if it is malformed.
+/// Parses a Produce request as the handler does. Returns `None` if it is malformed.
 pub fn read_produce(header: &HeaderView, frame: &[u8]) -> Option<ProduceWalk> {
     let request = ProduceRequest::read(header, frame)?;
     let topics = request.topics.into_iter().map(|topic| {
@@ -50,12 +51,12 @@ pub fn read_produce(header: &HeaderView, frame: &[u8]) -> Option<ProduceWalk> {
     Some(ProduceWalk { acks: request.acks, topics: topics.collect() })
 }
 
-/// The data about leaders for a response.
+/// The leader hints and node endpoints to put in a response.
 #[derive(Debug, Clone, Default)]
 pub struct Hints {
-    /// The id and the epoch of every partition's leader.
+    /// The leader id and leader epoch to report for any partition.
     pub leader: Option<(i32, i32)>,
-    /// The host, port and rack of every node.
+    /// The host, port and rack to report for any node.
     pub endpoint: Option<(String, i32, Option<String>)>,
 }
 
@@ -89,7 +90,7 @@ pub struct AnsweredPartition {
     pub second: i64,
     /// The log start offset.
     pub log_start_offset: i64,
-    /// Produce: the index and the reason of each refused record.
+    /// Produce: the index and the error message of each rejected record.
     pub record_errors: Vec<(i32, String)>,
     /// Produce: the error message.
     pub message: Option<String>,
@@ -101,7 +102,7 @@ pub struct AnsweredPartition {
     pub records: Option<LogSlice>,
 }
 
-/// The frame of a Produce response. Each partition has its own topic entry.
+/// Encodes a Produce response frame. Each partition gets its own topic entry.
 pub fn encode_produce(
     version: i16,
     correlation_id: i32,
@@ -126,13 +127,14 @@ pub fn encode_produce(
             }],
         })
         .collect();
+
     let mut out = Outbox::new();
     produce::encode(hints, version, correlation_id, &topics, &mut out);
     std::mem::take(out.buffer())
 }
 
-/// The frame of a Fetch response, and its total size. The size
-/// includes records that are sent from files and are not in the frame.
+/// Encodes a Fetch response frame. Returns the buffered bytes and the total size. Records that would be sent
+/// with `sendfile` count toward the size, but are not among the bytes.
 pub fn encode_fetch(
     version: i16,
     correlation_id: i32,
@@ -169,6 +171,7 @@ pub fn encode_fetch(
             cold: None,
         }
     });
+
     let fetch_response =
         FetchAnswer { error: ErrorCode(error), session_id, throttle_ms: 0, results: results.collect() };
     let mut out = Outbox::new();

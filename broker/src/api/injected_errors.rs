@@ -1,8 +1,9 @@
-//! The response of each API for an error that a fault injection rule has chosen.
+//! Builds each API's response to an error that a fault injection rule has injected.
 //!
-//! A row of the table of APIs takes the constant with the name of its key from here, so no API can lack one. The error is in
-//! the fields where Apache Kafka puts it when a request fails as a whole (`getErrorResponse`). Metadata and Fetch differ,
-//! because clients drop those responses of Apache Kafka without a look at the error.
+//! Each row of the API table refers to the constant in this module that is named after its API key, so a missing
+//! constant is a compile error. The error code goes in the fields that Apache Kafka uses when a whole request
+//! fails (`getErrorResponse`). Metadata and Fetch are exceptions, because clients discard Kafka's form of those
+//! responses without checking the error.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -17,10 +18,12 @@ use super::{api_versions, metadata};
 use crate::connection_state::{Refusal, WHOLE_TOPIC};
 use crate::wire::TopicKey;
 
-/// Answers a request with an error. `None` if the handler of the API looks at the [`Refusal`] itself.
+/// A function that responds to a request with an error. `None` if the API's handler applies the [`Refusal`]
+/// itself.
 pub(super) type Refuse = Option<fn(Call, ErrorCode, &mut Outbox) -> RequestOutcome>;
 
-/// A row has the key, the type of the request, names for the request and its version, and the entries for `fill!`.
+/// Defines a [`Refuse`] constant for each row. A row has the API key, the request type, patterns that bind the
+/// request and its version, and the entries for `fill!`.
 macro_rules! error_responses {
     ($($key:ident: $request:ident($request_name:pat, $version:pat) { $($entries:tt)* })+) => {$(
         pub(super) const $key: Refuse = Some(|call, code, out| {
@@ -34,7 +37,7 @@ macro_rules! error_responses {
 pub(super) const PRODUCE: Refuse = None;
 pub(super) const FETCH: Refuse = None;
 
-/// The response still has the brokers. It creates no topic.
+/// Fails every topic, but still lists the brokers. No topic is auto-created.
 pub(super) const METADATA: Refuse = Some(|call, code, out| {
     call.check(|_, _, _| Checked::Allowed).deferred(
         |b, client, request: MetadataRequest| {
@@ -59,7 +62,7 @@ pub(super) const METADATA: Refuse = Some(|call, code, out| {
 
 pub(super) const API_VERSIONS: Refuse = Some(|call, code, out| {
     if code == ErrorCode::UNSUPPORTED_VERSION {
-        // Clients read a response with this error in version 0.
+        // Clients parse a response with this error as version 0.
         api_versions::unsupported(call.listener(), call.correlation_id(), out);
         return RequestOutcome::Answered;
     }
@@ -114,7 +117,7 @@ error_responses! {
     }
     DESCRIBE_LOG_DIRS: DescribeLogDirsRequest(_, version) {
         if (version >= 3) { code; };
-        // Only a directory can have an error there.
+        // Before version 3 there is no top-level error code, so add a directory entry to carry the error.
         if (version < 3) { results[() in [()]] { code; }; };
     }
 }
@@ -156,7 +159,7 @@ error_responses! {
     STREAMS_GROUP_DESCRIBE: StreamsGroupDescribeRequest(r, _) { groups[id in r.group_ids] { group_id = id; error; }; }
 }
 
-/// Rows for the requests to the share coordinator, which all have the same fields.
+/// Defines the rows for the share coordinator's APIs, whose responses all have the same fields.
 macro_rules! share_state_rows {
     ($($key:ident: $request:ident,)+) => {
         error_responses! {$(
@@ -220,7 +223,7 @@ error_responses! {
     LIST_TRANSACTIONS: ListTransactionsRequest(_, _) { code; }
 }
 
-// Logins, permissions and quotas.
+// Authentication, permissions and quotas.
 error_responses! {
     SASL_HANDSHAKE: SaslHandshakeRequest(_, _) { code; }
     SASL_AUTHENTICATE: SaslAuthenticateRequest(_, _) { error; }
@@ -245,13 +248,13 @@ error_responses! {
     }
 }
 
-/// Each user whose credentials a request changes, once.
+/// The distinct users whose credentials a request changes.
 fn users(request: AlterUserScramCredentialsRequest) -> BTreeSet<StrBytes> {
     let deleted = request.deletions.into_iter().map(|deletion| deletion.name);
     deleted.chain(request.upsertions.into_iter().map(|upsertion| upsertion.name)).collect()
 }
 
-// The cluster and its settings.
+// The cluster and its configuration.
 error_responses! {
     DESCRIBE_CONFIGS: DescribeConfigsRequest(r, _) {
         results[c in r.resources] { resource_type = c.resource_type; resource_name = c.resource_name; error; };
@@ -272,7 +275,7 @@ error_responses! {
     REMOVE_RAFT_VOTER: RemoveRaftVoterRequest(_, _) { error; }
 }
 
-// Between the nodes in ZooKeeper mode.
+// Requests between nodes in ZooKeeper mode.
 error_responses! {
     LEADER_AND_ISR: LeaderAndIsrRequest(r, _) {
         code;
@@ -281,7 +284,8 @@ error_responses! {
             partition_errors[p in t.partition_states] { partition_index = p.partition_index; code; };
         };
     }
-    // Each partition would repeat the name of its topic, so the response could be much larger than the request.
+    // Set only the top-level error. Each partition error would repeat its topic's name, which could make the
+    // response much larger than the request.
     STOP_REPLICA: StopReplicaRequest(_, _) { code; }
     UPDATE_METADATA: UpdateMetadataRequest(_, _) { code; }
     CONTROLLED_SHUTDOWN: ControlledShutdownRequest(_, _) { code; }
@@ -289,7 +293,8 @@ error_responses! {
     ALLOCATE_PRODUCER_IDS: AllocateProducerIdsRequest(_, _) { code; }
 }
 
-/// Takes the refused topics out of a request. Returns what adds their errors to the response.
+/// Removes the topics with an injected error from a request. Returns a function that adds their errors to the
+/// response.
 pub(super) fn metadata_topics(
     injected_error: &Refusal,
     request: &mut MetadataRequest,
@@ -302,9 +307,10 @@ pub(super) fn metadata_topics(
         };
         !injected_error.hits(&key, WHOLE_TOPIC)
     });
+
     let is_none_left = topics.is_empty();
     Box::new(move |response| {
-        // In version 0, a request without topics gets all.
+        // If every topic was removed, version 0 treats the empty list as a request for all topics. Drop those.
         if is_none_left {
             response.topics.clear();
         }
@@ -314,7 +320,8 @@ pub(super) fn metadata_topics(
 
 macro_rules! partial_failures {
     ($($name:ident($request:ty) -> $response:ty;)+) => {$(
-        /// Takes the refused partitions out of a request. Returns what adds their errors to the response.
+        /// Removes the partitions with an injected error from a request. Returns a function that adds their errors
+        /// to the response.
         pub(super) fn $name(injected_error: &Refusal, request: &mut $request) -> Completion<$response> {
             let (code, mut failed_topics) = (injected_error.code, Vec::new());
             request.topics.retain_mut(|topic| {
@@ -323,8 +330,9 @@ macro_rules! partial_failures {
                 failed_topics.extend((!failed.is_empty()).then(|| (topic.name.clone(), failed)));
                 !topic.partitions.is_empty()
             });
+
             Box::new(move |response| {
-                // Some clients keep only one entry for each topic.
+                // Add the errors to the topic's existing entry, because some clients keep only one entry per topic.
                 let indexes: HashMap<_, usize> = response.topics.iter().map(|topic| topic.name.clone()).zip(0..).collect();
                 for (name, failed) in failed_topics {
                     let topic = match indexes.get(&name) {

@@ -1,8 +1,15 @@
 //! ListOffsets (key 2), versions 1-11.
 //!
-//! A timestamp below zero means a position: -1 the end of the log for this reader, -2 the log start,
-//! -3 the record with the largest timestamp (v7), -4 the local log start (v8), -5 the last tiered
-//! offset (v9; there is no tiered storage). v2 isolation level; v4 leader epochs; v10 timeout.
+//! Negative timestamps have special meanings:
+//!
+//! - -1: the latest offset that this client may read up to.
+//! - -2: the log start offset.
+//! - -3 (v7): the record with the largest timestamp.
+//! - -4 (v8): the local log start offset.
+//! - -5 (v9) and -6 (v11): the latest tiered offset, and the earliest offset pending upload. Both return no
+//!   offset, because there is no tiered storage.
+//!
+//! v2 isolation level; v4 leader epochs; v10 timeout.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -33,6 +40,7 @@ pub(crate) async fn handle(
     version: i16,
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
+    // Find the partitions that the request lists more than once.
     let mut seen = HashSet::new();
     let mut duplicates = HashSet::new();
     for topic in &request.topics {
@@ -43,13 +51,16 @@ pub(crate) async fn handle(
             }
         }
     }
+
+    // Followers and debugging clients see the whole log. Consumers see only what they could fetch.
     let bound = match (request.replica_id.0, request.isolation_level) {
         (0.., _) | (DEBUGGING_REPLICA, _) => ReadBound::LogEnd,
         (_, 1) => ReadBound::LastStableOffset,
         _ => ReadBound::HighWatermark,
     };
     let lookup = Lookup { replicas, version, bound, any_replica: request.replica_id.0 == DEBUGGING_REPLICA };
-    // A partition that is named twice gets one error.
+
+    // Look up each partition. A duplicated partition gets a single INVALID_REQUEST entry instead.
     let mut reported = HashSet::new();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
@@ -67,6 +78,7 @@ pub(crate) async fn handle(
         }
         topics.push(ListOffsetsTopicResponse::default().with_name(topic.name).with_partitions(partitions));
     }
+
     ListOffsetsResponse::default().with_topics(topics)
 }
 
@@ -80,7 +92,7 @@ impl Found {
     const NOTHING: Self = Self { timestamp: -1, offset: -1, leader_epoch: -1 };
 }
 
-/// Why a search has no result.
+/// The reason why a search by timestamp failed.
 enum SearchError {
     /// The partition cannot be locked.
     Closed(ErrorCode),
@@ -118,17 +130,24 @@ impl Lookup {
         if request.timestamp < lowest_special(self.version) {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
+
         let partition = self.replicas.by_name(topic, request.partition_index)?;
         stall_wait::wait_briefly_for_dir(&self.replicas, partition.log_dir()).await;
+
+        // These special timestamps need only the replica's offsets, and no search.
         if matches!(
             request.timestamp,
             LATEST | EARLIEST | EARLIEST_LOCAL | LATEST_TIERED | EARLIEST_PENDING_UPLOAD
         ) {
             return self.end_of_log(&partition, request);
         }
+
+        // The search does not hold the partition's lock, so check the leadership both before and after it.
         drop(self.lock_checked(&partition, request)?);
         let found = self.search(&partition, request.timestamp).await?;
         let state = self.lock_checked(&partition, request)?;
+
+        // A record that the client may not read yet counts as not found.
         let offsets = partition.offsets(&state);
         match found {
             Some(found) if found.offset < offsets.bound(self.bound) => Ok(Found {
@@ -143,7 +162,7 @@ impl Lookup {
         }
     }
 
-    /// Locks a partition, and checks that this broker may respond for it.
+    /// Locks a partition, and checks the client's leader epoch and this replica's role.
     fn lock_checked<'a>(
         &self,
         partition: &'a Partition,
@@ -175,8 +194,8 @@ impl Lookup {
         }
     }
 
-    /// Searches by timestamp. This may read the headers of a whole
-    /// segment, so other threads can write to the log meanwhile.
+    /// Searches by timestamp on a blocking thread. The search may read all batch headers of a segment, so it does
+    /// not hold the partition's lock throughout, and appends can continue.
     async fn search(
         &self,
         partition: &Arc<Partition>,
@@ -207,8 +226,8 @@ impl Lookup {
 
 /// Whether this broker knows the end of the log for a reader with this `bound`.
 ///
-/// A new leader does not know the high watermark until its followers have caught up (KIP-207). But a follower
-/// that looks for its position in the log must not wait for this: the leader may be waiting for this follower.
+/// A new leader does not know the true high watermark until its followers have caught up (KIP-207). Followers
+/// are exempt from this check, because the leader may be waiting for the very follower that sent the request.
 fn knows_end(state: &PartitionState, bound: ReadBound, high_watermark: i64) -> bool {
     let waits = bound != ReadBound::LogEnd;
     match &state.role {
@@ -217,7 +236,7 @@ fn knows_end(state: &PartitionState, bound: ReadBound, high_watermark: i64) -> b
     }
 }
 
-/// The lowest special timestamp in this version.
+/// The lowest special timestamp that this request version supports.
 fn lowest_special(version: i16) -> i64 {
     match version {
         11.. => EARLIEST_PENDING_UPLOAD,

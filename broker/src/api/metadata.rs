@@ -1,13 +1,13 @@
 //! Metadata (key 3), versions 0-13.
 //!
 //! - In v0, an empty list of topics means all topics. From v1, an empty list means no topics, and null means all.
-//! - If a topic does not exist and may be created, this broker creates it. The response has the topic when it
-//!   is ready for use. Apache Kafka first responds with UNKNOWN_TOPIC_OR_PARTITION, or LEADER_NOT_AVAILABLE in ZooKeeper
-//!   mode. So does this broker if it is set not to wait ([`net::Waits`]).
+//! - If a topic does not exist and may be auto-created, this broker creates it, and responds once the topic is
+//!   ready for use. Apache Kafka instead responds immediately with UNKNOWN_TOPIC_OR_PARTITION, or with
+//!   LEADER_NOT_AVAILABLE in ZooKeeper mode. This broker can be configured to do the same ([`net::Waits`]).
 //! - The response has the advertised addresses of the listener that received the request.
-//! - v0 has no field for offline replicas. So unreachable
-//!   replicas are left out, with the error REPLICA_NOT_AVAILABLE.
-//! - Without Describe, a client does not learn whether there is such a topic. To create one needs Create as well.
+//! - v0 has no field for offline replicas, so it omits unreachable replicas and reports REPLICA_NOT_AVAILABLE.
+//! - A client without the Describe permission cannot find out whether a topic exists. Auto-creating a topic also
+//!   requires the Create permission.
 //! - v4 allow_auto_topic_creation; v8-10 authorized operations; v10 topic ids; v12 lookup by id; v13 top-level error.
 
 use std::collections::BTreeSet;
@@ -29,10 +29,10 @@ use crate::api::Client;
 use crate::cluster::auto_topics::{self, AutoTopics};
 use crate::metadata_cache::{MetadataCache, is_internal};
 
-/// The value of the authorized operations if the request does not ask for them.
+/// The value of an authorized operations field if the client did not request it.
 pub(crate) const NO_AUTHORIZED_OPERATIONS: i32 = i32::MIN;
 
-/// Returns the brokers, and the topics of the request.
+/// Describes the brokers and the requested topics.
 pub(crate) async fn handle(
     metadata: Arc<MetadataCache>,
     auto_topics: Arc<AutoTopics>,
@@ -45,13 +45,17 @@ pub(crate) async fn handle(
     {
         return lookup_by_id_error(topics);
     }
+
     let mut requested = Requested::of(&request, client.version);
     let mut forbidden = Vec::new();
     let (mut image, mut missing_error) = (metadata.image(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     if let Requested::Topics(topics) = &mut requested {
+        // Authorize before auto-creation, so that a client cannot create a topic that it may not describe.
         if client.access.is_limited() {
             forbidden = split_off(topics, |topic| may_see(&client.access, &image, topic));
         }
+
+        // Auto-create the missing topics. This needs Create on either the cluster or the topic.
         if request.allow_auto_topic_creation && auto_topics.are_enabled() {
             let is_missing =
                 |t: &RequestedTopic| t.name.as_ref().is_some_and(|name| image.topics.by_name(name).is_none());
@@ -60,6 +64,9 @@ pub(crate) async fn handle(
                 let may_create = |t: &RequestedTopic| may(&client.access, Operation::Create, t.name.as_ref());
                 forbidden.extend(split_off(topics, |topic| !is_missing(topic) || may_create(topic)));
             }
+
+            // Reload the image only if the creation waited for the topics. Otherwise keep the old image, so
+            // that the client gets Kafka's error however quickly the topics are created.
             let missing = topics.iter().filter(|t| is_missing(t)).filter_map(|t| t.name.as_ref());
             let missing: Vec<_> = missing.map(ToString::to_string).collect();
             if !missing.is_empty() {
@@ -71,6 +78,7 @@ pub(crate) async fn handle(
             }
         }
     }
+
     let mut response = MetadataResponse::default()
         .with_brokers(brokers(&image, &client, metadata.node_id))
         .with_cluster_id(Some(StrBytes::from_string(metadata.cluster_id.clone())))
@@ -78,6 +86,9 @@ pub(crate) async fn handle(
         .with_cluster_authorized_operations(
             client.access.cluster_operations(request.include_cluster_authorized_operations),
         );
+
+    // A request for all topics silently omits those that the client may not describe. Topics that it named
+    // explicitly get an authorization error.
     let describe = Describe { image: &image, client: &client, request: &request, missing_error };
     response.topics = match requested {
         Requested::All => {
@@ -97,7 +108,7 @@ pub(crate) async fn handle(
     response
 }
 
-/// Whether the client may know of this topic. It may know that there is no topic with some id.
+/// Whether the client may describe this topic. An unknown topic id passes, so the client gets UNKNOWN_TOPIC_ID.
 fn may_see(access: &Access, image: &MetadataImage, requested: &RequestedTopic) -> bool {
     let name = requested.name.as_ref().or_else(|| image.topics.by_id(requested.id).map(|topic| &topic.name));
     may(access, Operation::Describe, name)
@@ -107,7 +118,8 @@ fn may(access: &Access, operation: Operation, name: Option<&StrBytes>) -> bool {
     name.is_none_or(|name| access.may(operation, Resource::topic(name)))
 }
 
-/// The error for a lookup by id in versions 10 and 11. They have a field for topic ids, but no lookup by id.
+/// The error response to a lookup by id in versions 10 and 11, which have a topic id field but do not support
+/// such lookups.
 fn lookup_by_id_error(topics: &[MetadataRequestTopic]) -> MetadataResponse {
     let topic = |topic: &MetadataRequestTopic| {
         MetadataResponseTopic::default()
@@ -136,7 +148,7 @@ impl Requested {
         match &request.topics {
             None => Self::All,
             Some(topics) if topics.is_empty() && version == 0 => Self::All,
-            // If there is an id, names do not count.
+            // If any topic is given by id, the topics that are given by name are ignored.
             Some(topics) if topics.iter().any(|t| !t.topic_id.is_nil()) => Self::Topics(
                 topics
                     .iter()
@@ -159,8 +171,8 @@ impl Requested {
     }
 }
 
-/// If all brokers are fenced, as when they shut down together, this broker lists itself. An empty list makes librdkafka
-/// forget every address, and it never reconnects.
+/// Lists the unfenced brokers. If all brokers are fenced, for example because they are shutting down together,
+/// this broker lists itself. An empty list would make librdkafka forget every address and never reconnect.
 fn brokers(image: &MetadataImage, client: &Client, own_id: i32) -> Vec<MetadataResponseBroker> {
     let are_all_fenced = MetadataCache::alive(image).next().is_none();
     MetadataCache::alive(image)
@@ -182,7 +194,7 @@ struct Describe<'a> {
     image: &'a MetadataImage,
     client: &'a Client,
     request: &'a MetadataRequest,
-    /// The error for a valid topic name that the image lacks.
+    /// The error for a topic whose name is valid but that is not in the image.
     missing_error: ErrorCode,
 }
 
@@ -237,6 +249,9 @@ impl Describe<'_> {
         let leader = self.image.cluster.broker(p.leader).filter(|broker| !broker.fenced);
         let (replicas, isr) = (self.visible_replicas(&p.replicas), self.visible_replicas(&p.isr));
         let is_complete = replicas.len() == p.replicas.len() && isr.len() == p.isr.len();
+
+        // A leader that lacks the client's listener is unreachable for this client. Versions before 6 get a more
+        // general error for that.
         let error = match leader {
             None => ErrorCode::LEADER_NOT_AVAILABLE,
             Some(leader) if leader.listener(&self.client.listener).is_none() => {
@@ -249,6 +264,7 @@ impl Describe<'_> {
             Some(_) if !is_complete => ErrorCode::REPLICA_NOT_AVAILABLE,
             Some(_) => ErrorCode::NONE,
         };
+
         let has_leader = matches!(error, ErrorCode::NONE | ErrorCode::REPLICA_NOT_AVAILABLE);
         MetadataResponsePartition::default()
             .with_error_code(error.code())
@@ -260,7 +276,7 @@ impl Describe<'_> {
             .with_offline_replicas(self.image.cluster.offline_replicas(p).into_iter().map(BrokerId).collect())
     }
 
-    /// The replicas in the response. Only v0 leaves out some of them.
+    /// The replicas to list in the response. Version 0 omits the unreachable ones.
     fn visible_replicas(&self, replicas: &[i32]) -> Vec<BrokerId> {
         let is_reachable = |id: &&i32| {
             let broker = self.image.cluster.broker(**id).filter(|broker| !broker.fenced);

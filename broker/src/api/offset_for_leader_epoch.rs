@@ -1,4 +1,4 @@
-//! OffsetForLeaderEpoch (key 23), versions 2-4: the end offset of an epoch (KIP-101, KIP-320).
+//! OffsetForLeaderEpoch (key 23), versions 2-4. Returns the end offset of a leader epoch (KIP-101, KIP-320).
 
 use std::sync::Arc;
 
@@ -10,16 +10,19 @@ use protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochRespon
 use crate::replica::manager::ReplicaManager;
 use crate::replica::stall_wait;
 
-/// Returns a result for each partition. For an epoch that the log does not know, epoch and offset are -1.
+/// Looks up each partition. If its log has no end offset for the requested epoch, the result's epoch and offset
+/// are -1.
 pub(crate) async fn handle(
     replicas: Arc<ReplicaManager>,
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
+    // Give stalled log directories a moment to recover, so that a disk that is merely slow causes no error.
     for topic in &request.topics {
         for p in &topic.partitions {
             stall_wait::wait_briefly(&replicas, &topic.topic.0, p.partition).await;
         }
     }
+
     let topics = request
         .topics
         .iter()

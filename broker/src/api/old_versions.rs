@@ -1,7 +1,8 @@
 //! Serves the request versions that Apache Kafka 3.9 has and Kafka 4 has removed.
 //!
-//! Most requests are translated ([`protocol::old_versions`]), and are then treated like any other: guard, ACLs, handler
-//! or controller. Quotas, metrics and the request log see the request and the response of the client.
+//! Most of these requests are translated to a newer version ([`protocol::old_versions`]). They then take the
+//! normal path: the request guard, authorization, and the handler or the controller. Quotas, metrics and the
+//! request log see the request and the response in the client's version.
 
 pub(super) mod list_offsets;
 pub(super) mod zookeeper_offsets;
@@ -17,7 +18,7 @@ use crate::api::Request;
 use crate::context::Context;
 use crate::limits::client_quotas::Muting;
 
-/// Lets `serve` handle the translated request, and translates its response back.
+/// Translates a request to a newer version, passes it to `serve`, and translates the response back.
 pub(super) fn translated(
     request: Request<'_>,
     out: &mut Outbox,
@@ -29,6 +30,7 @@ pub(super) fn translated(
         Ok(translated) => translated,
         Err(e) => return malformed(header, e),
     };
+
     let header = HeaderView::parse(&frame).unwrap_or_else(|_| header.clone());
     let muting = connection.muting.clone();
     let translator = ResponseTranslator {
@@ -38,6 +40,8 @@ pub(super) fn translated(
         version: header.api_version,
         translation,
     };
+
+    // Collect the response in a separate outbox, because it must be translated before it is sent.
     let mut response = Outbox::new();
     match serve(Request { ctx, connection, header: &header, frame: &mut frame }, &mut response) {
         RequestOutcome::Answered => match translator.put(response, out) {
@@ -51,13 +55,13 @@ pub(super) fn translated(
     }
 }
 
-/// Closes the connection of a request that cannot be read.
+/// The outcome for a malformed request: its connection is closed.
 pub(super) fn malformed(header: &HeaderView, cause: impl std::fmt::Display) -> RequestOutcome {
     let (key, version) = (header.api_key, header.api_version);
     RequestOutcome::Close(format!("malformed request: API key {key} version {version}: {cause}"))
 }
 
-/// What the response to a translated request needs.
+/// Translates a response back to the version that the client used.
 struct ResponseTranslator {
     ctx: Arc<Context>,
     muting: Arc<Muting>,
@@ -75,13 +79,15 @@ impl ResponseTranslator {
         })
     }
 
-    /// `response` is one frame, without parts in files.
+    /// Translates `response` and appends it to `out`. `response` must be a single frame without file ranges.
     fn put(self, mut response: Outbox, out: &mut Outbox) -> Option<()> {
         let frame = response.buffer().get(size_of::<i32>()..)?;
-        // The throttle time of the controller counts even if the client's version has no field for it.
+
+        // Enforce the controller's throttle time here, because the client's version may have no field for it.
         if let Some(throttle_ms) = self.throttle_ms(frame).filter(|ms| *ms > 0) {
             self.ctx.client_quotas.mute(&self.muting, throttle_ms);
         }
+
         let translated = self.translation.response(frame);
         let translated = translated.inspect_err(|e| tracing::error!("API key {}: {e}", self.key)).ok()?;
         let mark = out.begin_frame();

@@ -71,8 +71,8 @@ struct Appending<'a> {
     produced: &'a mut Produced,
     acks: i16,
     has_transactional_id: bool,
-    /// For each partition, whether its batch may be appended. `None` means that all may: the request has no
-    /// transactional id, and no partition is denied.
+    /// For each partition, whether its batch may be appended. `None` if all batches may be appended, because the
+    /// request has no transactional id and no partition is denied.
     permits: Option<std::vec::IntoIter<Permit>>,
     /// The transaction verification guard for the current batch.
     guard: Option<VerificationGuard>,
@@ -255,7 +255,8 @@ impl Appending<'_> {
             return;
         };
 
-        // The connection has discarded a batch that does not fit in memory. The producer retries one that would fit alone.
+        // If the request did not fit in memory, the connection replaced the batch with a placeholder. A batch that
+        // would fit without the batches before it gets a retriable error.
         if records == DISCARDED_RECORDS || records == POSTPONED_RECORDS {
             let fits_alone = records == POSTPONED_RECORDS;
             result.error =
@@ -334,6 +335,9 @@ impl Appending<'_> {
                 return;
             }
         };
+
+        // A transactional batch needs a transactional id in the request. Without one, it has been neither authorized
+        // for a transaction nor verified.
         if !self.has_transactional_id && validated.first.is_transactional() {
             result.error = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
             return;
@@ -364,6 +368,8 @@ impl Appending<'_> {
             }
         };
 
+        // Reject the batch if this leader is low on disk space, and try to move the leadership to a follower. With
+        // acks=all, also reject it if a follower that is needed for the commit has no space.
         let reserve = ctx.replicas.reserve_of(partition);
         if reserve.blocks(&partition.name.topic) && state.is_leader() {
             ctx.replicas.step_aside(partition, &mut state);
@@ -389,6 +395,8 @@ impl Appending<'_> {
                 return;
             }
         };
+
+        // Account for the disk space, and remove followers without space from the ISR before they can be elected.
         reserve.record_write(info.bytes);
         if let Some(proposal) = partition.shrink_isr_for_space(&mut state) {
             ctx.replicas.propose_isr(proposal);
@@ -418,6 +426,7 @@ impl Appending<'_> {
         result.log_append_time = info.log_append_time;
         result.log_start_offset = info.log_start_offset;
 
+        // If the append rolled a new segment, sync the finished one in the background.
         if let Some(rolled_at) = info.rolled_at {
             ctx.replicas.flush_later(partition, rolled_at);
         }

@@ -7,7 +7,7 @@ use protocol::ErrorCode;
 use crate::api::Request;
 use crate::metrics::error_codes;
 
-/// Answers ILLEGAL_SASL_STATE. The connection goes on.
+/// Responds with ILLEGAL_SASL_STATE, and keeps the connection open.
 pub(super) fn out_of_place(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let Some(response) = security::sasl::server::answer_out_of_place(request.header) else {
         return RequestOutcome::Close("the response to a SASL request cannot be encoded".to_owned());

@@ -1,5 +1,8 @@
-//! The newest versions of OffsetCommit, OffsetFetch and TxnOffsetCommit have the ids of topics, and not their names (KIP-848,
-//! KIP-1319). Authorization and handlers know only names. So a request gets them first, and its response gets the ids last.
+//! Maps between topic ids and names for OffsetCommit, OffsetFetch and TxnOffsetCommit.
+//!
+//! The newest versions of these APIs identify topics by id (KIP-848, KIP-1319), but authorization and the handlers
+//! work with names. The names are therefore filled into the request before it is authorized, and the ids are
+//! filled into the response just before it is encoded.
 //!
 //! An unknown id gets a placeholder name, which starts with a character that is illegal in topic names.
 
@@ -13,14 +16,14 @@ use uuid::Uuid;
 
 const UNKNOWN: char = '/';
 
-/// A request that has ids of topics from some version on.
+/// A request that identifies topics by id in its newer versions.
 pub(crate) trait TopicIds: protocol::Request {
     /// The first version with ids.
     const FIRST_VERSION: i16;
 
-    /// Gives each topic of the request its name.
+    /// Fills in the name of each topic in the request.
     fn set_names(&mut self, image: &MetadataImage);
-    /// Gives each topic of the response its id. `image` is the one that the names are from.
+    /// Fills in the id of each topic in the response. `image` must be the image that `set_names` used.
     fn set_ids(response: &mut Self::Response, image: &MetadataImage);
 }
 
@@ -32,8 +35,8 @@ fn name_of(image: &MetadataImage, id: Uuid) -> TopicName {
     TopicName(StrBytes::from_string(name))
 }
 
-/// The id of a topic of a response. If no topic has it, that becomes the error of its partitions, unless the whole request has
-/// failed.
+/// Returns the id for a topic name in a response. For a placeholder name, also changes the partitions' error
+/// `codes` to UNKNOWN_TOPIC_ID, except for errors that apply to the whole request.
 fn id_of<'a>(image: &MetadataImage, name: &str, codes: impl Iterator<Item = &'a mut i16>) -> Option<Uuid> {
     const TOPIC_LEVEL_CODES: [ErrorCode; 3] =
         [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::TOPIC_AUTHORIZATION_FAILED];
@@ -91,9 +94,11 @@ impl TopicIds for OffsetFetchRequest {
 
     fn set_ids(response: &mut OffsetFetchResponse, image: &MetadataImage) {
         for group in &mut response.groups {
-            // The order of Apache Kafka.
+            // Put the unknown topics last, as Apache Kafka does.
             group.topics.sort_by_key(|topic| topic.name.starts_with(UNKNOWN));
-            // Among all offsets of a group, there may be some of a topic that has no id here.
+
+            // A request for all of a group's offsets can return topics that are not in the image. Drop those, because
+            // they have no id.
             group.topics.retain_mut(|topic| {
                 let codes = topic.partitions.iter_mut().map(|partition| &mut partition.error_code);
                 id_of(image, &topic.name, codes).map(|id| topic.topic_id = id).is_some()

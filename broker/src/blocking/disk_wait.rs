@@ -1,7 +1,8 @@
-//! Warns about a disk that hangs while a node starts or stops. In a running broker, [`crate::tasks::stalled_dirs`] does.
+//! Logs warnings if a disk hangs while a node starts or stops. In a running broker,
+//! [`crate::tasks::stalled_dirs`] detects hung disks instead.
 //!
-//! A blocked thread cannot log. So it registers the path beforehand, and a watchdog thread logs the warnings. The watchdog
-//! exists only while paths are registered.
+//! A blocked thread cannot log, so it registers the path before it starts the work, and a watchdog thread logs the
+//! warnings. The watchdog runs only while paths are registered.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// The wait after which the first warning comes. Each further one comes after twice the time.
+/// The delay before the first warning. Each further warning comes when the total wait has doubled.
 const FIRST_WARNING: Duration = Duration::from_secs(3);
 /// The longest pause between two warnings.
 const MAX_WARNING_INTERVAL: Duration = Duration::from_secs(300);
@@ -30,7 +31,7 @@ struct Wait {
 }
 
 impl Wait {
-    /// Whether a warning is due after this time.
+    /// Returns whether a warning is due after waiting this long, and if so schedules the next one.
     fn is_due(&mut self, waited: Duration) -> bool {
         let is_due = waited >= self.warn_after;
         if is_due {
@@ -40,20 +41,21 @@ impl Wait {
     }
 }
 
-/// Work on the files below a path, until this is dropped. If it takes long, the log gets warnings with the path.
+/// A guard for disk work under a path. If the guard is held for a long time, warnings that name the path are logged.
 #[must_use = "the work ends when this is dropped"]
 pub struct DiskWait(u64);
 
 impl DiskWait {
-    /// Begins the work.
+    /// Starts monitoring disk work under `path`.
     pub fn at(path: impl AsRef<Path>) -> Self {
         let wait = Wait { path: path.as_ref().to_owned(), began: Instant::now(), warn_after: FIRST_WARNING };
         let mut waits = WAITS.lock();
         let id = waits.next;
         waits.next += 1;
         waits.active.insert(id, wait);
+
         if !waits.is_watched {
-            // If no thread can be started, the work goes on without warnings.
+            // If the watchdog thread cannot be started, the work continues without warnings.
             waits.is_watched =
                 std::thread::Builder::new().name("minikafka-disks".into()).spawn(watch).is_ok();
         }

@@ -24,17 +24,17 @@ use crate::server::request_metrics;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Stage {
-    /// The start has not begun.
+    /// The startup has not begun.
     Starting,
-    /// The broker opens its logs. After an unclean stop, it also recovers them.
+    /// The broker is opening its logs, and recovering them after an unclean shutdown.
     LoadingLogs,
-    /// The broker registers with the controller.
+    /// The broker is registering with the controller.
     Registering,
-    /// The broker applies the metadata up to its registration.
+    /// The broker is applying the metadata up to its registration.
     CatchingUp,
-    /// The broker waits until the controller unfences it.
+    /// The broker is waiting for the controller to unfence it.
     Unfencing,
-    /// The broker serves clients.
+    /// The broker is serving clients.
     Running,
     /// The broker is shutting down.
     Stopping,
@@ -53,7 +53,7 @@ const STAGES: [Stage; 7] = [
     Stage::Stopping,
 ];
 
-/// Observes one broker, from before its start until after its end.
+/// Observes one broker. A probe exists before its broker starts, and remains usable after it stops.
 pub struct Probe {
     stage: AtomicU8,
     ctx: OnceLock<Weak<Context>>,
@@ -73,13 +73,13 @@ pub struct Snapshot {
     pub reassigning: usize,
     /// The log directories.
     pub dirs: Vec<DirSnapshot>,
-    /// The work of the log cleaner.
+    /// The log cleaner's counters.
     pub cleaning: CleaningCounts,
     /// The number of fetch sessions, and the number of partitions in them.
     pub fetch_sessions: (usize, usize),
     /// Fetch sessions that were evicted for new ones.
     pub fetch_session_evictions: u64,
-    /// Requests for a fetch session that found no room.
+    /// The number of fetch sessions that were not created because the cache was full.
     pub fetch_session_refusals: u64,
     /// The number of groups by type and state. Empty while a partition with groups is being loaded.
     pub groups: BTreeMap<(&'static str, &'static str), u64>,
@@ -87,15 +87,15 @@ pub struct Snapshot {
     pub transactions: TransactionSnapshot,
     /// Share groups.
     pub shares: ShareSnapshot,
-    /// Produce requests that wait for replicas.
+    /// The number of Produce requests that are waiting for replication.
     pub waiting_produces: u64,
-    /// Fetch requests that wait for records.
+    /// The number of Fetch requests that are waiting for records.
     pub waiting_fetches: u64,
-    /// The budget for requests in flight, in bytes: the used part and the limit.
+    /// The request memory budget: the bytes in use, and the limit.
     pub request_memory: (usize, usize),
     /// The last metadata offset that was applied.
     pub applied_offset: i64,
-    /// The time of that record, in ms since 1970.
+    /// The timestamp of the last applied metadata record, in ms since 1970.
     pub applied_timestamp_ms: i64,
 }
 
@@ -122,7 +122,7 @@ pub struct PartitionSnapshot {
     pub high_watermark: i64,
     /// The log end offset.
     pub log_end: i64,
-    /// How many committed records a follower lacked at its last fetch.
+    /// For a follower, how many committed records it was missing at its last fetch.
     pub lag: i64,
     /// The size of the `.log` files, in bytes.
     pub bytes: u64,
@@ -159,7 +159,7 @@ impl Stage {
         }
     }
 
-    /// The number of the stage in Kafka's `BrokerState`.
+    /// The value of Kafka's `BrokerState` that corresponds to this stage.
     pub fn code(self) -> u8 {
         match self {
             Stage::Starting | Stage::LoadingLogs | Stage::Registering => 1,
@@ -223,6 +223,7 @@ impl Probe {
             reasons.push(format!("the broker is {}", stage.name()));
         }
 
+        // The broker's current registration must be the one that this process made.
         let Some(ctx) = self.ctx() else { return reasons };
         let image = ctx.metadata.image();
         match image.cluster.broker(ctx.config.node_id) {
@@ -233,6 +234,7 @@ impl Probe {
             Some(_) => {}
         }
 
+        // Every replica that is assigned to this broker must be loaded.
         let loaded = ctx.replicas.count();
         let assigned = image.topics.counts().of(ctx.config.node_id).replicas;
         match ctx.replicas.unavailable() {
@@ -270,17 +272,17 @@ impl Probe {
         self.ctx().map(|ctx| MetadataImage::clone(&ctx.metadata.image()))
     }
 
-    /// Requests by API.
+    /// The request metrics of each API.
     pub fn apis(&self) -> Vec<ApiSnapshot> {
         self.metrics.apis()
     }
 
-    /// (API key, error code, count) for responses with errors.
+    /// The number of error responses, as tuples of API key, error code and count.
     pub fn errors(&self) -> Vec<(i16, i16, u64)> {
         self.metrics.errors()
     }
 
-    /// Connections by listener.
+    /// The connection counts of each listener.
     pub fn connections(&self) -> Vec<ConnectionCounts> {
         self.metrics.connections()
     }
@@ -294,6 +296,8 @@ impl Probe {
     /// every replica.
     pub fn snapshot(&self) -> Option<Snapshot> {
         let ctx = self.ctx()?;
+
+        // Start the total with the traffic that belongs to no current replica, and add each replica's traffic.
         let mut snapshot = Snapshot { traffic: ctx.replicas.elsewhere.counts(), ..Snapshot::default() };
         for partition in ctx.replicas.all() {
             let counts = partition.traffic.counts();
@@ -340,7 +344,7 @@ fn transactions(ctx: &Context, partitions: &[PartitionSnapshot]) -> TransactionS
 }
 
 impl PartitionSnapshot {
-    /// `None` while the partition's log directory does not respond.
+    /// Returns `None` while the partition's log directory is stalled.
     fn of(partition: &Partition) -> Option<Self> {
         let state = partition.try_enter()?;
         Some(Self {

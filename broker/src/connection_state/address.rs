@@ -1,9 +1,11 @@
-//! The address by which a client has reached this broker.
+//! Derives the address to advertise to a client from the address that the client connected to.
 //!
-//! A container does not know the names that others have for it. If nobody sets `advertised.listeners`, its own host name
-//! is a guess that few clients can resolve. But each connection shows one address that works: the one it came to. The
-//! machine that runs the container is the exception: it comes in by a mapped port, from the address of the network's
-//! gateway, and knows this broker as `localhost`.
+//! A broker in a container does not know which names its clients use for it. Without `advertised.listeners`, it can
+//! only guess its own host name, which few clients can resolve. The local address of each connection, however, is
+//! known to work for that client.
+//!
+//! The exception is a client on the container's host. It connects through a mapped port, appears to come from the
+//! network's gateway, and reaches this broker as `localhost`.
 
 use std::net::IpAddr;
 use std::sync::LazyLock;
@@ -12,19 +14,20 @@ use net::ConnectionInfo;
 
 use crate::config::BrokerConfig;
 
-/// The address of this broker for one client.
+/// The address at which one client reaches this broker.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Reached {
     /// The id of this broker.
     pub(crate) broker: i32,
     pub(crate) host: String,
     pub(crate) port: u16,
-    /// The guess that this stands in for. An address that is set at runtime is no guess.
+    /// The guessed address that this address replaces. If the advertised address is changed at runtime, it stops
+    /// matching the guess and is not replaced.
     pub(crate) replaces: (String, u16),
 }
 
 impl Reached {
-    /// `None` if the client gets the advertised address of its listener.
+    /// Returns `None` if the client should get the listener's advertised address.
     pub(crate) fn of(config: &BrokerConfig, info: &ConnectionInfo) -> Option<Self> {
         static GATEWAY: LazyLock<Option<IpAddr>> = LazyLock::new(net::default_gateway);
         let listener = config.listeners.iter().find(|listener| listener.name == *info.listener)?;

@@ -10,7 +10,8 @@ use protocol::messages::ApiVersionsResponse;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Release(&'static (&'static str, &'static [i8]));
 
-/// The name of each release, and the highest version of each API by its key. -1 if it lacks the API.
+/// The name of each release, and the highest version of each API, indexed by API key. -1 means that the release
+/// lacks the API.
 static RELEASES: [(&str, &[i8]); 16] = [
     (
         "2.8",
@@ -159,7 +160,7 @@ impl FromStr for Release {
 }
 
 impl Release {
-    /// Takes out of a response what this release does not have.
+    /// Removes the APIs, versions and features that this release lacks from a response.
     pub(crate) fn narrow(self, response: &mut ApiVersionsResponse) {
         response.api_keys.retain_mut(|api| {
             let highest = usize::try_from(api.api_key).ok().and_then(|key| self.0.1.get(key));
@@ -167,7 +168,8 @@ impl Release {
             api.min_version <= api.max_version
         });
 
-        // A producer that sees `transaction.version` leaves out requests that the older versions of Produce need.
+        // Hide the features for releases before 4.0. A producer that sees `transaction.version` skips requests that
+        // the older versions of Produce depend on.
         if self.0.0.starts_with(['2', '3']) {
             response.supported_features.clear();
             response.finalized_features.clear();

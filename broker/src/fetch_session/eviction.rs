@@ -1,13 +1,14 @@
-//! Chooses the fetch sessions that make room for a new one. The code is pure.
+//! Chooses which fetch sessions to evict to make room for a new one. This module has no side effects.
 //!
 //! Source: Kafka's `FetchSessionCacheShard.tryEvict`, which limits only the number of sessions.
 
 use std::cmp::Reverse;
 
-/// After this idle time, a session may be evicted for any other.
+/// A session that has been unused for longer than this is stale, and any new session may evict it.
 pub(super) const EVICT_AFTER_MS: i64 = 120_000;
 
-/// What a session is worth. A follower's is worth more than any consumer's.
+/// The priority of a session for staying in the cache. Any follower ranks above any consumer. Within each kind,
+/// more partitions rank higher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Worth {
     pub(super) is_follower: bool,
@@ -22,8 +23,10 @@ pub(super) struct Candidate {
     pub(super) idle_ms: i64,
 }
 
-/// The sessions to evict, so that a slot and room for `lacking_partitions` become free. Stale sessions go first, and then
-/// those that are worth least. `None` if the new session is not worth more than the live ones that it would displace.
+/// Chooses the sessions to evict in order to free one slot and room for `lacking_partitions`. Stale sessions are
+/// evicted first, and then those with the lowest [`Worth`].
+///
+/// Returns `None` unless the new session is worth more than all the active sessions that it would displace.
 pub(super) fn choose(
     mut cached: Vec<Candidate>,
     new: Worth,

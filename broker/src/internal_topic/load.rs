@@ -1,6 +1,7 @@
-//! When this broker becomes the leader of a partition of a coordinator's topic, it reads the
-//! log into memory. Each partition has its own thread. So a long log or a slow disk delays
-//! neither the metadata, which drives the fail-over of everything else, nor other partitions.
+//! Loads a coordinator's state from a partition of its internal topic when this broker becomes the leader.
+//!
+//! Each partition is loaded on its own thread. A long log or a slow disk therefore delays neither other partitions
+//! nor the metadata applier, on which every other failover depends.
 //!
 //! Until a partition is loaded, requests for it fail with COORDINATOR_LOAD_IN_PROGRESS.
 
@@ -19,10 +20,10 @@ use crate::replica::partition::{Partition, ReadBound};
 /// The size of one read. During a load, each partition has one piece of this size in memory.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// The loads of all coordinators.
+/// Runs the partition loads of all coordinators.
 pub(crate) struct Loader {
     tasks: Tasks,
-    /// Locked while records are applied. So all loads together use at most one processor, and the others serve clients.
+    /// Held while records are applied, so that all loads together use at most one CPU and leave the others for clients.
     apply_lock: Arc<Mutex<()>>,
     running: watch::Sender<usize>,
 }
@@ -32,8 +33,8 @@ impl Loader {
         Self { tasks: Tasks::new(), apply_lock: Arc::default(), running: watch::Sender::new(0) }
     }
 
-    /// Reads the log of a partition on another thread. An empty log
-    /// finishes at once, so that a new topic is ready immediately.
+    /// Loads a partition on another thread. An empty log is loaded right here, so that a new topic is ready
+    /// immediately.
     pub(crate) fn load<S: Shard>(
         &self,
         partition: &Arc<Partition>,
@@ -44,6 +45,7 @@ impl Loader {
         if offsets.log_start == offsets.log_end {
             return coordinator.finish_load(load, offsets.high_watermark);
         }
+
         self.running.send_modify(|running| *running += 1);
         let running = Running(self.running.clone());
         let (partition, apply_lock, cancelled) = (partition.clone(), self.apply_lock.clone(), self.tasks.cancelled());
@@ -55,7 +57,7 @@ impl Loader {
 
     /// Waits until no load is running, but not longer than `limit`.
     pub(crate) async fn idle(&self, limit: Duration) {
-        // A load that takes longer continues.
+        // Loads that are still running at the timeout continue in the background.
         let _ = tokio::time::timeout(limit, self.running.subscribe().wait_for(|running| *running == 0)).await;
     }
 
@@ -65,7 +67,7 @@ impl Loader {
     }
 }
 
-/// A load in progress.
+/// Keeps a load in the count of running loads until it is dropped.
 struct Running(watch::Sender<usize>);
 
 impl Drop for Running {
@@ -74,6 +76,7 @@ impl Drop for Running {
     }
 }
 
+/// Replays a partition's log into `load`, and hands the result to the coordinator.
 fn read<S: Shard>(
     partition: &Arc<Partition>,
     coordinator: &Coordinator<S>,
@@ -82,15 +85,18 @@ fn read<S: Shard>(
     cancelled: &CancellationToken,
 ) {
     for piece in pieces(partition) {
+        // Stop early if the broker is shutting down or has lost the leadership.
         if cancelled.is_cancelled() || !coordinator.is_wanted(&load) {
             return;
         }
+
         let _guard = apply_lock.lock();
         let result = piece
             .map_err(|error| error.to_string())
             .and_then(|piece| load.batches(&piece).map_err(|error| error.to_string()));
         if let Err(error) = result {
-            // If this broker has lost the replica, the log may be deleted during the read. This is not an error.
+            // If the replica was removed from this broker, its log may be deleted during the read. Do not log that as
+            // an error.
             if coordinator.is_wanted(&load) {
                 tracing::error!("{}: the log cannot be loaded: {error}", partition.name);
             }
@@ -105,10 +111,12 @@ fn pieces(partition: &Arc<Partition>) -> impl Iterator<Item = Result<Vec<u8>, Re
     let mut next = partition.enter().map_or(0, |state| state.log.log_start_offset());
     std::iter::from_fn(move || {
         let slice = {
-            // The iterator ends if the log hangs in a directory that has failed.
+            // End the iteration if the log is blocked in a directory that has failed.
             let state = partition.enter().ok()?;
             partition.read(&state, next, PIECE_BYTES, ReadBound::LogEnd, true)
         };
+
+        // Read the bytes after the partition's lock has been released.
         let piece = match slice {
             Ok(slice) if slice.len == 0 => return None,
             Ok(slice) => slice.read().map_err(|source| {
@@ -117,10 +125,12 @@ fn pieces(partition: &Arc<Partition>) -> impl Iterator<Item = Result<Vec<u8>, Re
             }),
             Err(error) => return Some(Err(error)),
         };
+
+        // The read may end in the middle of a batch. Cut that batch off, and start the next piece with it.
         Some(piece.and_then(|mut bytes| {
             let whole = whole_batches(&bytes, &mut next);
             if whole == 0 {
-                // Otherwise the loop would read from the same offset forever.
+                // Report corruption, because the iterator would otherwise read from the same offset forever.
                 let base_offset =
                     partition.enter().map_or(next, |state| state.log.active_segment_base_offset());
                 return Err(ReadError::Corrupt { base_offset, position: 0 });

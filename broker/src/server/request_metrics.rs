@@ -1,7 +1,7 @@
-//! Watches a request from its frame to its response: measures
-//! the time, counts it, and writes a line to the request log.
+//! Tracks each request until its response is ready: measures its duration, updates the metrics, and writes a
+//! line to the request log.
 //!
-//! The request log is Kafka's `kafka.request.logger` at level DEBUG.
+//! In this module, the request log is Kafka's `kafka.request.logger` at level DEBUG.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -17,9 +17,9 @@ use crate::connection_state::ConnectionState;
 use crate::context::Context;
 use crate::metrics::error_codes;
 
-/// The target of the lines, with the name of Kafka's logger.
+/// The `tracing` target of the request log, named after Kafka's logger.
 const LOG: &str = "kafka.request.logger";
-/// The largest length of a client id in a line, in bytes. Longer ids are cut.
+/// The maximum length of a client id in the request log, in bytes. Longer ids are truncated.
 const CLIENT_ID_BYTES: usize = 256;
 
 /// Whether the request log is on.
@@ -43,7 +43,7 @@ struct Line {
     request_bytes: usize,
 }
 
-/// Handles one request and watches it.
+/// Handles one request, and records it in the metrics and the request log.
 pub(crate) fn call(
     ctx: &Arc<Context>,
     connection: &mut ConnectionState,
@@ -53,6 +53,9 @@ pub(crate) fn call(
     let watch = Watch::begin(connection, frame);
     error_codes::begin();
     let before = out.len();
+
+    // A parked request is recorded when its response is ready. A request that closes the connection, or that will
+    // be handled again later, is not recorded.
     match api::dispatch(ctx, connection, frame, out) {
         outcome @ (RequestOutcome::Answered | RequestOutcome::Unanswered) => {
             if matches!(outcome, RequestOutcome::Answered) {
@@ -79,11 +82,12 @@ impl Watch {
         Self { api_key, version, started: Instant::now(), line }
     }
 
-    /// The request has its response, or needs none.
+    /// Records a finished request. `local` is the time spent processing it, and `remote` the time spent waiting.
     fn end(&self, ctx: &Context, local: Duration, remote: Duration, response_bytes: usize) {
         ctx.metrics.finished(self.api_key, self.version, local, remote);
         let tally = error_codes::end();
         ctx.metrics.count_codes(self.api_key, &tally);
+
         let Some(line) = &self.line else { return };
         let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
         tracing::debug!(
@@ -106,7 +110,7 @@ impl Watch {
 }
 
 impl Line {
-    /// Reads the fields of the header. The handler checks them later.
+    /// Reads the header fields from the raw frame, which has not been validated yet.
     fn of(connection: &ConnectionState, frame: &[u8]) -> Self {
         let correlation_id = frame.get(4..8).map_or(-1, |b| i32::from_be_bytes([b[0], b[1], b[2], b[3]]));
         let length = frame.get(8..10).map_or(-1, |b| i16::from_be_bytes([b[0], b[1]]));
@@ -121,7 +125,7 @@ impl Line {
     }
 }
 
-/// A parked request. The time in `poll` counts as work, and the rest as waiting.
+/// A parked request. Time spent inside `poll` counts as processing time, and the rest as waiting time.
 struct Waiting {
     ctx: Arc<Context>,
     watch: Watch,

@@ -1,5 +1,5 @@
-//! Serves a request while there are client quotas: counts what it costs, writes the throttle time into the response, and
-//! mutes the connection.
+//! Enforces client quotas. Charges each request to the client's quotas, writes the throttle time into the
+//! response, and mutes the connection for that time.
 //!
 //! If no quotas are configured, the cost per request is one flag check.
 
@@ -15,7 +15,7 @@ use crate::connection_state::ConnectionState;
 use crate::context::Context;
 use crate::limits::client_quotas::{Consumer, Limited, Muting};
 
-/// Requests of brokers. No quota counts them.
+/// The inter-broker APIs, which are exempt from all quotas.
 const INTER_BROKER_APIS: [i16; 7] = [
     ApiKey::LEADER_AND_ISR,
     ApiKey::STOP_REPLICA,
@@ -26,7 +26,7 @@ const INTER_BROKER_APIS: [i16; 7] = [
     ApiKey::WRITE_TXN_MARKERS,
 ];
 
-/// What the costs of a request depend on.
+/// The details of a request that are needed to charge it to the client's quotas.
 struct QuotaCharge {
     ctx: Arc<Context>,
     muting: Arc<Muting>,
@@ -36,7 +36,7 @@ struct QuotaCharge {
     request_bytes: usize,
 }
 
-/// Handles one request with `serve`.
+/// Handles one request with `serve`, and charges it to the client's quotas.
 pub(crate) fn call(
     ctx: &Arc<Context>,
     connection: &mut ConnectionState,
@@ -44,9 +44,12 @@ pub(crate) fn call(
     out: &mut Outbox,
     serve: impl FnOnce(&mut ConnectionState, &mut [u8], &mut Outbox) -> RequestOutcome,
 ) -> RequestOutcome {
+    // While the connection is muted, leave the request in its buffer.
     if let Some(until) = ctx.client_quotas.muted_until(&connection.muting) {
         return RequestOutcome::Early(Box::pin(tokio::time::sleep_until(until)));
     }
+
+    // `serve` rejects a malformed header, and there is no client id to charge.
     let Ok(header) = HeaderView::parse(frame) else { return serve(connection, frame, out) };
     let charge = QuotaCharge {
         ctx: ctx.clone(),
@@ -56,10 +59,13 @@ pub(crate) fn call(
         header,
         request_bytes: frame.len(),
     };
+
+    // Measure the handler's time. Remember the end of the outbox, to find the response and its size afterwards.
     let (before, bytes_before) = (out.buffer().len(), out.len());
     let began = Instant::now();
     let outcome = serve(connection, frame, out);
     let nanos = began.elapsed().as_nanos() as f64;
+
     match outcome {
         RequestOutcome::Answered => {
             let bytes = out.len().saturating_sub(bytes_before);
@@ -67,7 +73,7 @@ pub(crate) fn call(
             RequestOutcome::Answered
         }
         RequestOutcome::Unanswered | RequestOutcome::Close(_) => {
-            // The client does not wait for a response, so its time does not count.
+            // If there is no response, charge only the request's bytes, and not its processing time.
             charge.count_request(0.0);
             outcome
         }
@@ -78,7 +84,8 @@ pub(crate) fn call(
 }
 
 impl QuotaCharge {
-    /// The request counts at once: its client can leave before the response is ready.
+    /// Charges the request now, and the response when it is ready. The request is charged first because the client
+    /// may disconnect before it gets the response.
     fn complete_later(self, pending: PendingResponse, nanos: f64) -> PendingResponse {
         let throttle_ms = self.count_request(nanos);
         Box::pin(async move {
@@ -94,7 +101,7 @@ impl QuotaCharge {
         INTER_BROKER_APIS.contains(&key) || (key == ApiKey::FETCH && self.muting.is_follower())
     }
 
-    /// Counts an amount, and mutes the connection if it is too much. Returns the throttle time.
+    /// Charges `amount` to a quota, and mutes the connection if the quota is exceeded. Returns the throttle time.
     fn count(&self, limited: Limited, amount: f64) -> u64 {
         let client = Consumer { user: &self.principal.name, client_id: &self.client_id };
         self.mute(self.ctx.client_quotas.record(&self.ctx.metadata.image(), limited, client, amount))
@@ -107,7 +114,7 @@ impl QuotaCharge {
         throttle_ms
     }
 
-    /// Counts the time and the bytes of the request. Returns the throttle time.
+    /// Charges the processing time of the request, and for Produce also its size. Returns the throttle time.
     fn count_request(&self, nanos: f64) -> u64 {
         if self.is_exempt() {
             return 0;
@@ -119,20 +126,26 @@ impl QuotaCharge {
         }
     }
 
-    /// Counts the response, and writes the throttle time into it. `frame` is the response with its size field. It may already
-    /// have a throttle time: Fetch counts its bytes itself, and the controller counts changes of the metadata. `response_bytes`
-    /// includes the parts in files.
+    /// Charges the response, and writes the throttle time into it.
+    ///
+    /// `frame` is the buffered response, including its size field. `response_bytes` also includes the parts that are
+    /// sent from files.
     fn complete(&self, frame: &mut [u8], response_bytes: usize, mut throttle_ms: u64) {
         if self.is_exempt() {
             return;
         }
+
         let (key, version) = (self.header.api_key, self.header.api_version);
         if key == ApiKey::SHARE_FETCH {
             throttle_ms = throttle_ms.max(self.count(Limited::AcquiredBytes, response_bytes as f64));
         }
-        // Size and correlation id, and from flexible versions on a byte for tagged fields.
+
+        // Skip the size field, the correlation id and, in flexible versions, one byte for the header's tagged fields.
         let body = 8 + usize::from(versions::response_header_version(key, version) == 1);
         let body = frame.get_mut(body..).unwrap_or_default();
+
+        // The response may already have a throttle time, because Fetch charges its own bytes and the controller
+        // charges metadata changes. Mute the connection for that time too, and report the longer of the two.
         if let Some(at) = throttle::position(key, version, body)
             && let Some(field) = body.get_mut(at..).and_then(|rest| rest.first_chunk_mut::<4>())
         {

@@ -1,4 +1,5 @@
-//! Whether the batches of a transactional producer may be appended, as the coordinator has answered.
+//! Permits, which record whether each batch of a request may be appended after authorization and transaction
+//! verification.
 
 use std::sync::{Arc, OnceLock};
 
@@ -10,25 +11,26 @@ use crate::verification::{Protocol, Retries};
 /// Whether the batch for one partition may be appended.
 #[derive(Clone, Debug)]
 pub(crate) enum Permit {
-    /// The log checks this guard. `None` if nothing has to be checked.
+    /// The batch may be appended, subject to this verification guard. `None` if no guard has to be checked.
     Append(Option<VerificationGuard>),
-    /// The error, and its message if it is not the usual one.
+    /// The batch is rejected with this error, and optionally a custom error message.
     Refused(ErrorCode, Option<String>),
-    /// The client has no right to write there. It does not learn whether there is such a topic.
+    /// The client is not authorized to write to the partition, or an error was injected. The error is returned
+    /// without revealing whether the topic exists.
     Forbidden(ErrorCode),
 }
 
-/// The permits for the partitions of one request, in their order.
+/// The permits for the partitions of one request, in request order.
 #[derive(Debug)]
 pub(crate) struct Permits {
     pub(crate) each: Vec<Permit>,
     pub(crate) asked: Option<Asked>,
 }
 
-/// The coordinator was asked about some of the partitions.
+/// A verification that was sent to the coordinator for some of the request's partitions.
 #[derive(Debug)]
 pub(crate) struct Asked {
-    /// Their places in the request.
+    /// The positions of those partitions in the request.
     pub(crate) places: Vec<usize>,
     pub(crate) protocol: Protocol,
     pub(crate) codes: Arc<OnceLock<Vec<ErrorCode>>>,
@@ -36,13 +38,13 @@ pub(crate) struct Asked {
 }
 
 impl Permits {
-    /// Set if the coordinator must be asked again.
+    /// Returns the retry schedule if the verification must be sent to the coordinator again.
     pub(crate) fn unanswered(&self) -> Option<Retries> {
         let Asked { codes, retries, .. } = self.asked.as_ref()?;
         codes.get().is_some_and(|codes| retries.is_asking_again(codes)).then_some(*retries)
     }
 
-    /// The permits, after the coordinator has answered.
+    /// Returns the final permits, with the coordinator's response applied.
     pub(crate) fn take(self) -> std::vec::IntoIter<Permit> {
         let Self { mut each, asked } = self;
         if let Some(Asked { places, protocol, codes, .. }) = asked {
@@ -59,8 +61,10 @@ impl Permits {
     }
 }
 
-/// Translates the coordinator's errors for producers. Some old clients do not retry after them as they should.
-/// NOT_ENOUGH_REPLICAS makes them retry without a new look at the metadata.
+/// Converts an error from the coordinator to a rejection for the producer.
+///
+/// Some old clients do not retry correctly after coordinator errors, so these become NOT_ENOUGH_REPLICAS. Clients
+/// retry that error without refreshing their metadata.
 fn rejection(code: ErrorCode, protocol: Protocol) -> Permit {
     match code {
         ErrorCode::INVALID_TXN_STATE => {

@@ -2,8 +2,8 @@
 //! and to error codes that old clients know.
 //!
 //! Records are converted in memory, one partition at a time, on threads that do not serve other requests. A
-//! response holds little more than [`MAX_BYTES`], and that memory is charged to the client's part of the
-//! request memory budget.
+//! response is limited to roughly [`MAX_BYTES`], which is charged to the client's share of the request memory
+//! budget.
 //!
 //! As in Apache Kafka 3.9, a consumer of these versions receives no record headers and no transaction
 //! markers. It does receive the records of aborted transactions.
@@ -95,6 +95,7 @@ impl Conversion {
         let share = left / results.iter().filter(|result| result.len() > 0).count().max(1);
 
         for (request, result) in requests.iter_mut().zip(results) {
+            // Reject a consumer if the topic has down-conversion disabled.
             if result.error == ErrorCode::NONE
                 && limits.follower.is_none()
                 && !is_enabled(ctx, &request.key.0)

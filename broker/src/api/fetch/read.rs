@@ -18,7 +18,8 @@ use crate::wire::PartitionKey;
 
 /// The limits of a whole request.
 pub(crate) struct Limits {
-    /// The largest size of the records in the response. The first batch of the first non-empty partition may exceed it.
+    /// The maximum total size of the records in the response. The first batch of the first non-empty partition may
+    /// exceed it.
     pub(crate) max_bytes: usize,
     /// The offset up to which this reader may read.
     pub(crate) bound: ReadBound,
@@ -26,14 +27,13 @@ pub(crate) struct Limits {
     pub(crate) version: i16,
     /// The follower that sent the request. `None` for a consumer.
     pub(crate) follower: Option<FollowerId>,
-    /// The rack of a consumer that wants to read from a replica nearby.
-    /// Set only if this broker has a replica selector (KIP-392).
+    /// The consumer's rack, for choosing a nearby replica. Set only if this broker has a replica selector (KIP-392).
     pub(crate) rack: Option<StrBytes>,
     /// False if a follower waits only for the high watermark.
     pub(crate) wants_records: bool,
 }
 
-/// A broker that fetches for its replicas.
+/// Identifies the broker that fetches as a follower.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FollowerId {
     pub(crate) id: i32,
@@ -58,7 +58,7 @@ pub(crate) struct ReadResult {
     pub(crate) preferred: Option<i32>,
     /// The aborted transactions in the range. Set only for read_committed.
     pub(crate) aborted: Option<Vec<AbortedTxn>>,
-    /// The position of the records.
+    /// The location of the records in a segment file.
     pub(crate) slice: Option<LogSlice>,
     /// The replica that owns the records.
     pub(crate) owner: Option<Owner>,
@@ -69,7 +69,7 @@ pub(crate) struct ReadResult {
     ///   offset.
     /// - The reader is a follower that waits only for the high watermark, which has reached its fetch offset.
     pub(crate) behind: bool,
-    /// The partition's directory does not respond, so nothing is known about the partition now.
+    /// Whether the partition's log directory is stalled. If so, the other fields say nothing about the partition.
     pub(crate) is_stalled: bool,
     /// Data that is not in the page cache and must be loaded before the read, with its log directory.
     pub(crate) cold: Option<(usize, ColdPart)>,
@@ -98,7 +98,7 @@ impl Owner {
 }
 
 impl ReadResult {
-    /// A partition without records, because of an error.
+    /// Creates a result with an error code, and without records or offsets.
     pub(crate) fn failed(key: PartitionKey, error: ErrorCode) -> Self {
         Self {
             key,
@@ -233,7 +233,7 @@ struct ReadOne {
     pass: ReadPass,
 }
 
-/// Describes who is fetching a partition and from which position, for the replica's checks.
+/// Describes the client and its position in a partition, in the form that the replica validates.
 pub(crate) fn reader(request: &PartitionRequest, limits: &Limits) -> Reader {
     Reader {
         current_leader_epoch: request.current_leader_epoch,
@@ -287,7 +287,8 @@ fn read_one(
     result.preferred = preferred(ctx, &state, request, limits);
     match result.preferred {
         None => result.diverging = state.diverging(&reader)?,
-        // The consumer must not find an old high watermark there, and take it for the end of the log.
+        // The consumer is being redirected to a follower. Complete the followers' fetches, so that they learn the
+        // current high watermark. Otherwise the consumer could mistake a stale one for the end of the log.
         Some(_) if options.pass == ReadPass::First => partition.waiters.end_follower_fetches(),
         Some(_) => {}
     }
@@ -313,6 +314,7 @@ fn read_one(
         }
     };
 
+    // A follower's fetch can advance the high watermark, so record it before reading the offsets for the response.
     if let Some(follower) = limits.follower.filter(|_| options.pass == ReadPass::First) {
         record_follower_fetch(ctx, partition, &mut state, request, follower)?;
     }
@@ -323,6 +325,7 @@ fn read_one(
         return Ok(result);
     };
 
+    // If this replica is a follower, the consumer may be waiting for records that are here but not yet committed.
     if slice.len == 0 && limits.follower.is_none() {
         ctx.awaited_commits.note_consumer(partition, &state);
     }
@@ -334,8 +337,8 @@ fn read_one(
         result.aborted = Some(aborted.map_err(|e| ctx.replicas.read_failed(partition, &e))?);
     }
 
-    // A throttled follower outside the ISR gets no records while the rate is exceeded. A follower that is short of
-    // space gets only transaction markers.
+    // Withhold the records from a follower in two cases. A throttled follower outside the ISR gets none while the
+    // throttle rate is exceeded. A follower that is low on disk space gets only transaction markers.
     if let Some(follower) = limits.follower {
         result.is_throttled =
             state.settings.leader_throttled.has(partition.name.partition, ctx.config.node_id);

@@ -1,4 +1,5 @@
-//! The response to a Fetch. It is written field by field, so that the records go directly from the file to the socket.
+//! Encodes Fetch responses. They are written field by field, so that records can go directly from the file to
+//! the socket.
 
 use std::fs::File;
 use std::io;
@@ -28,13 +29,13 @@ const MAX_COPIED_BYTES: usize = 128 * 1024;
 pub(crate) struct FetchAnswer {
     pub(crate) error: ErrorCode,
     pub(crate) session_id: i32,
-    /// How long the consumer must wait, because of its quota.
+    /// The throttle time of a consumer that has exceeded its quota.
     pub(crate) throttle_ms: i32,
     pub(crate) results: Vec<ReadResult>,
 }
 
 impl FetchAnswer {
-    /// The response for an error of the whole request.
+    /// Creates a response with a top-level error.
     pub(crate) fn error(error: ErrorCode) -> Self {
         Self { error, session_id: NO_SESSION, throttle_ms: 0, results: Vec::new() }
     }

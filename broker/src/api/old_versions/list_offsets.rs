@@ -1,7 +1,8 @@
-//! ListOffsets (key 2), version 0. It knows no timestamps of records, only segments.
+//! ListOffsets (key 2), version 0, which uses the modification times of segments instead of record timestamps.
 //!
-//! The response has the first offsets of the segments that were last written before a time, the newest first. The high
-//! watermark counts as a segment of this moment. -1 means any time, and -2 the oldest segment.
+//! The response lists the base offsets of the segments that were last modified before the requested time, newest
+//! first. The high watermark is treated as one more segment, modified just now. The timestamp -1 matches all
+//! segments, and -2 only the oldest.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -36,7 +37,7 @@ struct Query {
 
 type Found = Result<Vec<i64>, ErrorCode>;
 
-/// Handles the request. It needs Describe on each topic.
+/// Handles a version 0 request. The client needs the Describe permission on each topic.
 pub(crate) fn answer(request: Request<'_>, _: &mut Outbox) -> RequestOutcome {
     let Request { ctx, connection, header, frame } = request;
     let body = &frame[header.body_start..];
@@ -47,11 +48,14 @@ pub(crate) fn answer(request: Request<'_>, _: &mut Outbox) -> RequestOutcome {
     let Ok(request) = decoded else {
         return RequestOutcome::Close("undecodable ListOffsets v0 request".to_owned());
     };
+
     let (replicas, access) = (ctx.replicas.clone(), ctx.access(connection, header.api_key));
     let correlation_id = header.correlation_id;
     let injected_error = connection.refusal.clone();
     RequestOutcome::Exclusive(Box::pin(async move {
         let response = find_all(&replicas, &access, injected_error.as_deref(), request).await;
+
+        // Report each partition's result to the metrics, the request log and the fault injection rules.
         for topic in &response.topics {
             for found in &topic.partitions {
                 let error = ErrorCode(found.error_code);
@@ -65,6 +69,7 @@ pub(crate) fn answer(request: Request<'_>, _: &mut Outbox) -> RequestOutcome {
                 results::note_part(Part { scope, topic_id: None, error, offset });
             }
         }
+
         let mut out = Outbox::new();
         let mark = begin_response(&mut out, correlation_id, false);
         Encodable::encode(&response, out.buffer(), 0).ok()?;
@@ -90,6 +95,9 @@ async fn find_all(
             let index = requested.partition_index;
             let max_offsets = usize::try_from(requested.max_num_offsets).unwrap_or(0);
             let query = Query { timestamp: requested.timestamp, max_offsets };
+
+            // Authorization errors take precedence over lookup errors, so that the response does not reveal whether a
+            // topic exists. Repeats are limited, because each one can return a long list of offsets.
             let found = match (injected_error, replicas.by_name(name, index)) {
                 (Some(injected_error), _) if injected_error.hits(&key, index) => Err(injected_error.code),
                 _ if !may_see => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
@@ -98,6 +106,7 @@ async fn find_all(
                 _ if !repeats.allow((name, index)) => Err(ErrorCode::INVALID_REQUEST),
                 (_, Ok(partition)) => find(replicas, &partition, request.replica_id, query).await,
             };
+
             partitions.push(ListOffsetsPartitionResponse {
                 partition_index: index,
                 error_code: found.as_ref().err().map_or(0, |error| error.code()),
@@ -111,6 +120,8 @@ async fn find_all(
 
 async fn find(replicas: &ReplicaManager, partition: &Arc<Partition>, replica_id: i32, query: Query) -> Found {
     stall_wait::wait_briefly_for_dir(replicas, partition.log_dir()).await;
+
+    // Under the partition's lock, only list the segments that the query can match.
     let (segments, log_end, high_watermark) = {
         let state = partition.enter_soon().filter(|_| !partition.is_offline());
         let state = state.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
@@ -125,11 +136,15 @@ async fn find(replicas: &ReplicaManager, partition: &Arc<Partition>, replica_id:
         };
         (segments, log_end, partition.offsets(&state).high_watermark)
     };
+
+    // A search by time reads the files' modification times, so it runs on a blocking thread.
     let search = move || offsets_before(&segments, log_end, query);
     let mut offsets = match query.timestamp {
         EARLIEST | LATEST => search(),
         _ => replicas.read_aside(partition.log_dir(), search).await.ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?,
     };
+
+    // A consumer must not get offsets beyond the high watermark.
     if replica_id == -1 {
         offsets.iter_mut().for_each(|offset| *offset = high_watermark.min(*offset));
         offsets.dedup();
@@ -137,13 +152,17 @@ async fn find(replicas: &ReplicaManager, partition: &Arc<Partition>, replica_id:
     Ok(offsets)
 }
 
-/// `segments` has the newest first. Only a search by time looks at their files.
+/// The offsets that match a query. `segments` must be sorted newest first. Only a search by time accesses the
+/// segment files.
 fn offsets_before(segments: &[(i64, PathBuf)], log_end: i64, query: Query) -> Vec<i64> {
     let is_old = |path: &PathBuf| {
         let written = path.metadata().and_then(|file| file.modified()).ok();
         let written = written.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         written.is_some_and(|time| i64::try_from(time.as_millis()).is_ok_and(|ms| ms <= query.timestamp))
     };
+
+    // The log end offset counts as a segment that was modified just now, unless the newest segment is empty and
+    // already starts there.
     let has_end = (query.timestamp == LATEST || query.timestamp >= clock::now_ms())
         && segments.first().is_some_and(|(start, _)| *start < log_end);
     let takes_all = has_end || matches!(query.timestamp, EARLIEST | LATEST);

@@ -1,7 +1,9 @@
-//! OffsetCommit (key 8) and OffsetFetch (key 9), version 0: offsets in ZooKeeper, apart from those of coordinators.
+//! OffsetCommit (key 8) and OffsetFetch (key 9), version 0. These versions store offsets in ZooKeeper, separately
+//! from the offsets that the group coordinator manages.
 //!
-//! Any broker serves them. An offset is a decimal number in `/consumers/GROUP/offsets/TOPIC/PARTITION`, and its metadata is
-//! not kept. In KRaft mode each partition gets UNSUPPORTED_VERSION, as in Apache Kafka 3.9.
+//! Any broker serves these requests. An offset is stored as a decimal number in
+//! `/consumers/GROUP/offsets/TOPIC/PARTITION`, and its metadata is discarded. In KRaft mode each partition gets
+//! UNSUPPORTED_VERSION, as in Apache Kafka 3.9.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -19,7 +21,7 @@ use crate::clock;
 use crate::context::Context;
 use crate::metadata_source::zookeeper::ZnodeReader;
 
-/// The offsets in ZooKeeper, for one request.
+/// Reads and writes the offsets in ZooKeeper on behalf of one request.
 pub(crate) struct Store {
     /// `None` in KRaft mode.
     znodes: Option<Arc<dyn ZnodeReader>>,
@@ -38,7 +40,8 @@ impl Store {
         }
     }
 
-    /// Commits offsets, one after the other: the broker's own requests in this session must not wait behind many.
+    /// Commits the offsets one at a time. The broker's own requests share this ZooKeeper session, and must not be
+    /// queued behind a large number of writes.
     pub(crate) async fn commit(self, request: OffsetCommitRequest) -> OffsetCommitResponse {
         let mut topics = Vec::new();
         for topic in request.topics {
@@ -67,7 +70,8 @@ impl Store {
         OffsetCommitResponse::default().with_topics(topics)
     }
 
-    /// Fetches offsets. A partition without one gets UNKNOWN_TOPIC_OR_PARTITION, unlike in later versions.
+    /// Fetches offsets. Unlike in later versions, a partition without a committed offset gets
+    /// UNKNOWN_TOPIC_OR_PARTITION.
     pub(crate) async fn fetch(self, request: OffsetFetchRequest) -> OffsetFetchResponse {
         let mut topics = Vec::new();
         for topic in request.topics.into_iter().flatten() {
@@ -119,7 +123,8 @@ impl Store {
     }
 }
 
-/// Whether ZooKeeper takes this as one step of a path. With a slash, a group could reach the offsets of another one.
+/// Whether `name` is valid as a single component of a znode path. A group id with a slash could otherwise reach
+/// another group's offsets.
 fn is_znode_name(name: &str) -> bool {
     let is_allowed = |c: char| !c.is_control() && !matches!(c, '/' | '\u{e000}'..='\u{f8ff}' | '\u{fff0}'..);
     !matches!(name, "" | "." | "..") && name.chars().all(is_allowed)

@@ -52,7 +52,7 @@ pub(crate) struct PartitionResult {
     pub(crate) base_offset: i64,
     pub(crate) log_append_time: i64,
     pub(crate) log_start_offset: i64,
-    /// The index and the reason of each refused record.
+    /// The index and the error message of each rejected record.
     pub(crate) record_errors: Vec<(i32, String)>,
     pub(crate) message: Option<String>,
     /// Set while the batch is waiting to be committed or synced.

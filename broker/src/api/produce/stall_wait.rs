@@ -65,6 +65,8 @@ pub(super) fn wait(
             }
         };
 
+        // This runs outside the connection's turn, so wake the waiting fetches here. Free the copy of the request
+        // before waiting for replication.
         produced.grown.iter().for_each(|partition| partition.waiters.appended());
         drop(frame);
         match outcome {

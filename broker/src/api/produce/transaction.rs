@@ -55,13 +55,14 @@ pub(super) fn check(
             }
         });
     }
+
     let Verification { transaction, unverified, .. } = verification;
     let Some(transaction) = transaction.filter(|_| !unverified.is_empty()) else {
         produced.permits = Some(Permits { each, asked: None });
         return None;
     };
 
-    // Ask the coordinator whether these partitions are in the transaction. Its response is stored in `codes`,
+    // Verify with the coordinator that these partitions are in the transaction. Its response is stored in `codes`,
     // where the permits can read it.
     let (places, partitions) = unverified.into_iter().unzip();
     let retries = earlier_retries.unwrap_or_else(|| ctx.verifier.retries(protocol));
@@ -126,6 +127,8 @@ impl Verification<'_> {
             return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
         }
 
+        // The coordinator must verify the partition unless verification is disabled, or the transaction is already
+        // open in the partition's log.
         let partition = find(self.ctx, topic, data.index)?;
         let verifier = &self.ctx.verifier;
         let guard = verifier.begin(&partition, transaction, batch.base_sequence, self.protocol)?;
