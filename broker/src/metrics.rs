@@ -94,8 +94,8 @@ impl Metrics {
         }
         if !tally.errors.is_empty() {
             let mut errors = self.errors.lock();
-            for (code, places) in &tally.errors {
-                *errors.entry((api_key, *code)).or_default() += places;
+            for (code, count) in &tally.errors {
+                *errors.entry((api_key, *code)).or_default() += count;
             }
         }
     }

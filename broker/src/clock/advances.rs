@@ -58,7 +58,7 @@ struct Notes {
 
 impl Notes {
     /// The replica on `node` has had these records in all advances since its last note.
-    fn note(&mut self, node: i32, end: Option<(i32, i64)>, advanced_ms: i64) {
+    fn record_end(&mut self, node: i32, end: Option<(i32, i64)>, advanced_ms: i64) {
         let before_ms = self.noted_at.insert(node, advanced_ms).unwrap_or(0);
         let Some(end) = end.filter(|_| before_ms < advanced_ms) else { return };
         if !self.ends.iter().any(|known| known.0 >= end && known.1 <= before_ms) {
@@ -92,7 +92,7 @@ impl Ages {
         let state = &mut *self.state.lock();
         let &(_, advanced_ms) = state.saved.advances.first()?;
         let notes = state.saved.logs.entry(log.0.as_u128()).or_default().entry(log.1).or_default();
-        notes.note(node, end, advanced_ms);
+        notes.record_end(node, end, advanced_ms);
         Some(LogAges { advances: state.advances.clone(), notes: notes.ages(advanced_ms) })
     }
 

@@ -56,7 +56,7 @@ struct Creation {
     /// Cancelled when this broker can serve the topics, or when their creation has failed.
     ended: CancellationToken,
     /// The topics that the controller has refused.
-    refused: Arc<OnceLock<Vec<CreatableTopicResult>>>,
+    rejected: Arc<OnceLock<Vec<CreatableTopicResult>>>,
 }
 
 /// Kafka's rule for topic names (`Topic.validate`).
@@ -148,12 +148,12 @@ impl AutoTopics {
         let mut names: HashSet<TopicName> = topics.iter().map(|topic| topic.name.clone()).collect();
         let mut creations = self.begin(client, topics.into_iter());
         let mut seen = HashSet::new();
-        creations.retain(|creation| seen.insert(Arc::as_ptr(&creation.refused).addr()));
+        creations.retain(|creation| seen.insert(Arc::as_ptr(&creation.rejected).addr()));
         let mut own = Vec::new();
         for creation in creations {
             creation.ended.cancelled().await;
-            let refused = creation.refused.get().into_iter().flatten();
-            own.extend(refused.filter(|topic| names.remove(&topic.name)).cloned());
+            let rejected = creation.rejected.get().into_iter().flatten();
+            own.extend(rejected.filter(|topic| names.remove(&topic.name)).cloned());
         }
         own
     }
@@ -176,14 +176,14 @@ impl AutoTopics {
         }
         if !missing.is_empty() {
             let creation =
-                Creation { began: Instant::now(), ended: CancellationToken::new(), refused: Arc::default() };
+                Creation { began: Instant::now(), ended: CancellationToken::new(), rejected: Arc::default() };
             pending.extend(missing.iter().map(|topic| (topic.name.to_string(), creation.clone())));
-            let order = CreationTask { by: self.clone(), topics: missing, creation: creation.clone() };
+            let task = CreationTask { auto_topics: self.clone(), topics: missing, creation: creation.clone() };
             let (origin, client_id) = match client {
                 Some((requester, client_id)) => (Origin::BrokerFor(requester.clone()), client_id.to_owned()),
                 None => (Origin::Broker, self.node_id.to_string()),
             };
-            tokio::spawn(async move { order.carry_out(origin, &client_id).await });
+            tokio::spawn(async move { task.run(origin, &client_id).await });
             creations.push(creation);
         }
         creations
@@ -192,14 +192,14 @@ impl AutoTopics {
 
 /// Topics for the controller to create. Dropping the order removes them from `pending`, with or without success.
 struct CreationTask {
-    by: Arc<AutoTopics>,
+    auto_topics: Arc<AutoTopics>,
     topics: Vec<CreatableTopic>,
     creation: Creation,
 }
 
 impl Drop for CreationTask {
     fn drop(&mut self) {
-        let mut pending = self.by.pending.lock();
+        let mut pending = self.auto_topics.pending.lock();
         self.topics.iter().for_each(|topic| drop(pending.remove(topic.name.as_str())));
         drop(pending);
         self.creation.ended.cancel();
@@ -207,8 +207,8 @@ impl Drop for CreationTask {
 }
 
 impl CreationTask {
-    async fn carry_out(&self, origin: Origin, client_id: &str) {
-        let AutoTopics { settings, controller, metadata, .. } = &*self.by;
+    async fn run(&self, origin: Origin, client_id: &str) {
+        let AutoTopics { settings, controller, metadata, .. } = &*self.auto_topics;
         let topics = self.without_lost_topics().await;
         if topics.is_empty() {
             return;
@@ -221,8 +221,8 @@ impl CreationTask {
         match sent.await {
             Ok((response, committed_offset)) => {
                 let mut results = response.topics;
-                self.creation.refused.get_or_init(|| results.iter().filter(is_failure).cloned().collect());
-                results.retain(|result| !self.explain_factor(result));
+                self.creation.rejected.get_or_init(|| results.iter().filter(is_failure).cloned().collect());
+                results.retain(|result| !self.explain_replication_factor(result));
                 log_failures(&results);
                 metadata.wait_for(committed_offset).await;
             }
@@ -233,10 +233,10 @@ impl CreationTask {
     /// The topics to create, except those whose metadata an operator may still restore.
     async fn without_lost_topics(&self) -> Vec<CreatableTopic> {
         let names = self.topics.iter().map(|topic| topic.name.to_string()).filter(|name| is_valid_name(name));
-        let gaps = self.by.metadata.image().gaps.clone();
-        let lost = self.by.metadata.rules.lost_topics(names.collect(), gaps).await;
+        let gaps = self.auto_topics.metadata.image().gaps.clone();
+        let lost = self.auto_topics.metadata.rules.lost_topics(names.collect(), gaps).await;
 
-        if let Some(name) = lost.first().filter(|_| self.by.lost_topic_warnings.is_over(Instant::now())) {
+        if let Some(name) = lost.first().filter(|_| self.auto_topics.lost_topic_warnings.is_over(Instant::now())) {
             tracing::error!(
                 "Topic {name} is not created automatically, because /config/topics/{name} exists without the znode \
                  /brokers/topics/{name}. Restore that znode, or delete the configuration's to start a new topic"
@@ -250,15 +250,15 @@ impl CreationTask {
     }
 
     /// Returns whether an internal topic has failed for its replication factor, and names the remedy then.
-    fn explain_factor(&self, result: &CreatableTopicResult) -> bool {
+    fn explain_replication_factor(&self, result: &CreatableTopicResult) -> bool {
         let name = result.name.as_str();
         let Some(at) = INTERNAL_TOPICS.iter().position(|(topic, ..)| *topic == name) else { return false };
         if ErrorCode(result.error_code) != ErrorCode::INVALID_REPLICATION_FACTOR {
             return false;
         }
-        if self.by.factor_warnings[at].is_over(Instant::now()) {
+        if self.auto_topics.factor_warnings[at].is_over(Instant::now()) {
             let (_, key, clients) = INTERNAL_TOPICS[at];
-            let factor = creatable(&self.by.settings.load(), &self.by.fixed, name).replication_factor;
+            let factor = creatable(&self.auto_topics.settings.load(), &self.auto_topics.fixed, name).replication_factor;
             let why = result.error_message.as_deref().unwrap_or_default();
             tracing::warn!(
                 "{clients} are blocked because the topic {name} cannot be created with {key}={factor}. \

@@ -99,8 +99,8 @@ where
     let mut bytes = BytesMut::new();
     RequestHeader::put(Req::KEY, version, 0, Some(client_id), &mut bytes);
     request.encode(&mut bytes, version).map_err(|e| malformed(&e))?;
-    let answer = channel.call(origin, bytes.freeze()).await?;
-    let (_, start) = parse_response_header(Req::KEY, version, &answer.response).map_err(|e| malformed(&e))?;
-    let decoded = guard::decode_response::<Req>(version, answer.response.slice(start..));
-    Ok((decoded.map_err(|e| malformed(&e))?, answer.committed_offset))
+    let reply = channel.call(origin, bytes.freeze()).await?;
+    let (_, start) = parse_response_header(Req::KEY, version, &reply.response).map_err(|e| malformed(&e))?;
+    let decoded = guard::decode_response::<Req>(version, reply.response.slice(start..));
+    Ok((decoded.map_err(|e| malformed(&e))?, reply.committed_offset))
 }

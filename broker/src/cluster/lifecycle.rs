@@ -196,9 +196,9 @@ impl Lifecycle {
         i64::try_from(self.began.elapsed().as_millis()).unwrap_or(i64::MAX)
     }
 
-    async fn wait_for(&self, wanted: BrokerState) {
+    async fn wait_for(&self, target: BrokerState) {
         // The sender lives as long as `self`.
-        let _ = self.state.subscribe().wait_for(|state| *state == wanted).await;
+        let _ = self.state.subscribe().wait_for(|state| *state == target).await;
     }
 
     /// Sends what the rules want, until they wait for the metadata or have ended.
@@ -222,7 +222,7 @@ impl Lifecycle {
                 () = self.leaving.cancelled(), if sends_heartbeats => LifecycleInput::ShutDown { replicas: self.replicas.all().len() },
                 Some(response) = self.call(request) => response,
                 () = self.sleep_until(deadline, state) => LifecycleInput::Tick,
-                () = self.has_news(&mut dir_failures), if sends_heartbeats && request.is_none() => LifecycleInput::Hurry,
+                () = self.heartbeat_needed(&mut dir_failures), if sends_heartbeats && request.is_none() => LifecycleInput::Hurry,
             };
         }
     }
@@ -239,7 +239,7 @@ impl Lifecycle {
 
     /// Completes when an extra heartbeat must go out: a directory fails, others wait for metadata that this broker has
     /// applied, or there is a new controller or connection. So no controller treats the broker as dead.
-    async fn has_news<T>(&self, dir_failures: &mut watch::Receiver<T>) {
+    async fn heartbeat_needed<T>(&self, dir_failures: &mut watch::Receiver<T>) {
         let lost_touch = async {
             tokio::time::sleep(MIN_HEARTBEAT_INTERVAL).await;
             self.channel.lost_touch().await;

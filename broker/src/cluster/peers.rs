@@ -24,11 +24,11 @@ pub(crate) struct Peers {
     security: ClientSecurity,
     settings: Arc<ArcSwap<BrokerSettings>>,
     metadata: Arc<MetadataCache>,
-    lanes: Mutex<HashMap<i32, Arc<Lane>>>,
+    pools: Mutex<HashMap<i32, Arc<BrokerPool>>>,
 }
 
 /// The connections to one broker. Each has one request at a time, because a request waits for the disks of the replicas.
-struct Lane {
+struct BrokerPool {
     permits: Arc<Semaphore>,
     idle: Mutex<Vec<Connection>>,
 }
@@ -36,14 +36,14 @@ struct Lane {
 /// A connection for one request.
 pub(crate) struct Peer {
     pub(crate) connection: Connection,
-    lane: Arc<Lane>,
+    pool: Arc<BrokerPool>,
     _permit: OwnedSemaphorePermit,
 }
 
 impl Peer {
     /// The request has its response, so the connection can take another one.
     pub(crate) fn keep(self) {
-        self.lane.idle.lock().push(self.connection);
+        self.pool.idle.lock().push(self.connection);
     }
 }
 
@@ -62,26 +62,26 @@ impl Peers {
             security: me.security,
             settings,
             metadata,
-            lanes: Mutex::default(),
+            pools: Mutex::default(),
         }
     }
 
     /// Connects to a broker, or takes a connection that is idle. Waits while too many requests are in progress.
     pub(crate) async fn reach(&self, broker: i32) -> Result<Peer, ClientError> {
         let new = || {
-            Arc::new(Lane {
+            Arc::new(BrokerPool {
                 permits: Arc::new(Semaphore::new(MAX_IN_FLIGHT_PER_BROKER)),
                 idle: Mutex::default(),
             })
         };
-        let lane = self.lanes.lock().entry(broker).or_insert_with(new).clone();
-        let permit = lane.permits.clone().acquire_owned().await.map_err(|_| ClientError::Disconnected)?;
-        let idle = lane.idle.lock().pop().filter(Connection::is_open);
+        let pool = self.pools.lock().entry(broker).or_insert_with(new).clone();
+        let permit = pool.permits.clone().acquire_owned().await.map_err(|_| ClientError::Disconnected)?;
+        let idle = pool.idle.lock().pop().filter(Connection::is_open);
         let connection = match idle {
             Some(connection) => connection,
             None => self.connect(broker).await?,
         };
-        Ok(Peer { connection, lane, _permit: permit })
+        Ok(Peer { connection, pool, _permit: permit })
     }
 
     /// Waits for the response of a broker as long as the broker lives.
@@ -97,9 +97,9 @@ impl Peers {
 
         // The idle connections may have gone silent too, and each would cost another request its whole timeout.
         if matches!(response, Err(ClientError::TimedOut))
-            && let Some(lane) = self.lanes.lock().get(&broker)
+            && let Some(pool) = self.pools.lock().get(&broker)
         {
-            lane.idle.lock().clear();
+            pool.idle.lock().clear();
         }
         response
     }

@@ -32,7 +32,7 @@ struct Block {
     next: i64,
     end: i64,
     /// Cancelled when the request has ended.
-    asked: Option<CancellationToken>,
+    request_done: Option<CancellationToken>,
 }
 
 /// The producer ids of this broker.
@@ -62,7 +62,7 @@ impl ProducerIds {
             return Ok(id);
         }
         // If this wait ends, the request continues.
-        let _ = timeout(self.lifecycle.request_wait(), self.ask().cancelled()).await;
+        let _ = timeout(self.lifecycle.request_wait(), self.request_block().cancelled()).await;
         self.take().ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
     }
 
@@ -73,13 +73,13 @@ impl ProducerIds {
     pub(crate) async fn skip_used(self: Arc<Self>, granted: i64) {
         let (mut used, mut counter) = (self.used.clone(), None);
         loop {
-            let is_in_doubt = match counter {
+            let may_reuse_ids = match counter {
                 None => {
                     self.restore.is_some() || self.used.borrow().last().is_some_and(|last| *last >= granted)
                 }
                 Some(next) => self.is_behind_logs(next),
             };
-            if is_in_doubt {
+            if may_reuse_ids {
                 match self.allocate().await {
                     Some((_, end)) => counter = Some(end),
                     None => tokio::time::sleep(SKIP_RETRY_BACKOFF).await,
@@ -104,14 +104,14 @@ impl ProducerIds {
     }
 
     /// Requests a block from the controller, unless a request is already in progress.
-    fn ask(self: &Arc<Self>) -> CancellationToken {
+    fn request_block(self: &Arc<Self>) -> CancellationToken {
         let mut block = self.block.lock();
-        if let Some(asked) = block.asked.as_ref().filter(|asked| !asked.is_cancelled()) {
-            return asked.clone();
+        if let Some(request_done) = block.request_done.as_ref().filter(|request_done| !request_done.is_cancelled()) {
+            return request_done.clone();
         }
-        let asked = CancellationToken::new();
-        block.asked = Some(asked.clone());
-        let (ids, ended) = (self.clone(), asked.clone().drop_guard());
+        let request_done = CancellationToken::new();
+        block.request_done = Some(request_done.clone());
+        let (ids, ended) = (self.clone(), request_done.clone().drop_guard());
         tokio::spawn(async move {
             while let Some((next, end)) = ids.allocate().await {
                 let mut block = ids.block.lock();
@@ -122,7 +122,7 @@ impl ProducerIds {
             }
             drop(ended);
         });
-        asked
+        request_done
     }
 
     /// Asks the controller to move its counter to the range of the restore. The report names no partition, because this broker

@@ -37,9 +37,9 @@ pub(crate) fn check(image: &MetadataImage, node_id: i32, addresses: &[Endpoint])
 /// Whether clients get these addresses. The node fills in an empty host and port 0.
 pub(crate) fn are_registered(image: &MetadataImage, node_id: i32, addresses: &[Endpoint]) -> bool {
     let Some(broker) = image.cluster.broker(node_id) else { return false };
-    let is_registered = |wanted: &Endpoint| {
-        broker.listener(&wanted.name).is_some_and(|known| {
-            ["", &known.host].contains(&&*wanted.host) && [0, known.port].contains(&wanted.port)
+    let is_registered = |address: &Endpoint| {
+        broker.listener(&address.name).is_some_and(|known| {
+            ["", &known.host].contains(&&*address.host) && [0, known.port].contains(&address.port)
         })
     };
     broker.listeners.len() == addresses.len() && addresses.iter().all(is_registered)

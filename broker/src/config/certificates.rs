@@ -89,7 +89,7 @@ impl ListenerStores {
     }
 
     /// The settings, if both directions can take them.
-    fn fitting(&self, layers: &Layers<'_>) -> Result<TlsSettings, String> {
+    fn validated_settings(&self, layers: &Layers<'_>) -> Result<TlsSettings, String> {
         let settings = self.settings(layers)?;
         self.incoming.iter().try_for_each(|tls| tls.check(&settings))?;
         if self.outgoing.is_some() {
@@ -107,17 +107,17 @@ impl ListenerStores {
     }
 
     /// The right name of a key that is meant for a store of this listener, but has capitals and would not count.
-    fn right_name(&self, layers: &Layers<'_>, name: &str) -> Option<String> {
+    fn correct_name(&self, layers: &Layers<'_>, name: &str) -> Option<String> {
         let keys = self.keys(layers);
         RELOADABLE_KEYS
             .iter()
             .map(|key| keys.name_of(key))
-            .find(|right| right != name && right.eq_ignore_ascii_case(name))
+            .find(|correct| correct != name && correct.eq_ignore_ascii_case(name))
     }
 
     /// This blocks on file operations.
     fn check(&self, now: &Layers<'_>, changed: &Layers<'_>) -> Result<(), String> {
-        let new = self.fitting(changed)?;
+        let new = self.validated_settings(changed)?;
         // The other brokers still have stores like the old ones. If those files are gone or damaged, nothing can be told.
         match self.settings(now) {
             Ok(old) if self.joins_brokers && rehearse(&old, &old).is_ok() => {
@@ -128,7 +128,7 @@ impl ListenerStores {
     }
 
     fn replace(&self, layers: &Layers<'_>) -> Result<(), String> {
-        let settings = self.fitting(layers)?;
+        let settings = self.validated_settings(layers)?;
         self.incoming.iter().try_for_each(|tls| tls.replace(&settings))?;
         self.outgoing.iter().try_for_each(|tls| tls.replace(&settings))
     }
@@ -151,7 +151,7 @@ impl ListenerStores {
     /// # Errors
     /// The reason why the stores are unusable.
     pub fn check_renewal(&self, fixed: &StaticConfig, joins_nodes: bool) -> Result<(), KeystoreError> {
-        let settings = self.fitting(&with_own(fixed, &self.sources.lock().dynamic)).map_err(KeystoreError)?;
+        let settings = self.validated_settings(&with_own(fixed, &self.sources.lock().dynamic)).map_err(KeystoreError)?;
         if joins_nodes { rehearse(&settings, &settings).map_err(KeystoreError) } else { Ok(()) }
     }
 
@@ -189,15 +189,15 @@ pub(crate) async fn check(
     now: BTreeMap<String, String>,
     changed: BTreeMap<String, String>,
 ) -> Result<(), String> {
-    let (concerned, fixed) = (concerned(listeners, fixed, &now, &changed)?, fixed.clone());
-    if concerned.is_empty() {
+    let (affected, fixed) = (affected(listeners, fixed, &now, &changed)?, fixed.clone());
+    if affected.is_empty() {
         return Ok(());
     }
     let checked = async move {
-        let turn = CHECKING.acquire().await.map_err(|error| error.to_string())?;
+        let permit = CHECKING.acquire().await.map_err(|error| error.to_string())?;
         let checked = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
-            concerned.iter().try_for_each(|listener| {
+            let _permit = permit;
+            affected.iter().try_for_each(|listener| {
                 let fixed = listener.sources.lock().renewed.clone().unwrap_or_else(|| fixed.clone());
                 let checked = listener.check(&with_own(&fixed, &now), &with_own(&fixed, &changed));
                 checked.map_err(|error| format!("Invalid dynamic configuration: {}: {error}", listener.name))
@@ -212,7 +212,7 @@ pub(crate) async fn check(
 }
 
 /// The listeners whose stores a change concerns. It is an error if a new key only seems to concern one.
-fn concerned(
+fn affected(
     listeners: &[ListenerStores],
     fixed: &StaticConfig,
     now: &BTreeMap<String, String>,
@@ -220,8 +220,8 @@ fn concerned(
 ) -> Result<Vec<ListenerStores>, String> {
     let (before, after) = (with_own(fixed, now), with_own(fixed, changed));
     for name in changed.keys().filter(|name| !now.contains_key(*name)) {
-        if let Some(right) = listeners.iter().find_map(|listener| listener.right_name(&before, name)) {
-            return Err(format!("Changing {name} has no effect here: the correct name is {right}."));
+        if let Some(correct) = listeners.iter().find_map(|listener| listener.correct_name(&before, name)) {
+            return Err(format!("Changing {name} has no effect here: the correct name is {correct}."));
         }
     }
     Ok(listeners.iter().filter(|listener| listener.is_changed(&before, &after)).cloned().collect())

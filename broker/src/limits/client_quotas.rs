@@ -77,12 +77,12 @@ struct Rates {
     /// By the key of the quota, and those who share it.
     all: HashMap<(&'static str, Sharers), Rate>,
     /// The number of rates at which idle ones are removed next.
-    many: usize,
+    cleanup_threshold: usize,
 }
 
 impl ClientQuotas {
     pub(crate) fn new(window: Window) -> Self {
-        let rates = Rates { all: HashMap::new(), many: RATES_BEFORE_CLEANUP };
+        let rates = Rates { all: HashMap::new(), cleanup_threshold: RATES_BEFORE_CLEANUP };
         Self { is_on: AtomicBool::new(false), window, started: Instant::now(), rates: Mutex::new(rates) }
     }
 
@@ -108,9 +108,9 @@ impl ClientQuotas {
         let Some(Quota { limit, sharers }) = found else { return 0 };
         let now_ms = self.now_ms();
         let mut rates = self.rates.lock();
-        if rates.all.len() >= rates.many {
+        if rates.all.len() >= rates.cleanup_threshold {
             rates.all.retain(|_, rate| !rate.is_idle(now_ms));
-            rates.many = (2 * rates.all.len()).max(RATES_BEFORE_CLEANUP);
+            rates.cleanup_threshold = (2 * rates.all.len()).max(RATES_BEFORE_CLEANUP);
         }
         let rate = rates.all.entry((limited.key(), sharers)).or_insert_with(|| Rate::new(self.window));
         let throttle_ms = rate.record(now_ms, amount, limit);

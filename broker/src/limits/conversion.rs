@@ -18,14 +18,14 @@ pub(crate) const LIGHT_BYTES: usize = 2 * 1024 * 1024;
 pub(crate) fn are_light<'a>(sets: impl Iterator<Item = &'a [u8]>, request_bytes: usize) -> bool {
     let ratio = LIGHT_BYTES / request_bytes.max(1);
     let mut messages = sets.flat_map(|set| batches(set).map_while(Result::ok));
-    ratio > 0 && messages.all(|message| unpacked(message, ratio * message.bytes.len()).is_some())
+    ratio > 0 && messages.all(|message| decompressed_size(message, ratio * message.bytes.len()).is_some())
 }
 
 /// The batches at the start of `log` that are light together.
 pub(crate) fn light_part(log: &[u8]) -> &[u8] {
     let (mut len, mut left) = (0, LIGHT_BYTES);
     for batch in batches(log).map_while(Result::ok) {
-        let Some(rest) = unpacked(batch, left).and_then(|bytes| left.checked_sub(bytes)) else { break };
+        let Some(rest) = decompressed_size(batch, left).and_then(|bytes| left.checked_sub(bytes)) else { break };
         (len, left) = (len + batch.bytes.len(), rest);
     }
     &log[..len]
@@ -33,7 +33,7 @@ pub(crate) fn light_part(log: &[u8]) -> &[u8] {
 
 /// The size of the records. `None` if they expand beyond `limit`. Records that cannot be listed count as that many bytes:
 /// old producers number their messages in any way.
-fn unpacked(batch: RawBatch<'_>, limit: usize) -> Option<usize> {
+fn decompressed_size(batch: RawBatch<'_>, limit: usize) -> Option<usize> {
     let mut scratch = Vec::new();
     match batch.open_records(limit, &mut scratch).map(drop) {
         Ok(()) => Some(scratch.len().max(batch.bytes.len())),

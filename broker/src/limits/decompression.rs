@@ -129,10 +129,10 @@ impl DecompressionBudget {
         // The last batch of a turn may exceed what is left. Restarting it would waste what was decompressed so far.
         let expected = expected_work(records, args.compression);
         let is_light = !self.is_heavy && self.used < INLINE_BYTES && expected <= INLINE_BYTES;
-        let few =
+        let inline_args =
             ValidateArgs { max_decompressed_bytes: INLINE_BYTES.min(args.max_decompressed_bytes), ..*args };
-        let here = is_light.then(|| validate::validate(records, &few));
-        let validated = match here {
+        let inline_result = is_light.then(|| validate::validate(records, &inline_args));
+        let validated = match inline_result {
             Some(Err(ValidateError::Decompress(DecompressError::TooLarge(INLINE_BYTES)))) => {
                 slots.validate(records, args)
             }

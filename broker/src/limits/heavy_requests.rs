@@ -24,7 +24,7 @@ impl Heavy {
     /// Runs a handler while another thread serves the other connections. If no slot is free, the request waits for one.
     pub(crate) fn run(&self, handler: impl FnOnce() -> RequestOutcome) -> RequestOutcome {
         match self.take() {
-            Ok(_turn) => aside(handler),
+            Ok(_slot) => aside(handler),
             Err(freed) => RequestOutcome::Early(Box::pin(freed)),
         }
     }
@@ -33,7 +33,7 @@ impl Heavy {
     pub(crate) async fn run_in_turn<T>(&self, work: impl FnOnce() -> T) -> T {
         loop {
             match self.take() {
-                Ok(_turn) => return aside(work),
+                Ok(_slot) => return aside(work),
                 Err(freed) => freed.await,
             }
         }

@@ -143,7 +143,7 @@ impl ZkMetadata {
     pub fn observe(&self, znodes: &[(String, Option<Znode>)]) -> i64 {
         let mut inner = self.shared.inner.lock();
         let delta = inner.state.observe(znodes);
-        self.shared.pass_on(&inner, delta);
+        self.shared.publish(&inner, delta);
         inner.state.offset()
     }
 
@@ -188,7 +188,7 @@ impl ZkMetadata {
     async fn reread(&self, paths: &[String]) {
         for step in paths.chunks(REFRESH_STEP) {
             let read = async {
-                let _turn = self.shared.turn.lock().await;
+                let _read_guard = self.shared.turn.lock().await;
                 self.observe(&self.shared.znodes.read(step.to_vec()).await);
             };
             if tokio::time::timeout(REFRESH_TIMEOUT, read).await.is_err() {
@@ -211,7 +211,7 @@ impl ZkMetadata {
     pub(crate) async fn read_configs(&self, topics: impl Iterator<Item = (&str, Uuid)>) {
         let paths = self.shared.inner.lock().state.unread_configs(topics);
         if !paths.is_empty() {
-            let _turn = self.shared.turn.lock().await;
+            let _read_guard = self.shared.turn.lock().await;
             let znodes = self.shared.znodes.read(paths).await;
             self.shared.inner.lock().state.keep_configs(znodes);
         }
@@ -234,7 +234,7 @@ impl ZkMetadata {
         request: &UpdateMetadataRequest,
     ) -> Result<i64, ErrorCode> {
         fencing::check_partitions(request)?;
-        let inner = self.learn(Stamp::from(request), arrival, |state| {
+        let inner = self.apply_control_request(Stamp::from(request), arrival, |state| {
             self.shared.controller.send_if_modified(|known| {
                 let controller = controller_in(request, &self.shared.inter_broker_listener);
                 let is_new = *known != controller;
@@ -253,7 +253,7 @@ impl ZkMetadata {
         request: &LeaderAndIsrRequest,
         logs: Logs<'_>,
     ) -> Result<(i64, LeaderAndIsrResponse), ErrorCode> {
-        self.learn(Stamp::from(request), arrival, |state| state.leader_and_isr(request, logs))
+        self.apply_control_request(Stamp::from(request), arrival, |state| state.leader_and_isr(request, logs))
     }
 
     /// Applies StopReplica. Returns the metadata offset to wait for, and the response.
@@ -263,7 +263,7 @@ impl ZkMetadata {
         request: &StopReplicaRequest,
         logs: Logs<'_>,
     ) -> Result<(i64, StopReplicaResponse), ErrorCode> {
-        self.learn(Stamp::from(request), arrival, |state| state.stop_replica(request, logs))
+        self.apply_control_request(Stamp::from(request), arrival, |state| state.stop_replica(request, logs))
     }
 
     /// The roles of all replicas here.
@@ -272,23 +272,23 @@ impl ZkMetadata {
     }
 
     /// Applies a control request, unless its controller epoch, broker epoch or connection is stale.
-    fn learn<T>(
+    fn apply_control_request<T>(
         &self,
         stamp: Stamp,
         arrival: Arrival,
-        learn: impl FnOnce(&mut ZkState) -> (Option<MetadataDelta>, T),
+        apply: impl FnOnce(&mut ZkState) -> (Option<MetadataDelta>, T),
     ) -> Result<(i64, T), ErrorCode> {
         let mut inner = self.shared.inner.lock();
         inner.state.admit(stamp, arrival)?;
-        let (delta, result) = learn(&mut inner.state);
-        self.shared.pass_on(&inner, delta);
+        let (delta, result) = apply(&mut inner.state);
+        self.shared.publish(&inner, delta);
         Ok((inner.state.offset(), result))
     }
 }
 
 impl Shared {
     /// Publishes a delta. The caller's lock keeps the deltas in order.
-    fn pass_on(&self, inner: &Inner, delta: Option<MetadataDelta>) {
+    fn publish(&self, inner: &Inner, delta: Option<MetadataDelta>) {
         let Some(mut delta) = delta else { return };
         let provenance = delta.after().provenance;
         delta.set_provenance(provenance.last_offset, provenance.last_epoch, clock::now_ms());
@@ -364,7 +364,7 @@ mod tests {
         assert!(refresh.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
         release.cancel();
         let change = async {
-            let _turn = inner.turn().lock_owned().await;
+            let _read_guard = inner.turn().lock_owned().await;
             inner.observe(&retention("new"));
         };
         tokio::join!(biased; change, refresh);

@@ -21,7 +21,7 @@ impl Tally {
     fn add(&mut self, code: i16) {
         match self.errors.iter_mut().find(|(known, _)| *known == code) {
             _ if code == ErrorCode::NONE.code() => self.none += 1,
-            Some((_, places)) => *places += 1,
+            Some((_, count)) => *count += 1,
             None => self.errors.push((code, 1)),
         }
     }
@@ -84,9 +84,9 @@ fn is_watched() -> bool {
 pub(crate) type CodesOf<R> = fn(&R, &mut dyn FnMut(i16));
 
 /// Notes the codes of a whole response.
-pub(crate) fn note_answer<R>(answer: &R, codes: CodesOf<R>) {
+pub(crate) fn note_answer<R>(response: &R, codes: CodesOf<R>) {
     if is_watched() {
-        codes(answer, &mut |code| note(ErrorCode(code)));
+        codes(response, &mut |code| note(ErrorCode(code)));
     }
 }
 
@@ -94,9 +94,9 @@ pub(crate) fn note_answer<R>(answer: &R, codes: CodesOf<R>) {
 pub(crate) fn note_frame<R: Decodable>(api_key: i16, version: i16, frame: &Bytes, codes: CodesOf<R>) {
     if is_watched()
         && let Ok((_, body)) = request::parse_response_header(api_key, version, frame)
-        && let Ok(answer) = protocol::guard::decode_checked(version, frame.slice(body..))
+        && let Ok(response) = protocol::guard::decode_checked(version, frame.slice(body..))
     {
-        note_answer(&answer, codes);
+        note_answer(&response, codes);
     }
 }
 
@@ -115,11 +115,11 @@ mod tests {
         let codes: CodesOf<CreateTopicsResponse> =
             |a, found| a.topics.iter().for_each(|t| found(t.error_code));
         let topic = |code| CreatableTopicResult::default().with_error_code(code);
-        let answer = CreateTopicsResponse::default().with_topics(vec![topic(5), topic(0), topic(9)]);
-        note_answer(&answer, codes);
+        let response = CreateTopicsResponse::default().with_topics(vec![topic(5), topic(0), topic(9)]);
+        note_answer(&response, codes);
         assert_eq!(end(), Tally::default(), "the request is not watched");
         begin();
-        note_answer(&answer, codes);
+        note_answer(&response, codes);
         note(ErrorCode(9));
         let tally = end();
         assert_eq!((tally.none, &tally.errors[..]), (1, &[(5, 1), (9, 2)][..]));

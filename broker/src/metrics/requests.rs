@@ -59,7 +59,7 @@ struct Shard(Vec<ApiCounters>);
 pub(super) struct Requests {
     shards: Vec<Shard>,
     /// The index of each API in a shard, by its key. [`NOT_SERVED`] for unknown keys.
-    places: [u8; KEYS],
+    api_indexes: [u8; KEYS],
 }
 
 const NOT_SERVED: u8 = u8::MAX;
@@ -111,21 +111,21 @@ impl Requests {
     pub(super) fn new(is_watched: bool) -> Self {
         let shards = if is_watched { serving_threads().next_power_of_two().min(SHARDS_MAX) } else { 0 };
         let shard = |_| Shard(versions::APIS.iter().map(|_| ApiCounters::default()).collect());
-        let mut places = [NOT_SERVED; KEYS];
-        for (place, api) in versions::APIS.iter().enumerate() {
-            if let (Ok(key), Ok(place)) = (usize::try_from(api.key), u8::try_from(place)) {
-                places[key] = place;
+        let mut api_indexes = [NOT_SERVED; KEYS];
+        for (index, api) in versions::APIS.iter().enumerate() {
+            if let (Ok(key), Ok(index)) = (usize::try_from(api.key), u8::try_from(index)) {
+                api_indexes[key] = index;
             }
         }
-        Self { shards: (0..shards).map(shard).collect(), places }
+        Self { shards: (0..shards).map(shard).collect(), api_indexes }
     }
 
     /// The counters of an API in the shard of this thread.
     fn of(&self, api_key: i16) -> Option<&ApiCounters> {
-        let place = *self.places.get(usize::try_from(api_key).ok()?)?;
+        let index = *self.api_indexes.get(usize::try_from(api_key).ok()?)?;
         // The number of shards is a power of two.
         let shard = self.shards.get(shard_of_thread() & self.shards.len().wrapping_sub(1))?;
-        shard.0.get(usize::from(place))
+        shard.0.get(usize::from(index))
     }
 
     /// A request has its response, or needs none.
@@ -153,9 +153,9 @@ impl Requests {
     }
 
     /// A response had NONE in this many error code fields.
-    pub(super) fn succeeded(&self, api_key: i16, places: u64) {
+    pub(super) fn succeeded(&self, api_key: i16, count: u64) {
         if let Some(counters) = self.of(api_key) {
-            counters.succeeded.fetch_add(places, Ordering::Relaxed);
+            counters.succeeded.fetch_add(count, Ordering::Relaxed);
         }
     }
 
@@ -168,23 +168,23 @@ impl Requests {
 
     /// The number of parked requests of an API.
     pub(super) fn waiting(&self, api_key: i16) -> u64 {
-        let place = usize::try_from(api_key).ok().and_then(|key| self.places.get(key));
-        let place = usize::from(place.copied().unwrap_or(NOT_SERVED));
-        let of = |shard: &Shard| shard.0.get(place).map_or(0, |c| c.waiting.load(Ordering::Relaxed));
+        let index = usize::try_from(api_key).ok().and_then(|key| self.api_indexes.get(key));
+        let index = usize::from(index.copied().unwrap_or(NOT_SERVED));
+        let of = |shard: &Shard| shard.0.get(index).map_or(0, |c| c.waiting.load(Ordering::Relaxed));
         u64::try_from(self.shards.iter().map(of).sum::<i64>()).unwrap_or(0)
     }
 
     /// All APIs that have requests.
     pub(super) fn snapshot(&self) -> Vec<ApiSnapshot> {
         let mut all: Vec<ApiSnapshot> =
-            versions::APIS.iter().enumerate().filter_map(|(place, api)| self.api(place, api.key)).collect();
+            versions::APIS.iter().enumerate().filter_map(|(index, api)| self.api(index, api.key)).collect();
         all.sort_unstable_by_key(|api| api.key);
         all
     }
 
-    fn api(&self, place: usize, key: i16) -> Option<ApiSnapshot> {
+    fn api(&self, index: usize, key: i16) -> Option<ApiSnapshot> {
         let sum = |of: &dyn Fn(&ApiCounters) -> &AtomicU64| -> u64 {
-            self.shards.iter().map(|shard| of(&shard.0[place]).load(Ordering::Relaxed)).sum()
+            self.shards.iter().map(|shard| of(&shard.0[index]).load(Ordering::Relaxed)).sum()
         };
         let versions = (0..VERSIONS).map(|version| (version as i16, sum(&|c| &c.versions[version])));
         let versions: Vec<_> = versions.filter(|(_, count)| *count > 0).collect();

@@ -22,9 +22,9 @@ use crate::replica::partition::Partition;
 pub(crate) async fn apply_aside(ctx: &Arc<Context>, delta: &Arc<MetadataDelta>) {
     loop {
         let hangs = ctx.replicas.applier_hangs();
-        let (this, change) = (ctx.clone(), delta.clone());
+        let (thread_ctx, thread_delta) = (ctx.clone(), delta.clone());
         tokio::select! {
-            () = blocking(move || apply(&this, &change)) => return,
+            () = blocking(move || apply(&thread_ctx, &thread_delta)) => return,
             () = hangs => tracing::warn!("reapplying metadata without the unresponsive log directory"),
         }
     }
@@ -34,15 +34,15 @@ pub(crate) async fn apply_aside(ctx: &Arc<Context>, delta: &Arc<MetadataDelta>) 
 pub(crate) fn all(ctx: &Context) -> Arc<MetadataDelta> {
     let image = MetadataImage::clone(&ctx.metadata.image());
     let mut delta = MetadataDelta::between(MetadataImage::empty(), image);
-    if let Some(told) = &ctx.zk_metadata {
-        delta.set_local_changes(told.roles());
+    if let Some(zk_metadata) = &ctx.zk_metadata {
+        delta.set_local_changes(zk_metadata.roles());
     }
     Arc::new(delta)
 }
 
 /// Applies one change. This blocks on file operations.
 pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
-    let turn = ctx.replicas.begin_turn();
+    let attempt = ctx.replicas.begin_turn();
     let image = Arc::new(delta.after().clone());
     ctx.metadata.announce(image.clone());
     ctx.groups.metadata_coming(image.clone());
@@ -51,7 +51,7 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     if delta.changes.configs.iter().any(is_broker) {
         ctx.settings.store(Arc::new(ctx.settings_source.broker(&image)));
         follow_settings(ctx);
-        tell_of_idle_keys(ctx, delta);
+        log_ineffective_properties(ctx, delta);
         let (names, exempt) = (ctx.config.listener_names(), Some(&*ctx.config.inter_broker_listener));
         let quotas = ctx.settings_source.with_layers(&image, |layers| {
             connections::connection_quotas(layers, &names, exempt, ctx.config.capacity)
@@ -77,12 +77,12 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
         ctx.share_states.set_partitions(count);
     }
     ctx.transactions.set_version(image.features.level(TRANSACTION_VERSION));
-    let changes = ctx.replicas.apply(delta, &turn);
-    if turn.is_over() {
+    let changes = ctx.replicas.apply(delta, &attempt);
+    if attempt.is_over() {
         return;
     }
     for change in &changes {
-        lead(ctx, change);
+        update_coordinator(ctx, change);
     }
     let lost = changes.iter().filter(|change| !change.leads);
     ctx.shares.resign(&lost.map(|lost| (lost.partition.topic_id, lost.partition.name.partition)).collect());
@@ -134,7 +134,7 @@ fn report_invalid_cleanup(ctx: &Context, delta: &MetadataDelta) {
 }
 
 /// Automation sets keys that have no meaning here, and must not fail. But nobody should believe that they act.
-fn tell_of_idle_keys(ctx: &Context, delta: &MetadataDelta) {
+fn log_ineffective_properties(ctx: &Context, delta: &MetadataDelta) {
     let layers = Layers::of(&ctx.config.properties);
     for resource in [ConfigResource::broker(ctx.config.node_id), ConfigResource::cluster_default()] {
         let before = delta.before().configs.of(&resource);
@@ -150,22 +150,22 @@ fn tell_of_idle_keys(ctx: &Context, delta: &MetadataDelta) {
 
 /// The leader of a partition has recovered, and begins to lead. If the partition has groups, they are loaded now.
 pub(crate) fn recovered_leader(ctx: &Context, partition: &Arc<Partition>) {
-    lead(ctx, &LeadershipChange { partition: partition.clone(), leads: true, is_deleted: false });
+    update_coordinator(ctx, &LeadershipChange { partition: partition.clone(), leads: true, is_deleted: false });
 }
 
 /// The leader of a coordinator's partition is the coordinator of what this partition has.
-fn lead(ctx: &Context, change: &LeadershipChange) {
+fn update_coordinator(ctx: &Context, change: &LeadershipChange) {
     if &*change.partition.name.topic == GROUP_METADATA_TOPIC {
-        coordinate(ctx, &ctx.groups, change);
+        load_or_resign(ctx, &ctx.groups, change);
     } else if &*change.partition.name.topic == TRANSACTION_STATE_TOPIC {
-        coordinate(ctx, &ctx.transactions, change);
+        load_or_resign(ctx, &ctx.transactions, change);
     } else if &*change.partition.name.topic == SHARE_STATE_TOPIC {
-        coordinate(ctx, &ctx.share_states, change);
+        load_or_resign(ctx, &ctx.share_states, change);
     }
 }
 
 /// Starts the load of a coordinator's partition, or resigns as its coordinator.
-fn coordinate<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, change: &LeadershipChange) {
+fn load_or_resign<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, change: &LeadershipChange) {
     let partition = &change.partition;
     let index = partition.name.partition;
     let Ok((epoch, is_elected)) = partition.enter().map(|state| (state.leader_epoch, state.is_elected()))
@@ -178,13 +178,13 @@ fn coordinate<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, change
         // The partition is deleted or has another leader. After a deletion, a new topic of the same name may
         // start at epoch 0. A leader that must first recover may still begin to lead in this same epoch.
         let last_epoch = if is_elected { epoch - 1 } else { epoch };
-        let starts_again = change.is_deleted || epoch < 0;
-        coordinator.resign(index, (!starts_again).then_some(last_epoch));
+        let epoch_may_restart = change.is_deleted || epoch < 0;
+        coordinator.resign(index, (!epoch_may_restart).then_some(last_epoch));
         return;
     }
-    let told = Arc::downgrade(coordinator);
+    let weak_coordinator = Arc::downgrade(coordinator);
     partition.on_commit(move |high_watermark| {
-        if let Some(coordinator) = told.upgrade() {
+        if let Some(coordinator) = weak_coordinator.upgrade() {
             coordinator.on_high_watermark(index, high_watermark);
         }
     });

@@ -60,7 +60,7 @@ pub(crate) async fn run(ctx: Arc<Context>, tasks: Tasks) {
     let cleaner = Arc::new(Cleaner::new(ctx.clone(), cancel.clone()));
     loop {
         let mut configs = ctx.metadata.changed();
-        while cleaner.has_too_few_workers() {
+        while cleaner.try_add_worker() {
             tasks.spawn(cleaner.clone().work());
         }
         tokio::select! {
@@ -114,7 +114,7 @@ struct Cleaner {
 #[derive(Default)]
 struct State {
     workers: usize,
-    turns: Turns,
+    schedule: Turns,
     /// Has the logs with `cleanup.policy` compact.
     replicated: HashMap<LogId, Replicated>,
 }
@@ -137,7 +137,7 @@ impl Cleaner {
     }
 
     /// If there are too few workers, adds one to the count.
-    fn has_too_few_workers(&self) -> bool {
+    fn try_add_worker(&self) -> bool {
         let mut state = self.state.lock();
         let too_few = state.workers < self.threads();
         state.workers += usize::from(too_few);
@@ -145,7 +145,7 @@ impl Cleaner {
     }
 
     /// If there are too many workers, removes one from the count.
-    fn has_too_many_workers(&self) -> bool {
+    fn try_remove_worker(&self) -> bool {
         let mut state = self.state.lock();
         let too_many = state.workers > self.threads();
         state.workers -= usize::from(too_many);
@@ -154,7 +154,7 @@ impl Cleaner {
 
     async fn work(self: Arc<Self>) {
         let ctx = &self.ctx;
-        while !self.has_too_many_workers() {
+        while !self.try_remove_worker() {
             let due = async {
                 ctx.replicas.compacted.wait_for_member().await;
                 tokio::time::sleep(millis(ctx.settings().log_cleaner_backoff_ms)).await;
@@ -178,7 +178,7 @@ impl Cleaner {
     fn clean_dirtiest(&self) -> bool {
         let Some((claim, cleanable)) = self.claim_dirtiest() else { return false };
         self.clean_claimed(&claim, &cleanable);
-        self.state.lock().turns.release(id_of(&claim.partition));
+        self.state.lock().schedule.release(id_of(&claim.partition));
         true
     }
 
@@ -190,13 +190,13 @@ impl Cleaner {
         cleanable(&self.ctx, partition)
     }
 
-    /// Cleans a log if `is_wanted`, in as many passes as the offset map needs. Returns the number of removed records, which
+    /// Cleans a log if `needs_cleaning`, in as many passes as the offset map needs. Returns the number of removed records, which
     /// only a leader counts, or `None` if the log cannot be cleaned.
-    fn clean_now(&self, partition: &Arc<Partition>, is_wanted: fn(&Cleanable) -> bool) -> Option<u64> {
+    fn clean_now(&self, partition: &Arc<Partition>, needs_cleaning: fn(&Cleanable) -> bool) -> Option<u64> {
         let mut removed = 0;
         loop {
             let (cleanable, view) = self.wait_for_cleanable(partition)?;
-            if !is_wanted(&cleanable) {
+            if !needs_cleaning(&cleanable) {
                 return Some(removed);
             }
             let claim =
@@ -236,7 +236,7 @@ impl Cleaner {
             logs.push((id, Claim { partition, replicated_offset: replicated.update(view) }, cleanable));
             state.replicated.insert(id, replicated);
         }
-        state.turns.take(logs, Instant::now())
+        state.schedule.take(logs, Instant::now())
     }
 
     fn clean(&self, claim: &Claim, cleanable: &Cleanable) -> Result<Cleaned, CleanError> {
@@ -245,11 +245,11 @@ impl Cleaner {
         let memory_bytes = self.ctx.settings_source.with_layers(&self.ctx.metadata.image(), |layers| {
             MemoryShares::new(self.ctx.config.capacity.memory_bytes, layers).cleaner_bytes as u64
         });
-        let replicated_offset = if self.is_confirmed(claim) { claim.replicated_offset } else { 0 };
+        let replicated_offset = if self.is_isr_confirmed(claim) { claim.replicated_offset } else { 0 };
         let _files = partition.files.lock();
         let work = replicas.stall_detector().work(partition.log_dir());
         // This is called after every batch, and during pauses.
-        let is_over = || {
+        let must_stop = || {
             work.record_progress();
             self.cancel.is_cancelled() || partition.is_deleted() || is_moving(replicas, partition)
         };
@@ -259,9 +259,9 @@ impl Cleaner {
             now_ms: clock::now_ms(),
             replicated_offset,
             memory_bytes: memory_bytes / self.threads() as u64,
-            free_memory: &|wanted| {
+            free_memory: &|requested_bytes| {
                 memory.take();
-                let (free, claimed) = self.ctx.config.capacity.process_memory.claim(wanted);
+                let (free, claimed) = self.ctx.config.capacity.process_memory.claim(requested_bytes);
                 memory.set(claimed);
                 free.max(ALWAYS_ALLOWED)
             },
@@ -269,7 +269,7 @@ impl Cleaner {
             hash_seed: RandomState::new(),
             stop: &|bytes| {
                 memory.take();
-                self.keep_pace(bytes, &is_over) || is_over() || space.is_exhausted(bytes)
+                self.throttle(bytes, &must_stop) || must_stop() || space.is_exhausted(bytes)
             },
         };
         let lock = || LockedLog(partition.lock());
@@ -296,13 +296,13 @@ impl Cleaner {
         }
         self.ctx.metrics.cleaning.cleaned(began, (cleaned.bytes_before, cleaned.bytes_after));
         replicas.write_checkpoint(Checkpoint::Cleaner);
-        self.state.lock().turns.succeeded(id_of(partition));
+        self.state.lock().schedule.succeeded(id_of(partition));
         crate::hooks::changes::tell();
         Ok(cleaned)
     }
 
     /// A follower knows the ISR only from its metadata, which may be old. The source of the metadata must confirm it.
-    fn is_confirmed(&self, claim: &Claim) -> bool {
+    fn is_isr_confirmed(&self, claim: &Claim) -> bool {
         if claim.replicated_offset == 0 {
             return true;
         }
@@ -317,13 +317,13 @@ impl Cleaner {
 
     fn failed(&self, partition: &Partition, error: &CleanError) {
         let backoff = millis(self.ctx.settings().log_cleaner_backoff_ms);
-        let pause = self.state.lock().turns.failed(id_of(partition), backoff, Instant::now());
+        let pause = self.state.lock().schedule.failed(id_of(partition), backoff, Instant::now());
         match error {
             CleanError::Corrupt { .. } => {
                 tracing::error!(
                     partition = %partition.name, "compaction of the partition is disabled until the next restart: {error}"
                 );
-                self.state.lock().turns.give_up(id_of(partition));
+                self.state.lock().schedule.give_up(id_of(partition));
                 self.ctx.metrics.cleaning.gave_up();
                 return;
             }
@@ -340,7 +340,7 @@ impl Cleaner {
 
     /// Pauses until these bytes are within `log.cleaner.io.max.bytes.per.second`.
     /// Returns true if the cleaning must stop.
-    fn keep_pace(&self, bytes: usize, is_over: &dyn Fn() -> bool) -> bool {
+    fn throttle(&self, bytes: usize, must_stop: &dyn Fn() -> bool) -> bool {
         let mut moved = bytes;
         loop {
             let rate = self.ctx.settings().log_cleaner_io_max_bytes_per_second;
@@ -348,7 +348,7 @@ impl Cleaner {
             if pause < MIN_THROTTLE_SLEEP {
                 return false;
             }
-            if is_over() {
+            if must_stop() {
                 return true;
             }
             std::thread::sleep(pause.min(MAX_THROTTLE_SLEEP));

@@ -36,7 +36,7 @@ async fn watch(replicas: Arc<ReplicaManager>, log_dir: usize) {
         if let Some(space) = measured.filter(|space| space.usable <= dir.reserve.bytes(*space)) {
             // Folders become strays after the first measurement, so look again each time.
             let path = dir.dir.path().to_owned();
-            let strays = blocking(move || stray_folders(&path)).await;
+            let strays = blocking(move || stray_dirs(&path)).await;
             if reported.as_ref() != Some(&strays) {
                 tracing::error!(
                     "Log directory {} has {} bytes free, and log.dir.reserved.space reserves {}. Its replicas take no \
@@ -59,7 +59,7 @@ async fn watch(replicas: Arc<ReplicaManager>, log_dir: usize) {
 }
 
 /// The names of the stray folders in a log directory, sorted. This blocks.
-fn stray_folders(log_dir: &Path) -> Vec<String> {
+fn stray_dirs(log_dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(log_dir).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
     let mut strays: Vec<String> = names.filter(|name| name.ends_with("-stray")).collect();

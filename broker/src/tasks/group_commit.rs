@@ -27,10 +27,10 @@ pub(crate) async fn run(
     mut requests: mpsc::UnboundedReceiver<Arc<Partition>>,
     tasks: Tasks,
 ) {
-    let threads: Arc<[_]> = replicas.dirs().iter().map(|_| Semaphore::new(SYNCS_PER_DIR)).collect();
+    let permits: Arc<[_]> = replicas.dirs().iter().map(|_| Semaphore::new(SYNCS_PER_DIR)).collect();
     let cancel = tasks.cancelled();
     while let Some(Some(partition)) = cancel.run_until_cancelled(requests.recv()).await {
-        tasks.spawn(sync_while_needed(replicas.clone(), partition, threads.clone(), cancel.clone()));
+        tasks.spawn(sync_while_needed(replicas.clone(), partition, permits.clone(), cancel.clone()));
     }
 }
 
@@ -41,7 +41,7 @@ pub(crate) async fn settled(replicas: &ReplicaManager) {
         let state = partition.try_enter()?;
         partition.await_sync(&state, state.log.log_end_offset(), &mut ack)
     };
-    let _places: Vec<_> = replicas.all().iter().filter(|it| !it.is_offline()).filter_map(wait).collect();
+    let _registrations: Vec<_> = replicas.all().iter().filter(|it| !it.is_offline()).filter_map(wait).collect();
     if let Some(ack) = ack {
         ack.settled().await;
     }
@@ -50,20 +50,20 @@ pub(crate) async fn settled(replicas: &ReplicaManager) {
 async fn sync_while_needed(
     replicas: Arc<ReplicaManager>,
     partition: Arc<Partition>,
-    threads: Arc<[Semaphore]>,
+    permits: Arc<[Semaphore]>,
     cancel: CancellationToken,
 ) {
-    while let Some(thread) = cancel.run_until_cancelled(threads[partition.log_dir()].acquire()).await {
+    while let Some(permit) = cancel.run_until_cancelled(permits[partition.log_dir()].acquire()).await {
         if partition.is_offline() || partition.is_deleted() {
             return;
         }
         let (replicas, synced) = (replicas.clone(), partition.clone());
         let next = blocking(move || sync(&replicas, &synced)).await;
-        drop(thread);
+        drop(permit);
         match next {
             Ok(NextSync::None) => return,
             Ok(NextSync::Now) => {}
-            Ok(NextSync::Linger(over, limit)) => _ = tokio::time::timeout(limit, over).await,
+            Ok(NextSync::Linger(enough_appends, limit)) => _ = tokio::time::timeout(limit, enough_appends).await,
             Err(error) => {
                 partition.fail_acks(error);
                 tokio::time::sleep(RETRY_BACKOFF).await;

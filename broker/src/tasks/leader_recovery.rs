@@ -25,7 +25,7 @@ pub(crate) async fn run(
 ) {
     let mut recovering: Vec<Arc<Partition>> = Vec::new();
     loop {
-        let look = async {
+        let next_check = async {
             if recovering.is_empty() {
                 elected.recv_many(&mut recovering, MAX_PARTITIONS_PER_RECEIVE).await;
             }
@@ -33,15 +33,15 @@ pub(crate) async fn run(
         };
         tokio::select! {
             () = cancel.cancelled() => return,
-            () = look => {}
+            () = next_check => {}
         }
         while let Ok(partition) = elected.try_recv() {
             recovering.push(partition);
         }
-        let (this, mut looked_at) = (ctx.clone(), std::mem::take(&mut recovering));
+        let (thread_ctx, mut partitions) = (ctx.clone(), std::mem::take(&mut recovering));
         recovering = blocking(move || {
-            looked_at.retain(|partition| !take_step(&this, partition));
-            looked_at
+            partitions.retain(|partition| !take_step(&thread_ctx, partition));
+            partitions
         })
         .await;
     }

@@ -44,7 +44,7 @@ pub(crate) async fn run(
                 waiting.push_back((next, None));
             }
             let Some((next, mut reported_at)) = waiting.pop_front() else { continue };
-            let Err(reason) = carry_out(&ctx, &next).await else { continue };
+            let Err(reason) = run_move(&ctx, &next).await else { continue };
             if reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
                 tracing::warn!(
                     "{}: the move to another directory has to wait: {reason}",
@@ -61,8 +61,8 @@ pub(crate) async fn run(
 }
 
 /// Ends a move in one way or another. An error says why it must be continued later.
-async fn carry_out(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String> {
-    while !is_in_vain(ctx, moving) {
+async fn run_move(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String> {
+    while !must_abort(ctx, moving) {
         let reserve = &ctx.replicas.dirs()[moving.to].reserve;
         // Once the controller has stored the new directory, only the last records are left to copy.
         let is_optional = !moving.is_assigned.load(Ordering::Acquire);
@@ -81,7 +81,7 @@ async fn carry_out(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String>
         };
         let copied = tokio::select! {
             copied = blocking(copy) => copied.ok_or("that directory is nearly full")?,
-            () = hangs_in_vain(ctx, moving) => break,
+            () = hung_and_must_abort(ctx, moving) => break,
         };
         match copied {
             Ok(Progress::Copied(bytes)) => {
@@ -99,7 +99,7 @@ async fn carry_out(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String>
                 });
                 let finished = tokio::select! {
                     finished = finished => finished,
-                    () = hangs_in_vain(&ctx, moving) => break,
+                    () = hung_and_must_abort(&ctx, moving) => break,
                 };
                 match finished {
                     Ok(Progress::Over) => return Ok(()),
@@ -117,7 +117,7 @@ async fn carry_out(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String>
 }
 
 /// Whether the move has become useless: the replica is deleted, or one of the directories has failed.
-fn is_in_vain(ctx: &Context, moving: &Move) -> bool {
+fn must_abort(ctx: &Context, moving: &Move) -> bool {
     let partition = &moving.partition;
     moving.is_given_up()
         || partition.is_deleted()
@@ -126,8 +126,8 @@ fn is_in_vain(ctx: &Context, moving: &Move) -> bool {
 }
 
 /// Completes when a directory that hangs was given up, and the move has become useless.
-async fn hangs_in_vain(ctx: &Context, moving: &Move) {
-    while !is_in_vain(ctx, moving) {
+async fn hung_and_must_abort(ctx: &Context, moving: &Move) {
+    while !must_abort(ctx, moving) {
         ctx.replicas.hangs().await;
     }
 }
@@ -137,8 +137,8 @@ async fn assign(ctx: &Context, moving: &Move) -> Result<(), String> {
     let (topic_id, partition) = (moving.partition.topic_id, moving.partition.name.partition);
     let dir = ctx.replicas.dirs()[moving.to].id;
     moving.was_reported.store(true, Ordering::Release);
-    let told = controller_requests::send_now(ctx, vec![DirAssignment { topic_id, partition, dir }]).await;
-    told.map_err(|error| format!("cannot notify the controller: {error}"))?;
+    let result = controller_requests::send_now(ctx, vec![DirAssignment { topic_id, partition, dir }]).await;
+    result.map_err(|error| format!("cannot notify the controller: {error}"))?;
     moving.is_assigned.store(true, Ordering::Release);
     Ok(())
 }

@@ -31,15 +31,15 @@ const JOB_WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time between two checks of `flush.ms`.
 const FLUSH_CHECK: Duration = Duration::from_millis(100);
 /// The pause after a log could not be opened, because too many files were open.
-const OPEN_AGAIN: Duration = Duration::from_secs(1);
+const OPEN_RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Files and folders that will be removed.
 #[derive(Default)]
-struct Doomed {
+struct PendingRemovals {
     heap: BinaryHeap<Reverse<(Instant, Vec<PathBuf>)>>,
 }
 
-impl Doomed {
+impl PendingRemovals {
     fn add(&mut self, paths: Vec<PathBuf>, delay_ms: i64) {
         if !paths.is_empty() {
             let delay = Duration::from_millis(u64::try_from(delay_ms).unwrap_or(0));
@@ -77,44 +77,44 @@ pub(crate) async fn run(
     let mut retention = interval_at(first_check, millis(settings.log_retention_check_interval_ms));
     retention.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut producers = every(i64::from(settings.producer_id_expiration_check_interval_ms));
-    let mut doomed = Doomed::default();
+    let mut pending_removals = PendingRemovals::default();
     loop {
         let replicas = ctx.replicas.clone();
-        let next_removal = doomed.next();
+        let next_removal = pending_removals.next();
         tokio::select! {
             () = cancel.cancelled() => return,
-            Some(request) = flushes.recv() => for_a_while(move || flush(&replicas, &request)).await,
+            Some(request) = flushes.recv() => run_with_timeout(move || flush(&replicas, &request)).await,
             Some(removal) = removed.recv() => match removal {
-                Removal::After(path, delay_ms) => doomed.add(vec![path], delay_ms),
+                Removal::After(path, delay_ms) => pending_removals.add(vec![path], delay_ms),
                 Removal::AllNow(done) => {
-                    let all = std::mem::take(&mut doomed).heap.into_iter().flat_map(|Reverse((_, paths))| paths);
-                    for_a_while(move || all.for_each(|path| remove(&path))).await;
+                    let all = std::mem::take(&mut pending_removals).heap.into_iter().flat_map(|Reverse((_, paths))| paths);
+                    run_with_timeout(move || all.for_each(|path| remove(&path))).await;
                     let _ = done.send(());
                 }
             },
             _ = high_watermarks.tick() => {
-                for_a_while(move || {
+                run_with_timeout(move || {
                     replicas.write_checkpoint(Checkpoint::HighWatermark);
                     replicas.find_idle();
                 })
                 .await;
             }
             _ = recovery_points.tick() => {
-                for_a_while(move || replicas.write_checkpoint(Checkpoint::RecoveryPoint)).await;
+                run_with_timeout(move || replicas.write_checkpoint(Checkpoint::RecoveryPoint)).await;
             }
             _ = log_starts.tick() => {
-                for_a_while(move || replicas.write_checkpoint(Checkpoint::LogStart)).await;
+                run_with_timeout(move || replicas.write_checkpoint(Checkpoint::LogStart)).await;
             }
             _ = retention.tick() => {
-                for_a_while(move || apply_retention(&replicas)).await;
+                run_with_timeout(move || apply_retention(&replicas)).await;
             }
             _ = producers.tick() => {
                 ctx.sessions.expire(settings.connections_max_idle_ms, net::steady_ms());
-                for_a_while(move || forget_producers(&replicas)).await;
+                run_with_timeout(move || forget_producers(&replicas)).await;
             }
             () = until(next_removal) => {
-                let due = doomed.take_due();
-                for_a_while(move || due.iter().for_each(remove)).await;
+                let due = pending_removals.take_due();
+                run_with_timeout(move || due.iter().for_each(remove)).await;
             }
         }
     }
@@ -123,11 +123,11 @@ pub(crate) async fn run(
 /// Opens and checks the logs that the start has left closed, unless requests do that first.
 pub(crate) async fn open_logs(replicas: Arc<ReplicaManager>, cancel: CancellationToken) {
     while replicas.has_unopened() && !cancel.is_cancelled() {
-        let (these, stop) = (replicas.clone(), cancel.clone());
+        let (thread_replicas, stop) = (replicas.clone(), cancel.clone());
         let open = async {
-            blocking(move || these.open_unopened(|| !stop.is_cancelled())).await;
+            blocking(move || thread_replicas.open_unopened(|| !stop.is_cancelled())).await;
             if replicas.has_unopened() {
-                tokio::time::sleep(OPEN_AGAIN).await;
+                tokio::time::sleep(OPEN_RETRY_BACKOFF).await;
             }
         };
         cancel.run_until_cancelled(open).await;
@@ -146,7 +146,7 @@ pub(crate) async fn flush_by_time(ctx: Arc<Context>, cancel: CancellationToken) 
         timed.retain(|partition| partition.settings().log.flush_ms < i64::MAX);
         if !timed.is_empty() {
             let replicas = ctx.replicas.clone();
-            for_a_while(move || timed.iter().for_each(|p| flush_if_due(&replicas, p))).await;
+            run_with_timeout(move || timed.iter().for_each(|p| flush_if_due(&replicas, p))).await;
         }
     }
 }
@@ -167,7 +167,7 @@ async fn until(deadline: Option<Instant>) {
 
 /// Runs work on files and waits for it, but not forever. The work
 /// may hang in one directory, and other directories must not wait.
-async fn for_a_while(work: impl FnOnce() + Send + 'static) {
+async fn run_with_timeout(work: impl FnOnce() + Send + 'static) {
     // After the timeout, the work continues on its own.
     let _ = tokio::time::timeout(JOB_WAIT_TIMEOUT, blocking(work)).await;
 }
@@ -274,7 +274,7 @@ pub(crate) fn apply_retention_locked(
     });
     if is_idle {
         // The first check reads the indexes.
-        removed = removed.and_then(|doomed| log.release().map(|()| doomed));
+        removed = removed.and_then(|deleted_files| log.release().map(|()| deleted_files));
     }
     if state.log.first_segment_base_offset() != first_segment || removed.is_err() {
         state.mark_active();

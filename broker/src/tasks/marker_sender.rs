@@ -37,14 +37,14 @@ const MAX_IN_FLIGHT: usize = 8;
 
 /// The connections to one broker.
 #[derive(Default)]
-struct Lane {
+struct ConnectionPool {
     idle: Vec<Connection>,
     in_progress: usize,
     /// When the last request was sent.
     sent: Option<Instant>,
 }
 
-impl Lane {
+impl ConnectionPool {
     fn may_send(&self) -> bool {
         match self.in_progress {
             0 => true,
@@ -54,7 +54,7 @@ impl Lane {
 }
 
 /// The response of a broker to some markers, and the connection for the next request.
-struct Answered {
+struct CompletedRequest {
     broker: i32,
     pieces: Vec<Piece>,
     response: Result<(Option<Connection>, WriteTxnMarkersResponse), ClientError>,
@@ -63,13 +63,13 @@ struct Answered {
 /// Carries out orders until cancelled. It begins when the broker is ready, because it must know which partitions exist.
 pub(crate) async fn run(
     ctx: Arc<Context>,
-    mut orders: mpsc::UnboundedReceiver<Order>,
+    mut transactions_rx: mpsc::UnboundedReceiver<Order>,
     cancel: CancellationToken,
 ) {
     let mut sender = Sender {
         ctx,
         markers: Markers::default(),
-        lanes: HashMap::new(),
+        pools: HashMap::new(),
         requests: JoinSet::new(),
         unwritten: Vec::new(),
     };
@@ -77,24 +77,24 @@ pub(crate) async fn run(
         () = cancel.cancelled() => return,
         () = sender.ctx.gate.opened() => {}
     }
-    let mut again = tokio::time::interval(RETRY_BACKOFF);
-    again.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut retry_timer = tokio::time::interval(RETRY_BACKOFF);
+    retry_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         sender.send();
         tokio::select! {
             () = cancel.cancelled() => return,
-            Some(order) = orders.recv() => {
-                sender.add(order);
-                while let Ok(order) = orders.try_recv() {
-                    sender.add(order);
+            Some(transaction) = transactions_rx.recv() => {
+                sender.add(transaction);
+                while let Ok(transaction) = transactions_rx.try_recv() {
+                    sender.add(transaction);
                 }
             }
-            Some(answered) = sender.requests.join_next() => {
-                if let Ok(answered) = answered {
-                    sender.answered(answered);
+            Some(completed) = sender.requests.join_next() => {
+                if let Ok(completed) = completed {
+                    sender.handle_response(completed);
                 }
             }
-            _ = again.tick(), if sender.has_work() => sender.try_again(),
+            _ = retry_timer.tick(), if sender.has_work() => sender.try_again(),
         }
         sender.complete();
         sender.ctx.metrics.marker_backlog.set(sender.markers.waiting(), sender.unwritten.len());
@@ -104,15 +104,15 @@ pub(crate) async fn run(
 struct Sender {
     ctx: Arc<Context>,
     markers: Markers,
-    lanes: HashMap<i32, Lane>,
-    requests: JoinSet<Answered>,
+    pools: HashMap<i32, ConnectionPool>,
+    requests: JoinSet<CompletedRequest>,
     /// Transactions with all markers, whose end is not in the log yet.
     unwritten: Vec<Order>,
 }
 
 impl Sender {
-    fn add(&mut self, order: Order) {
-        self.markers.add(order, &|topic, partition| route(&self.ctx, topic, partition));
+    fn add(&mut self, transaction: Order) {
+        self.markers.add(transaction, &|topic, partition| route(&self.ctx, topic, partition));
     }
 
     /// Whether something waits for another attempt, or for a slow request.
@@ -123,51 +123,51 @@ impl Sender {
     fn try_again(&mut self) {
         let ctx = &self.ctx;
         let route = |topic: &str, partition| route(ctx, topic, partition);
-        self.markers.try_again(&route, |order| ctx.transactions.renew(order));
-        self.unwritten.retain(|order| ctx.transactions.finish(order).is_err());
+        self.markers.try_again(&route, |transaction| ctx.transactions.renew(transaction));
+        self.unwritten.retain(|transaction| ctx.transactions.finish(transaction).is_err());
     }
 
     /// Sends a request to each broker that has markers to write.
     fn send(&mut self) {
         let brokers: Vec<i32> = self.markers.brokers().collect();
         for broker in brokers {
-            let lane = self.lanes.entry(broker).or_default();
-            if !lane.may_send() {
+            let pool = self.pools.entry(broker).or_default();
+            if !pool.may_send() {
                 continue;
             }
-            (lane.in_progress, lane.sent) = (lane.in_progress + 1, Some(Instant::now()));
-            let connection = lane.idle.pop();
+            (pool.in_progress, pool.sent) = (pool.in_progress + 1, Some(Instant::now()));
+            let connection = pool.idle.pop();
             let pieces = self.markers.take(broker);
             let (ctx, request) = (self.ctx.clone(), self.markers.request(&pieces));
             self.requests.spawn(async move {
-                let response = ask(&ctx, broker, connection, request).await;
-                Answered { broker, pieces, response }
+                let response = write_markers(&ctx, broker, connection, request).await;
+                CompletedRequest { broker, pieces, response }
             });
         }
     }
 
-    fn answered(&mut self, answered: Answered) {
-        let lane = self.lanes.entry(answered.broker).or_default();
-        lane.in_progress = lane.in_progress.saturating_sub(1);
-        let response = match answered.response {
+    fn handle_response(&mut self, completed: CompletedRequest) {
+        let pool = self.pools.entry(completed.broker).or_default();
+        pool.in_progress = pool.in_progress.saturating_sub(1);
+        let response = match completed.response {
             Ok((connection, response)) => {
-                lane.idle.extend(connection);
+                pool.idle.extend(connection);
                 Some(response)
             }
             Err(error) => {
-                tracing::debug!("cannot write transaction markers to broker {}: {error}", answered.broker);
+                tracing::debug!("cannot write transaction markers to broker {}: {error}", completed.broker);
                 None
             }
         };
-        self.markers.answered(answered.pieces, response.as_ref());
+        self.markers.answered(completed.pieces, response.as_ref());
     }
 
     fn complete(&mut self) {
-        for order in self.markers.complete() {
-            if let Err(error) = self.ctx.transactions.finish(&order) {
+        for transaction in self.markers.complete() {
+            if let Err(error) = self.ctx.transactions.finish(&transaction) {
                 // The next attempts say nothing: there may be many, for a long time.
-                tracing::warn!(id = &*order.id, error = error.name(), "cannot complete a transaction now");
-                self.unwritten.push(order);
+                tracing::warn!(id = &*transaction.id, error = error.name(), "cannot complete a transaction now");
+                self.unwritten.push(transaction);
             }
         }
     }
@@ -184,7 +184,7 @@ fn route(ctx: &Context, topic: &str, partition: i32) -> Route {
     }
 }
 
-async fn ask(
+async fn write_markers(
     ctx: &Context,
     broker: i32,
     connection: Option<Connection>,
@@ -195,7 +195,7 @@ async fn ask(
         let written = write_txn_markers::handle(ctx.replicas.clone(), ctx.groups.clone(), limit, request);
         return Ok((None, written.await));
     }
-    let answered = async {
+    let exchange = async {
         let connection = match connection.filter(Connection::is_open) {
             Some(connection) => connection,
             None => connect(ctx, broker).await?,
@@ -204,7 +204,7 @@ async fn ask(
         Ok((Some(connection), response))
     };
     tokio::select! {
-        answered = answered => answered,
+        exchange = exchange => exchange,
         () = ctx.metadata.broker_is_gone(broker) => Err(ClientError::Disconnected),
     }
 }

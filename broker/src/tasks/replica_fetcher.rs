@@ -38,20 +38,20 @@ type FetcherId = (i32, usize);
 
 /// Passes each [`FollowOrder`], which names the leader that a replica must follow, to the fetcher for that
 /// leader. Starts fetchers as needed, and runs until cancelled.
-pub(crate) async fn run(ctx: Arc<Context>, mut orders: mpsc::UnboundedReceiver<FollowOrder>, tasks: Tasks) {
+pub(crate) async fn run(ctx: Arc<Context>, mut commands: mpsc::UnboundedReceiver<FollowOrder>, tasks: Tasks) {
     let cancelled = tasks.cancelled();
     let mut fetchers: HashMap<FetcherId, mpsc::UnboundedSender<Input>> = HashMap::new();
     let mut leaders: HashMap<Key, FetcherId> = HashMap::new();
     let mut known_leaders: HashSet<i32> = HashSet::new();
     loop {
-        let order = tokio::select! {
+        let command = tokio::select! {
             () = cancelled.cancelled() => return,
-            Some(order) = orders.recv() => order,
+            Some(command) = commands.recv() => command,
         };
 
-        let key = (order.partition.topic_id, order.partition.name.partition);
-        let log_dir = order.partition.log_dir();
-        let next = order.leader.map(|(leader, _)| (leader, log_dir));
+        let key = (command.partition.topic_id, command.partition.name.partition);
+        let log_dir = command.partition.log_dir();
+        let next = command.leader.map(|(leader, _)| (leader, log_dir));
 
         // If the partition moves to another fetcher or stops following, remove it from its previous fetcher.
         if let Some(old) = leaders.remove(&key).filter(|old| Some(*old) != next)
@@ -61,7 +61,7 @@ pub(crate) async fn run(ctx: Arc<Context>, mut orders: mpsc::UnboundedReceiver<F
             let _ = fetcher.send(Input::Remove(key));
         }
 
-        if let Some((leader, leader_epoch)) = order.leader {
+        if let Some((leader, leader_epoch)) = command.leader {
             if known_leaders.insert(leader) {
                 let high_watermarks = high_watermarks::run(ctx.clone(), leader);
                 tasks.spawn(tasks.cancelled().run_until_cancelled_owned(high_watermarks));
@@ -77,7 +77,7 @@ pub(crate) async fn run(ctx: Arc<Context>, mut orders: mpsc::UnboundedReceiver<F
                 )));
                 sender
             });
-            let _ = fetcher.send(Input::Follow { partition: order.partition, leader_epoch });
+            let _ = fetcher.send(Input::Follow { partition: command.partition, leader_epoch });
         }
     }
 }

@@ -32,11 +32,11 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
     let cancelled = tasks.cancelled();
     let stall_detector = replicas.stall_detector();
     let timeout = replicas.lag_max().max(MIN_OFFLINE_TIMEOUT);
-    let mut told = vec![false; replicas.dirs().len()];
+    let mut has_warned = vec![false; replicas.dirs().len()];
     let mut spares = SpareWorkers::of(data);
     spares.rest();
     let mut last = Instant::now();
-    let mut calm_since = last;
+    let mut last_hang = last;
     loop {
         tokio::select! {
             () = cancelled.cancelled() => return,
@@ -45,21 +45,21 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
         }
         let since = std::mem::replace(&mut last, Instant::now()).elapsed();
         let states = stall_detector.check(since);
-        for (at, look) in states.iter().enumerate() {
-            match look {
+        for (dir_index, health) in states.iter().enumerate() {
+            match health {
                 DirHealth::Responsive => {}
                 DirHealth::Recovered => {
-                    replicas.dir_recovered(at);
-                    if std::mem::take(&mut told[at]) {
-                        tracing::info!("{} responds again", replicas.dirs()[at].absolute_path());
+                    replicas.dir_recovered(dir_index);
+                    if std::mem::take(&mut has_warned[dir_index]) {
+                        tracing::info!("{} responds again", replicas.dirs()[dir_index].absolute_path());
                     }
                 }
                 DirHealth::Stalled(duration) => {
                     if *duration <= WAKE_OTHERS_FOR {
-                        replicas.wake_others(at);
+                        replicas.wake_others(dir_index);
                     }
-                    if *duration >= HUNG_AFTER && !std::mem::replace(&mut told[at], true) {
-                        let path = replicas.dirs()[at].absolute_path();
+                    if *duration >= HUNG_AFTER && !std::mem::replace(&mut has_warned[dir_index], true) {
+                        let path = replicas.dirs()[dir_index].absolute_path();
                         tracing::warn!(
                             "{path} has not responded for several seconds: its partitions are blocked"
                         );
@@ -67,9 +67,9 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
                 }
             }
         }
-        for (at, dir) in replicas.dirs().iter().enumerate() {
-            if !dir.is_offline() && stall_detector.hangs_for(at) >= timeout {
-                replicas.give_up_dir(at, timeout);
+        for (dir_index, dir) in replicas.dirs().iter().enumerate() {
+            if !dir.is_offline() && stall_detector.hangs_for(dir_index) >= timeout {
+                replicas.give_up_dir(dir_index, timeout);
             }
         }
         if spares.workers_hang() || stall_detector.any_stalled() {
@@ -78,8 +78,8 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
                 "spare threads are taking over request handling"
             );
             spares.serve();
-            calm_since = last;
-        } else if last.duration_since(calm_since) >= SPARE_WORKER_LINGER {
+            last_hang = last;
+        } else if last.duration_since(last_hang) >= SPARE_WORKER_LINGER {
             spares.rest();
         }
     }

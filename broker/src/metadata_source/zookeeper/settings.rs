@@ -29,7 +29,7 @@ impl SettingZnodes {
                 if resource.kind == resource_type::TOPIC
                     && delta.after().topics.by_name(&resource.name).is_none()
                 {
-                    return self.note(path, Ok(()));
+                    return self.record_result(path, Ok(()));
                 }
                 return self.apply_config(delta, &resource, path, znode);
             }
@@ -44,7 +44,7 @@ impl SettingZnodes {
                 replay(delta, &records.unwrap_or_default()).and(Err(error.to_string()))
             }
         };
-        self.note(path, result.map_err(|error| format!("{error}. {consequence}")));
+        self.record_result(path, result.map_err(|error| format!("{error}. {consequence}")));
     }
 
     /// Replays the configuration of a broker, or of a topic that need not be in the image yet.
@@ -59,11 +59,11 @@ impl SettingZnodes {
         delta.set_config_known(resource, result.is_ok());
 
         let consequence = "The logs that it applies to get no retention and no compaction";
-        self.note(path, result.map_err(|error| format!("{error}. {consequence}")));
+        self.record_result(path, result.map_err(|error| format!("{error}. {consequence}")));
     }
 
     /// Logs an error unless it is the znode's last one.
-    fn note(&mut self, path: &str, result: Result<(), String>) {
+    fn record_result(&mut self, path: &str, result: Result<(), String>) {
         let logged = self.damaged.remove(path);
         let Err(error) = result else { return };
 

@@ -47,7 +47,7 @@ pub(super) struct ZkState {
     own_config_zxid: Option<i64>,
     has_observed: bool,
     /// Whether an UpdateMetadata has arrived. It may not list this broker, if the controller considered it dead.
-    has_heard: bool,
+    has_update_metadata: bool,
     has_begun: bool,
 }
 
@@ -62,7 +62,7 @@ impl ZkState {
             settings: SettingZnodes::default(),
             own_config_zxid: None,
             has_observed: false,
-            has_heard: false,
+            has_update_metadata: false,
             has_begun: false,
         }
     }
@@ -96,8 +96,8 @@ impl ZkState {
         let mut delta = MetadataDelta::new(self.image.clone());
         for (path, znode) in znodes {
             self.settings.apply(&mut delta, path, znode.as_ref());
-            if let Some(kept) = self.configs.get_mut(path) {
-                kept.clone_from(znode);
+            if let Some(config) = self.configs.get_mut(path) {
+                config.clone_from(znode);
             }
         }
         self.mark_own_config_if_written(znodes, &mut delta);
@@ -146,9 +146,9 @@ impl ZkState {
     }
 
     pub(super) fn update_metadata(&mut self, request: &UpdateMetadataRequest) -> Option<MetadataDelta> {
-        self.has_heard = true;
+        self.has_update_metadata = true;
         let mut delta = self.replay(&decode::update_metadata(&self.image, self.me, request));
-        note_vanished_topics(&mut delta, request);
+        mark_vanished_topics(&mut delta, request);
 
         let changed = delta.local_changes(self.me);
         let mut local = self.within_epochs(changed.leads.into_iter().chain(changed.follows));
@@ -183,7 +183,7 @@ impl ZkState {
         local: &mut LocalChanges,
     ) {
         let replica = TopicPartition::new(&dropped.topic, dropped.partition);
-        let Some(known) = self.told(&replica).filter(|known| known.topic_id == dropped.topic_id) else {
+        let Some(known) = self.current_role(&replica).filter(|known| known.topic_id == dropped.topic_id) else {
             return;
         };
         let now = image.topics.by_id(dropped.topic_id).and_then(|topic| topic.partition(dropped.partition));
@@ -200,7 +200,7 @@ impl ZkState {
         if let Some(mut role) = self.roles.get(&replica).cloned() {
             let state = Arc::make_mut(&mut role.state);
             (state.leader, state.leader_epoch, state.partition_epoch) = (NO_LEADER, -1, -1);
-            self.give(replica, role, local);
+            self.set_role(replica, role, local);
         }
     }
 
@@ -208,7 +208,7 @@ impl ZkState {
     fn stop(&mut self, replica: TopicPartition, local: &mut LocalChanges) {
         if let Some(mut role) = self.roles.get(&replica).cloned() {
             Arc::make_mut(&mut role.state).leader = NO_LEADER;
-            self.give(replica, role, local);
+            self.set_role(replica, role, local);
         }
     }
 
@@ -240,7 +240,7 @@ impl ZkState {
                 let partition = state.partition_index;
                 let replica = TopicPartition::new(&topic.topic_name, partition);
                 let checked = check_name(&topic.topic_name, partition).and_then(|()| {
-                    check_role(self.me, self.told(&replica), logs(topic_id, &replica), topic_id, state)
+                    check_role(self.me, self.current_role(&replica), logs(topic_id, &replica), topic_id, state)
                 });
                 partition_errors.push(LeaderAndIsrPartitionError {
                     partition_index: partition,
@@ -260,7 +260,7 @@ impl ZkState {
                         before: None,
                         is_created: false,
                     };
-                    self.give(replica, role, &mut local);
+                    self.set_role(replica, role, &mut local);
                 }
             }
             response.topics.push(LeaderAndIsrTopicError { topic_id, partition_errors });
@@ -270,14 +270,14 @@ impl ZkState {
         let mut delta = self.replay(&[]);
         for topic in &request.topic_states {
             if self.image.topics.by_id(topic.topic_id).is_none() && check_name(&topic.topic_name, 0).is_ok() {
-                self.apply_kept_config(&mut delta, &topic.topic_name);
+                self.apply_prefetched_config(&mut delta, &topic.topic_name);
             }
         }
         (self.publish(delta, local), response)
     }
 
     /// Applies the configuration of a new topic, which was read before the request ([`ZkState::keep_configs`]).
-    fn apply_kept_config(&mut self, delta: &mut MetadataDelta, topic: &str) {
+    fn apply_prefetched_config(&mut self, delta: &mut MetadataDelta, topic: &str) {
         let Some(path) = config_path(topic) else { return };
         let znode = self.configs.get(&path).and_then(Option::as_ref);
         self.settings.apply_config(delta, &ConfigResource::topic(topic), &path, znode);
@@ -294,7 +294,7 @@ impl ZkState {
             for state in &topic.partition_states {
                 let partition = state.partition_index;
                 let replica = TopicPartition::new(&topic.topic_name, partition);
-                let known = self.told(&replica);
+                let known = self.current_role(&replica);
                 let topic_id = known.map_or(Uuid::nil(), |known| known.topic_id);
                 let checked = check_name(&topic.topic_name, partition)
                     .and_then(|()| check_stop(known, logs(topic_id, &replica), state));
@@ -326,12 +326,12 @@ impl ZkState {
         local
     }
 
-    fn told(&self, replica: &TopicPartition) -> Option<ZkRole> {
+    fn current_role(&self, replica: &TopicPartition) -> Option<ZkRole> {
         let role = self.roles.get(replica)?;
         Some(ZkRole { topic_id: role.topic_id, leader_epoch: role.state.leader_epoch })
     }
 
-    fn give(&mut self, replica: TopicPartition, role: LocalPartition, local: &mut LocalChanges) {
+    fn set_role(&mut self, replica: TopicPartition, role: LocalPartition, local: &mut LocalChanges) {
         self.add(&role, local);
         self.roles.insert(replica, role);
     }
@@ -354,7 +354,7 @@ impl ZkState {
                 state.directories = Vec::new();
                 state.adding_replicas.clone_from(&old.state.adding_replicas);
                 state.removing_replicas.clone_from(&old.state.removing_replicas);
-                self.give(replica, new, &mut local);
+                self.set_role(replica, new, &mut local);
             }
         }
         local
@@ -369,7 +369,7 @@ impl ZkState {
         }
         let created = delta.changes.topics_created.iter().filter_map(|id| delta.after().topics.by_id(*id));
         for name in Vec::from_iter(created.map(|topic| topic.name.clone())) {
-            self.apply_kept_config(&mut delta, &name);
+            self.apply_prefetched_config(&mut delta, &name);
         }
         delta
     }
@@ -379,7 +379,7 @@ impl ZkState {
     fn publish(&mut self, mut delta: MetadataDelta, local: LocalChanges) -> Option<MetadataDelta> {
         if !self.has_begun {
             self.image = delta.after().clone();
-            self.has_begun = self.has_observed && self.has_heard;
+            self.has_begun = self.has_observed && self.has_update_metadata;
             if !self.has_begun {
                 return None;
             }
@@ -399,7 +399,7 @@ fn config_path(topic: &str) -> Option<String> {
 }
 
 /// Distinguishes the topics that `request` deletes from those that it only leaves out, or lists with another id.
-fn note_vanished_topics(delta: &mut MetadataDelta, request: &UpdateMetadataRequest) {
+fn mark_vanished_topics(delta: &mut MetadataDelta, request: &UpdateMetadataRequest) {
     let deleted = request.topic_states.iter().filter(|topic| decode::is_deletion(topic));
     let deleted: BTreeSet<&str> = deleted.map(|topic| topic.topic_name.as_str()).collect();
     deleted.iter().for_each(|name| delta.set_vanished(name, false));

@@ -240,13 +240,13 @@ impl Fetcher {
     pub(super) fn next_deadline(&self) -> Option<i64> {
         match self.link {
             Link::Down(until_ms) if !self.followed.is_empty() => Some(until_ms),
-            Link::Up { .. } if self.session.in_flight() == 0 || self.may_overtake() => self.resume_ms,
+            Link::Up { .. } if self.session.in_flight() == 0 || self.may_pipeline() => self.resume_ms,
             _ => None,
         }
     }
 
     /// Whether a second request may be sent while the first is still in flight.
-    fn may_overtake(&self) -> bool {
+    fn may_pipeline(&self) -> bool {
         self.session.is_open() && self.session.in_flight() < IN_FLIGHT_MAX
     }
 
@@ -259,7 +259,7 @@ impl Fetcher {
 
     fn fetch(&mut self, version: i16, may_wait: bool, now_ms: i64, ctx: &Context) -> Option<Action> {
         let is_urgent = self.has_new || self.resume_ms.is_some_and(|at| at <= now_ms);
-        if self.session.in_flight() > 0 && !(is_urgent && self.may_overtake()) {
+        if self.session.in_flight() > 0 && !(is_urgent && self.may_pipeline()) {
             return None;
         }
 
@@ -272,14 +272,14 @@ impl Fetcher {
         }
 
         self.link = Link::Up { version, may_wait: true };
-        let mut terms = FetchSettings::new(ctx.config.node_id, ctx.lifecycle.epoch(), &ctx.settings());
+        let mut settings = FetchSettings::new(ctx.config.node_id, ctx.lifecycle.epoch(), &ctx.settings());
         let leaders = ctx.metadata.image().cluster.brokers.len().saturating_sub(1);
         let share = ctx.memory_shares.bytes_per_replica_fetch(leaders * ctx.replicas.dirs().len());
-        terms.max_bytes = terms.max_bytes.min(share);
+        settings.max_bytes = settings.max_bytes.min(share);
         if !may_wait {
-            terms.max_wait_ms = 0;
+            settings.max_wait_ms = 0;
         }
-        Some(Action::Fetch(self.session.request(version, &terms)))
+        Some(Action::Fetch(self.session.request(version, &settings)))
     }
 
     /// Updates the session with the current positions of the partitions in `due`, and records when the first
@@ -346,15 +346,15 @@ impl Fetcher {
         for topic in &response.responses {
             for data in &topic.partitions {
                 let key = (topic.topic_id, data.partition_index);
-                let Some(asked) = self.session.asked(&key) else { continue };
+                let Some(requested) = self.session.asked(&key) else { continue };
 
                 self.due.insert(key);
                 let Some(followed) = self.followed.get_mut(&key) else { continue };
                 // The request was sent for an earlier leader epoch, so its result is stale.
-                if asked.leader_epoch != followed.leader_epoch {
+                if requested.leader_epoch != followed.leader_epoch {
                     continue;
                 }
-                match response::take(ctx, &followed.partition, asked, data) {
+                match response::take(ctx, &followed.partition, requested, data) {
                     FetcherStep::Fetch => followed.backoff.reset(),
                     FetcherStep::WriteCheckpoints => {
                         followed.backoff.reset();

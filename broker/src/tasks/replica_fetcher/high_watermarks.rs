@@ -47,7 +47,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
 
 /// The replicas of one request, each with its position at that time.
-type Asked = BTreeMap<Key, (Arc<Partition>, Position)>;
+type RequestedPartitions = BTreeMap<Key, (Arc<Partition>, Position)>;
 
 /// How a request has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,17 +63,17 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32) {
     let peers =
         Peers::new(ctx.config.asker(), HIGH_WATERMARK_CLIENT, ctx.settings.clone(), ctx.metadata.clone());
     let peers = Arc::new(peers);
-    let mut requests: JoinSet<(Asked, Outcome)> = JoinSet::new();
+    let mut requests: JoinSet<(RequestedPartitions, Outcome)> = JoinSet::new();
     let mut in_flight: BTreeSet<Key> = BTreeSet::new();
     // The partitions of requests that have brought nothing. They join another request, so that they do not keep one each.
     let mut stuck = Partitions::new();
 
     loop {
-        let mut wanted = tokio::select! {
+        let mut candidates = tokio::select! {
             awaited = ctx.awaited_commits.take(leader), if requests.len() < IN_FLIGHT_MAX => awaited,
-            Some(Ok((asked, outcome))) = requests.join_next() => {
-                in_flight.retain(|key| !asked.contains_key(key));
-                let partitions = asked.into_iter().map(|(key, (partition, _))| (key, partition));
+            Some(Ok((requested, outcome))) = requests.join_next() => {
+                in_flight.retain(|key| !requested.contains_key(key));
+                let partitions = requested.into_iter().map(|(key, (partition, _))| (key, partition));
                 let awaited: Partitions = partitions.filter(|(_, partition)| partition.waiters.has_consumers()).collect();
                 match outcome {
                     Outcome::Committed => awaited,
@@ -89,35 +89,35 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32) {
             }
         };
 
-        wanted.retain(|key, _| !in_flight.contains(key));
-        if !wanted.is_empty() || requests.is_empty() {
-            wanted.append(&mut stuck);
+        candidates.retain(|key, _| !in_flight.contains(key));
+        if !candidates.is_empty() || requests.is_empty() {
+            candidates.append(&mut stuck);
         }
 
-        let asked = positions(wanted, leader);
-        if !asked.is_empty() {
-            in_flight.extend(asked.keys());
-            requests.spawn(ask(ctx.clone(), peers.clone(), leader, asked));
+        let requested = positions(candidates, leader);
+        if !requested.is_empty() {
+            in_flight.extend(requested.keys());
+            requests.spawn(fetch_high_watermarks(ctx.clone(), peers.clone(), leader, requested));
         }
     }
 }
 
 /// The partitions that still follow `leader` and have uncommitted records, with their positions.
-fn positions(partitions: Partitions, leader: i32) -> Asked {
+fn positions(partitions: Partitions, leader: i32) -> RequestedPartitions {
     let with_position = |(key, partition): (Key, Arc<Partition>)| {
         let state = partition.try_enter()?;
         let position = Position::of(&state, partition.log_start_on_disk(&state), false);
         let is_served = state.role.is_follower() && state.leader == leader && state.hole().is_none();
         drop(state);
 
-        let is_wanted = is_served && partition.high_watermark() < position.offset && !partition.is_deleted();
-        is_wanted.then_some((key, (partition, position)))
+        let needs_update = is_served && partition.high_watermark() < position.offset && !partition.is_deleted();
+        needs_update.then_some((key, (partition, position)))
     };
     partitions.into_iter().filter_map(with_position).collect()
 }
 
 /// Sends one request, and applies its response.
-async fn ask(ctx: Arc<Context>, peers: Arc<Peers>, leader: i32, asked: Asked) -> (Asked, Outcome) {
+async fn fetch_high_watermarks(ctx: Arc<Context>, peers: Arc<Peers>, leader: i32, requested: RequestedPartitions) -> (RequestedPartitions, Outcome) {
     let settings = FetchSettings::new(ctx.config.node_id, ctx.lifecycle.epoch(), &ctx.settings());
     let max_wait = millis(settings.max_wait_ms.max(RETRY_MIN_MS).into());
     let retry_at = Instant::now() + max_wait;
@@ -126,12 +126,12 @@ async fn ask(ctx: Arc<Context>, peers: Arc<Peers>, leader: i32, asked: Asked) ->
         let peer = peers.reach(leader).await?;
         let connection = peer.connection.with_timeout(max_wait + RESPONSE_TIMEOUT);
         let (_, response) =
-            connection.request(FETCH_VERSIONS, |version| request(&settings, version, &asked)).await?;
+            connection.request(FETCH_VERSIONS, |version| request(&settings, version, &requested)).await?;
         peer.keep();
         Ok::<_, ClientError>(response)
     };
     let outcome = match peers.while_alive(leader, exchange).await {
-        Ok(response) => apply(&asked, &response),
+        Ok(response) => apply(&requested, &response),
         Err(error) => {
             tracing::debug!("high watermarks of leader {leader}: {error}");
             Outcome::Nothing
@@ -141,12 +141,12 @@ async fn ask(ctx: Arc<Context>, peers: Arc<Peers>, leader: i32, asked: Asked) ->
     if outcome == Outcome::Nothing {
         sleep_until(retry_at).await;
     }
-    (asked, outcome)
+    (requested, outcome)
 }
 
-fn request(settings: &FetchSettings, version: i16, asked: &Asked) -> FetchRequest {
+fn request(settings: &FetchSettings, version: i16, requested: &RequestedPartitions) -> FetchRequest {
     let mut topics: BTreeMap<Uuid, Vec<FetchPartition>> = BTreeMap::new();
-    for ((topic, index), (_, position)) in asked {
+    for ((topic, index), (_, position)) in requested {
         topics.entry(*topic).or_default().push(position.in_request(*index, 0));
     }
 
@@ -160,12 +160,12 @@ fn request(settings: &FetchSettings, version: i16, asked: &Asked) -> FetchReques
     request
 }
 
-fn apply(asked: &Asked, response: &FetchResponse) -> Outcome {
+fn apply(requested: &RequestedPartitions, response: &FetchResponse) -> Outcome {
     let (mut is_committed, mut has_records) = (false, false);
     for topic in &response.responses {
         for data in &topic.partitions {
             has_records |= data.records.as_ref().is_some_and(|records| !records.is_empty());
-            if let Some((partition, position)) = asked.get(&(topic.topic_id, data.partition_index)) {
+            if let Some((partition, position)) = requested.get(&(topic.topic_id, data.partition_index)) {
                 is_committed |= follow_high_watermark(partition, position, data);
             }
         }

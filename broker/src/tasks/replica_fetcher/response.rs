@@ -38,15 +38,15 @@ pub(super) enum FetcherStep {
 pub(super) fn take(
     ctx: &Context,
     partition: &Arc<Partition>,
-    asked: Position,
+    requested: Position,
     data: &PartitionData,
 ) -> FetcherStep {
     let Some(mut state) = partition.try_enter() else { return FetcherStep::Dropped };
-    match classify(&state, asked, data) {
-        FollowerVerdict::NotFollowed => FetcherStep::Stop,
-        FollowerVerdict::Stale => FetcherStep::Fetch,
-        FollowerVerdict::OffsetsOnly => append(ctx, partition, state, &data.clone().with_records(None)),
-        FollowerVerdict::Truncate(to) => {
+    match classify(&state, requested, data) {
+        ResponseKind::NotFollowed => FetcherStep::Stop,
+        ResponseKind::Stale => FetcherStep::Fetch,
+        ResponseKind::OffsetsOnly => append(ctx, partition, state, &data.clone().with_records(None)),
+        ResponseKind::Truncate(to) => {
             let epoch = data.diverging_epoch.epoch;
             let end_offset = data.diverging_epoch.end_offset;
             tracing::info!(
@@ -66,8 +66,8 @@ pub(super) fn take(
         }
         // If fault injection has paused the replica, append nothing. It keeps fetching, so that it still
         // truncates its log to match a new leader.
-        FollowerVerdict::Append if partition.is_paused() => FetcherStep::Pause,
-        FollowerVerdict::Append => match state.hole() {
+        ResponseKind::Append if partition.is_paused() => FetcherStep::Pause,
+        ResponseKind::Append => match state.hole() {
             Some(hole) => {
                 let records = data.records.as_deref().unwrap_or_default();
                 let chosen = state.choose_repair(ctx.config.node_id, hole, leader_offsets(data), records);
@@ -81,12 +81,12 @@ pub(super) fn take(
             }
             None => append(ctx, partition, state, data),
         },
-        FollowerVerdict::Refused(ErrorCode::OFFSET_OUT_OF_RANGE) => FetcherStep::OutOfRange,
-        FollowerVerdict::Refused(ErrorCode::FENCED_LEADER_EPOCH) => {
-            tracing::info!("{}: the leader has a newer epoch than {}", partition.name, asked.leader_epoch);
+        ResponseKind::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE) => FetcherStep::OutOfRange,
+        ResponseKind::Rejected(ErrorCode::FENCED_LEADER_EPOCH) => {
+            tracing::info!("{}: the leader has a newer epoch than {}", partition.name, requested.leader_epoch);
             FetcherStep::Stop
         }
-        FollowerVerdict::Refused(code) => {
+        ResponseKind::Rejected(code) => {
             log_refusal(&partition.name, "Fetch", code);
             FetcherStep::Pause
         }
@@ -107,7 +107,7 @@ pub(super) fn log_refusal(name: &TopicPartition, request: &str, code: ErrorCode)
 
 /// The meaning of a leader's fetch response for the replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum FollowerVerdict {
+enum ResponseKind {
     /// The replica's role or leader epoch has changed since the request.
     NotFollowed,
     /// The log has been truncated since the request, so the response is stale.
@@ -120,27 +120,27 @@ enum FollowerVerdict {
     /// Append the records, and apply the leader's offsets.
     Append,
     /// The leader has returned an error.
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
 }
 
-/// Classifies one partition of a response. `asked` is the replica's position in the request.
-fn classify(state: &PartitionState, asked: Position, data: &PartitionData) -> FollowerVerdict {
-    if !is_followed(state, asked.leader_epoch) {
-        return FollowerVerdict::NotFollowed;
+/// Classifies one partition of a response. `requested` is the replica's position in the request.
+fn classify(state: &PartitionState, requested: Position, data: &PartitionData) -> ResponseKind {
+    if !is_followed(state, requested.leader_epoch) {
+        return ResponseKind::NotFollowed;
     }
 
     let log_end = state.hole().unwrap_or(state.log.log_end_offset());
     match ErrorCode(data.error_code) {
-        ErrorCode::NONE if log_end < asked.offset => FollowerVerdict::Stale,
-        ErrorCode::NONE if log_end > asked.offset => FollowerVerdict::OffsetsOnly,
+        ErrorCode::NONE if log_end < requested.offset => ResponseKind::Stale,
+        ErrorCode::NONE if log_end > requested.offset => ResponseKind::OffsetsOnly,
         ErrorCode::NONE if data.diverging_epoch.epoch >= 0 => {
             let epoch = data.diverging_epoch.epoch;
             let end_offset = data.diverging_epoch.end_offset;
             let own = state.log.end_offset_for_epoch(epoch);
-            FollowerVerdict::Truncate(divergence_offset(own, log_end, epoch, end_offset))
+            ResponseKind::Truncate(divergence_offset(own, log_end, epoch, end_offset))
         }
-        ErrorCode::NONE => FollowerVerdict::Append,
-        code => FollowerVerdict::Refused(code),
+        ErrorCode::NONE => ResponseKind::Append,
+        code => ResponseKind::Rejected(code),
     }
 }
 
@@ -290,11 +290,11 @@ fn up_to_epoch(records: &[u8], leader_epoch: i32) -> &[u8] {
 }
 
 /// The complete batches before the first one that is not wanted.
-fn leading_batches(records: &[u8], is_wanted: impl Fn(&BatchHeader) -> bool) -> &[u8] {
+fn leading_batches(records: &[u8], predicate: impl Fn(&BatchHeader) -> bool) -> &[u8] {
     let mut end = 0;
     for batch in protocol::batch::batches(records).flatten() {
         match batch.header() {
-            Ok(header) if is_wanted(&header) => {
+            Ok(header) if predicate(&header) => {
                 end = batch.position + batch.bytes.len();
             }
             _ => break,
@@ -310,8 +310,8 @@ fn truncate(
     truncation: Truncation,
 ) -> FetcherStep {
     let delay_ms = state.settings.log.file_delete_delay_ms;
-    let truncated = partition.truncate(state, truncation).map(|doomed| {
-        doomed.paths.into_iter().for_each(|path| ctx.replicas.remove_later(path, delay_ms));
+    let truncated = partition.truncate(state, truncation).map(|deleted_files| {
+        deleted_files.paths.into_iter().for_each(|path| ctx.replicas.remove_later(path, delay_ms));
     });
     after_truncation(ctx, partition, truncated)
 }

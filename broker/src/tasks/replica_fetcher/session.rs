@@ -136,7 +136,7 @@ impl FollowerSession {
         };
         if before != position {
             self.unsent.insert(key);
-            self.in_flight.iter_mut().for_each(|asked| _ = asked.entry(key).or_insert(before));
+            self.in_flight.iter_mut().for_each(|sent| _ = sent.entry(key).or_insert(before));
         }
     }
 
@@ -152,7 +152,7 @@ impl FollowerSession {
     }
 
     /// Builds the next request. Versions up to 12, which use topic names, are not supported.
-    pub(super) fn request(&mut self, version: i16, terms: &FetchSettings) -> FetchRequest {
+    pub(super) fn request(&mut self, version: i16, settings: &FetchSettings) -> FetchRequest {
         // A full fetch lists every partition, and an incremental one only those that have changed.
         let is_full = self.id == 0;
         let unsent = mem::take(&mut self.unsent);
@@ -168,7 +168,7 @@ impl FollowerSession {
             let max_bytes = if position.is_short_of_space {
                 FETCH_BYTES_WITHOUT_SPACE
             } else {
-                terms.partition_max_bytes
+                settings.partition_max_bytes
             };
             topics.entry(*topic).or_default().push(position.in_request(*index, max_bytes));
         }
@@ -177,14 +177,14 @@ impl FollowerSession {
         let topic = |(id, partitions)| FetchTopic::default().with_topic_id(id).with_partitions(partitions);
         let gone = |(id, partitions)| ForgottenTopic::default().with_topic_id(id).with_partitions(partitions);
         let mut request = FetchRequest::default()
-            .with_max_wait_ms(terms.max_wait_ms)
-            .with_min_bytes(terms.min_bytes)
-            .with_max_bytes(terms.max_bytes)
+            .with_max_wait_ms(settings.max_wait_ms)
+            .with_min_bytes(settings.min_bytes)
+            .with_max_bytes(settings.max_bytes)
             .with_session_id(self.id)
             .with_session_epoch(self.epoch)
             .with_topics(topics.into_iter().map(topic).collect())
             .with_forgotten_topics_data(forgotten.into_iter().map(gone).collect());
-        terms.identify(&mut request, version);
+        settings.identify(&mut request, version);
 
         // The session epoch wraps around to 1, because 0 requests a new session.
         if !is_full {

@@ -31,16 +31,16 @@ const SYNC_WAIT_MS: i64 = 100;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
-type Answered = Result<FetchResponse, ClientError>;
+type FetchResult = Result<FetchResponse, ClientError>;
 
 /// A request in flight, with its response if that has arrived.
 struct InFlight {
-    answer: Pin<Box<dyn Future<Output = Answered> + Send>>,
-    answered: Option<Answered>,
+    future: Pin<Box<dyn Future<Output = FetchResult> + Send>>,
+    result: Option<FetchResult>,
 }
 
 /// Replicates the partitions that broker `leader` leads. Never returns.
-pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut orders: mpsc::UnboundedReceiver<Input>) {
+pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut inputs: mpsc::UnboundedReceiver<Input>) {
     let ctx = &*ctx;
     let mut fetcher = Fetcher::new(leader, ctx);
     let mut link: Option<(Connection, i16)> = None;
@@ -48,8 +48,8 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut orders: mpsc::Unboun
     loop {
         // Apply all pending orders first, so that one request covers them.
         let now_ms = steady_ms();
-        while let Ok(order) = orders.try_recv() {
-            fetcher.step(order, now_ms, ctx);
+        while let Ok(command) = inputs.try_recv() {
+            fetcher.step(command, now_ms, ctx);
         }
 
         // Carry out the next action. If there is none, wait for a response, an order or a deadline.
@@ -65,8 +65,8 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut orders: mpsc::Unboun
             (Some(Action::Fetch(request)), Some((connection, version))) => {
                 let connection = connection.clone();
                 let version = *version;
-                let answer = Box::pin(async move { connection.request_in(version, &request).await });
-                in_flight.push_back(InFlight { answer, answered: None });
+                let future = Box::pin(async move { connection.request_in(version, &request).await });
+                in_flight.push_back(InFlight { future, result: None });
                 continue;
             }
             (Some(Action::ListOffsets { name, leader_epoch }), Some((connection, _))) => {
@@ -87,7 +87,7 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut orders: mpsc::Unboun
                     in_flight.pop_front();
                     response.map(Input::Fetched)
                 }
-                Some(order) = orders.recv() => Ok(order),
+                Some(command) = inputs.recv() => Ok(command),
                 () = sleep(fetcher.next_deadline().map(|at| at - now_ms)) => continue,
             },
         };
@@ -135,12 +135,12 @@ async fn range(
 ) -> Result<Option<(i64, i64)>, ClientError> {
     let mut offsets = [None; 2];
     for (offset, timestamp) in offsets.iter_mut().zip([LATEST, EARLIEST]) {
-        let asked = ListOffsetsPartition::default()
+        let partition = ListOffsetsPartition::default()
             .with_partition_index(name.partition)
             .with_current_leader_epoch(leader_epoch)
             .with_timestamp(timestamp);
         let topic = TopicName(protocol::StrBytes::from_string(name.topic.to_string()));
-        let topic = ListOffsetsTopic::default().with_name(topic).with_partitions(vec![asked]);
+        let topic = ListOffsetsTopic::default().with_name(topic).with_partitions(vec![partition]);
         let request = ListOffsetsRequest::default()
             .with_replica_id(BrokerId(ctx.config.node_id))
             .with_topics(vec![topic]);
@@ -165,15 +165,15 @@ fn succeeded(name: &TopicPartition, request: &str, error_code: i16) -> bool {
 
 /// Waits for the response to the oldest request. The later requests are polled too, so that they get sent.
 /// Never completes if no request is in flight.
-async fn front(in_flight: &mut VecDeque<InFlight>) -> Answered {
+async fn front(in_flight: &mut VecDeque<InFlight>) -> FetchResult {
     poll_fn(|cx| {
-        for request in in_flight.iter_mut().filter(|request| request.answered.is_none()) {
-            if let Poll::Ready(answered) = request.answer.as_mut().poll(cx) {
-                request.answered = Some(answered);
+        for request in in_flight.iter_mut().filter(|request| request.result.is_none()) {
+            if let Poll::Ready(result) = request.future.as_mut().poll(cx) {
+                request.result = Some(result);
             }
         }
 
-        let first = in_flight.front_mut().and_then(|first| first.answered.take());
+        let first = in_flight.front_mut().and_then(|first| first.result.take());
         first.map_or(Poll::Pending, Poll::Ready)
     })
     .await
@@ -193,7 +193,7 @@ mod tests {
     #[tokio::test]
     async fn second_request_is_sent_while_the_first_is_in_flight() {
         let (overtaken, waits) = tokio::sync::oneshot::channel();
-        let request = |answer| InFlight { answer, answered: None };
+        let request = |future| InFlight { future, result: None };
         let first = request(Box::pin(async { waits.await.map_err(|_| ClientError::Disconnected) }));
         let second = request(Box::pin(async {
             overtaken.send(FetchResponse::default().with_session_id(1)).expect("the first waits");
@@ -201,9 +201,9 @@ mod tests {
         }));
         let mut in_flight = VecDeque::from([first, second]);
         for session_id in 1..=2 {
-            let answered = front(&mut in_flight).await;
+            let result = front(&mut in_flight).await;
             in_flight.pop_front();
-            assert_eq!(answered.expect("both are answered").session_id, session_id);
+            assert_eq!(result.expect("both are answered").session_id, session_id);
         }
     }
 }
