@@ -1,7 +1,6 @@
-//! The configuration of a broker: fixed values from its start, and settings that can change while it runs.
+//! The configuration of a broker: values that are fixed at startup, and settings that can change at run time.
 //!
-//! `metadata::config` has the keys, their defaults and their layers as data. The broker
-//! computes typed values once per change of the configuration, never per request.
+//! `metadata::config` defines the properties, their defaults and their precedence. The broker computes typed values once for each configuration change, never for each request.
 
 pub(crate) mod advertised;
 pub(crate) mod certificates;
@@ -39,18 +38,17 @@ pub struct ListenerConfig {
     pub host: String,
     /// The port to bind. 0 means any free port. After the bind, this is the real port.
     pub port: u16,
-    /// The host and port that clients get. Port 0 means the real port.
-    /// `None` if clients only get the addresses of other listeners.
+    /// The advertised host and port. Port 0 means the bound port. `None` if this listener is not advertised.
     pub advertised: Option<(String, u16)>,
-    /// Whether clients get the address by which they came, in place of the advertised one ([`crate::connection_state::address`]).
+    /// Whether to advertise the address that the client connected to, instead of `advertised` ([`crate::connection_state::address`]).
     pub advertises_reached: bool,
     /// PLAINTEXT 0, SSL 1, SASL_PLAINTEXT 2, SASL_SSL 3.
     pub security_protocol: i16,
-    /// How clients prove who they are.
+    /// The listener's TLS and SASL settings.
     pub protection: Protection,
 }
 
-/// The configuration at the start of a broker.
+/// The configuration that a broker starts with.
 #[derive(Clone, Debug)]
 pub struct BrokerConfig {
     /// `node.id`.
@@ -65,44 +63,44 @@ pub struct BrokerConfig {
     pub listeners: Vec<ListenerConfig>,
     /// The name of the listener for connections between brokers.
     pub inter_broker_listener: String,
-    /// The authorizer. `None`: everybody may do everything.
+    /// The authorizer's settings. If `None`, all requests are allowed.
     pub authorizer: Option<AuthorizerSettings>,
-    /// How this broker connects to the others.
+    /// The security settings for connections to other brokers.
     pub to_brokers: ClientSecurity,
-    /// The certificates of the node, which can be replaced while it runs.
+    /// The node's keystores and truststores, which can be reloaded at run time.
     pub stores: Vec<ListenerStores>,
-    /// The properties from the start of the node.
+    /// The static properties that the node was started with.
     pub properties: Arc<StaticConfig>,
     /// The limits of the machine.
     pub capacity: Capacity,
     /// The memory for requests in flight. The other roles of the node share it.
     pub memory: Arc<MemoryBudget>,
-    /// What Kafka's properties do not say about the log directories.
+    /// The log directory options that Kafka's properties do not cover.
     pub log_dirs: LogDirOptions,
-    /// `auto.create.topics.wait.enable`. Under `dev`, the cluster's setting takes its place.
+    /// `auto.create.topics.wait.enable`. Under `dev`, the cluster-wide value overrides it.
     pub waits_for_auto_created_topics: bool,
 }
 
-/// What a broker knows about its log directories, besides those that the node has opened for it.
+/// Information about the log directories, in addition to the opened directories that the node passes to the broker.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct LogDirOptions {
-    /// The absolute paths of the `log.dirs` that could not be opened. They count as offline.
+    /// The absolute paths of the `log.dirs` that could not be opened. They are treated as offline.
     pub unreadable: Vec<String>,
     /// `log.dir.reserved.space`.
     pub reserved_space: ReservedSpace,
 }
 
-/// This broker, as it asks others.
+/// The identity that this broker uses for requests to other brokers.
 #[derive(Clone)]
 pub(crate) struct PeerIdentity {
     pub(crate) node_id: i32,
-    /// How it connects to them.
+    /// The security settings for those connections.
     pub(crate) security: ClientSecurity,
 }
 
 impl BrokerConfig {
-    /// This broker, as it asks others.
+    /// The identity that this broker uses for requests to other brokers.
     pub(crate) fn asker(&self) -> PeerIdentity {
         PeerIdentity { node_id: self.node_id, security: self.to_brokers.clone() }
     }
@@ -127,7 +125,7 @@ pub(crate) enum ThrottledReplicas {
 }
 
 impl ThrottledReplicas {
-    /// Parses the value of the key.
+    /// Parses the items of the property's value.
     pub(crate) fn parse(items: &[String]) -> Self {
         if items.iter().any(|item| item == "*") {
             return Self::All;
@@ -177,7 +175,7 @@ impl SettingsSource {
         Self { node_id: config.node_id, properties: config.properties.clone() }
     }
 
-    /// Calls `f` with the broker's layers of configuration.
+    /// Calls `f` with the broker's configuration layers: per-broker, cluster-wide and static.
     pub(crate) fn with_layers<T>(&self, image: &MetadataImage, f: impl FnOnce(&Layers<'_>) -> T) -> T {
         let broker = image.configs.of(&ConfigResource::broker(self.node_id));
         let cluster = image.configs.of(&ConfigResource::cluster_default());
@@ -197,6 +195,7 @@ impl SettingsSource {
             TopicSettings::new(TopicConfig::of(&overrides, layers), &BrokerSettings::of(layers))
         });
 
+        // Suspend retention and compaction if any layer is missing or invalid. Falling back to defaults could delete records that should be kept.
         let is_unknown =
             |layer| image.gaps.configs.contains(layer) || self.validate_cleanup(image, layer).is_err();
         let layers = [own, ConfigResource::broker(self.node_id), ConfigResource::cluster_default()];
@@ -222,7 +221,7 @@ impl SettingsSource {
         answer(image, self.node_id, &self.properties, net::logging::levels::describe, request)
     }
 
-    /// The settings of a topic without settings of its own. Only the properties file counts.
+    /// The settings of a topic without overrides. They come from the static properties only.
     pub(crate) fn default_topic(&self) -> TopicSettings {
         let layers = Layers::of(&self.properties);
         TopicSettings::new(TopicConfig::of(&NoOverrides, &layers), &BrokerSettings::of(&layers))
@@ -241,7 +240,7 @@ impl TopicSettings {
         }
     }
 
-    /// The rules for the batches of clients.
+    /// The arguments for validating batches that clients produce.
     pub(crate) fn validate_args<'a>(&self, name: &'a TopicPartition, now_ms: i64) -> ValidateArgs<'a> {
         ValidateArgs {
             topic_partition: name,
@@ -289,7 +288,7 @@ impl TopicSettings {
     }
 }
 
-/// Converts a size. The check of its key ensures that it is not negative.
+/// Converts a size. The property's validation ensures that it is not negative.
 fn bytes(value: i32) -> u32 {
     u32::try_from(value).unwrap_or(0)
 }
@@ -319,7 +318,7 @@ fn log_config(topic: &TopicConfig, broker: &BrokerSettings) -> LogConfig {
     }
 }
 
-/// The codec with this number. The check of the key ensures that the number is valid.
+/// Returns the codec with this id. The property's validation ensures that the id is valid.
 pub(crate) fn codec(id: i32) -> Codec {
     u8::try_from(id).ok().and_then(Codec::from_id).unwrap_or_default()
 }
@@ -340,6 +339,8 @@ pub(crate) fn group_config(broker: &BrokerSettings, member_bytes: usize) -> Grou
     let named = broker.group_consumer_assignors.iter().filter_map(|name| Assignor::by_name(name));
     let assignors: Vec<Assignor> = named.collect();
     let policy = broker.group_consumer_migration_policy.to_ascii_lowercase();
+
+    // The metadata applier sets the assignment intervals, because they can change at run time.
     let consumer = ConsumerSettings {
         assignment_interval_ms: 0,
         max_size: count(broker.group_consumer_max_size),
@@ -351,12 +352,14 @@ pub(crate) fn group_config(broker: &BrokerSettings, member_bytes: usize) -> Grou
         may_downgrade: ["bidirectional", "downgrade"].contains(&&*policy),
         classic_max_size: count(broker.group_max_size),
     };
+
     let share = ShareSettings {
         assignment_interval_ms: 0,
         max_size: count(broker.group_share_max_size),
         session_timeout_ms: broker.group_share_session_timeout_ms,
         heartbeat_interval_ms: broker.group_share_heartbeat_interval_ms,
     };
+
     let streams = StreamsSettings {
         assignment_interval_ms: 0,
         max_size: count(broker.group_streams_max_size),
@@ -366,6 +369,7 @@ pub(crate) fn group_config(broker: &BrokerSettings, member_bytes: usize) -> Grou
         initial_delay_ms: broker.group_streams_initial_rebalance_delay_ms,
         ..GroupConfig::default().streams
     };
+
     let has_protocol =
         |name: &str| broker.group_coordinator_rebalance_protocols.iter().any(|other| other == name);
     GroupConfig {

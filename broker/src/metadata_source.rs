@@ -1,4 +1,4 @@
-//! Where the metadata of the broker comes from.
+//! The source of the broker's metadata: the metadata log, or control requests in ZooKeeper mode.
 
 pub(crate) mod zookeeper;
 
@@ -16,6 +16,6 @@ pub trait MetadataSource: Send + 'static {
     /// The next change. `None` when the node stops. This method is cancel safe.
     fn next(&mut self) -> Pin<Box<dyn Future<Output = Option<Arc<MetadataDelta>>> + Send + '_>>;
 
-    /// The guarantees that this source's metadata has.
+    /// The guarantees that this source provides for its metadata.
     fn rules(&self) -> Arc<dyn SourceRules>;
 }

@@ -1,8 +1,6 @@
 //! The metrics of a broker: requests by API, connections by listener, bytes and messages by partition.
 //!
-//! This module only counts. Readers add names, rates and text ([`crate::Probe`]). Requests are watched only
-//! if the metrics may be scraped or the request log is on. Without that, a request costs one extra branch.
-//! A watched request costs two reads of the clock, and relaxed additions in the worker's own shard.
+//! This module only counts. Names, rates and formatting are added by the users of [`crate::Probe`]. Requests are *watched* (counted and timed) only if the metrics can be scraped or request logging is on. An unwatched request costs one extra branch. A watched request costs two clock reads, and relaxed atomic additions in the worker's own shard.
 //!
 //! Bytes and messages are counted under the partition's lock. A scrape takes its snapshot on a separate thread, so it
 //! works even while the workers are blocked.
@@ -65,7 +63,7 @@ pub struct ConnectionCounts {
 }
 
 impl Metrics {
-    /// All counters are zero. `is_watched` is true if someone may read the metrics of requests.
+    /// Creates zeroed counters. `is_watched` enables the request metrics.
     pub(crate) fn new(is_watched: bool) -> Self {
         Self {
             is_watched,
@@ -82,12 +80,12 @@ impl Metrics {
         self.is_watched
     }
 
-    /// The responses to these APIs were sent together, in this time.
+    /// Records that responses for these APIs were sent together, and how long that took.
     pub(crate) fn sent(&self, api_keys: &[i16], took: Duration) {
         api_keys.iter().for_each(|api_key| self.requests.sent(*api_key, took));
     }
 
-    /// A response of `api_key` had these codes. As in Kafka, NONE counts too.
+    /// Counts the error codes of one response. As in Kafka, NONE is counted too.
     pub(crate) fn count_codes(&self, api_key: i16, tally: &error_codes::Tally) {
         if tally.none > 0 {
             self.requests.succeeded(api_key, tally.none);
@@ -100,12 +98,12 @@ impl Metrics {
         }
     }
 
-    /// A request has its response. `local` is the time of work, and `remote` is the time of waiting.
+    /// Records a completed request. `local` is the time spent working, and `remote` the time spent waiting.
     pub(crate) fn finished(&self, api_key: i16, version: i16, local: Duration, remote: Duration) {
         self.requests.finished(api_key, version, local, remote);
     }
 
-    /// Changes the number of parked requests of an API. `change` is negative if requests are no longer parked.
+    /// Adds `change` to the number of parked requests of an API. It is negative when requests complete.
     pub(crate) fn wait(&self, api_key: i16, change: i64) {
         self.requests.wait(api_key, change);
     }
@@ -120,12 +118,12 @@ impl Metrics {
         self.requests.snapshot()
     }
 
-    /// (API key, error code, count).
+    /// Returns the error counts as (API key, error code, count).
     pub(crate) fn errors(&self) -> Vec<(i16, i16, u64)> {
         self.errors.lock().iter().map(|((key, code), count)| (*key, *code, *count)).collect()
     }
 
-    /// A connection was opened.
+    /// Counts a new connection. Dropping the result counts it as closed.
     pub(crate) fn connected(&self, listener: &Arc<str>) -> OpenConnection {
         let mut all = self.connections.lock();
         let connections = all.entry(listener.clone()).or_default().clone();
@@ -137,7 +135,7 @@ impl Metrics {
     pub(crate) fn connections(&self) -> Vec<ConnectionCounts> {
         let all = self.connections.lock();
         let counts = all.iter().map(|(listener, connections)| {
-            // In this order, the number of closed connections never exceeds the number of opened ones.
+            // Read `closed` first, so that it never exceeds `opened`.
             let closed = connections.closed.load(Ordering::Acquire);
             let opened = connections.opened.load(Ordering::Acquire);
             ConnectionCounts { listener: listener.clone(), opened, closed }

@@ -1,10 +1,10 @@
 //! The clock advances of a `dev` cluster. All its brokers share them, and they outlive each broker.
 //!
-//! An advance changes no clock and no stored timestamp. Instead, everything that exists at that moment counts as older:
-//! - A timestamp that a broker took, such as that of an offset commit, is compared with the time of the advance.
-//! - For records, each replica notes its log end offset at the advance, or when it is opened after one.
+//! An advance changes no clock and no stored timestamp. Instead, everything that exists at that moment is treated as older:
+//! - A timestamp that a broker has assigned, such as that of an offset commit, ages if it precedes the advance.
+//! - Producers choose the timestamps of records. So each replica records its log end offset at the advance, or when it is next opened, and the records below that offset age.
 //!
-//! Invariant: a replica notes its end before it appends a record that was sent after an advance.
+//! Invariant: a replica records its log end offset before it appends any record that was sent after the advance.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -16,7 +16,7 @@ use storage::Advances;
 use storage::log::{AgeNote, LogAges};
 use uuid::Uuid;
 
-/// The time of a cluster.
+/// The clock advances of a cluster, and their effects on logs, transactional ids, tokens and sessions.
 #[derive(Default)]
 pub(crate) struct Ages {
     state: Mutex<State>,
@@ -25,42 +25,44 @@ pub(crate) struct Ages {
 #[derive(Default)]
 struct State {
     saved: SavedAges,
-    /// The same as in `saved`, for all logs to share.
+    /// A copy of `saved.advances` that all logs can share.
     advances: Advances,
-    /// Whether the latest advance lets running producers lose their transactional ids.
+    /// Whether the latest advance also expires the transactional ids of producers that are still running.
     expires_producers: bool,
     holds_sessions: bool,
     released: Option<Instant>,
 }
 
-/// The ages of all that a cluster has stored. They belong to a copy of its files.
+/// The ages of a cluster's stored data. They must be saved and restored together with its files.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SavedAges {
     /// See [`Advances`].
     advances: Vec<(i64, i64)>,
-    /// By topic id and partition.
+    /// The log end offsets at the advances, by topic id and partition.
     logs: BTreeMap<u128, BTreeMap<i32, Notes>>,
-    /// The transactional ids that only an advance has made expire.
+    /// The transactional ids that have expired only because of an advance.
     expired_ids: BTreeMap<String, ExpiredId>,
-    /// By how much each delegation token has been made to end earlier.
+    /// By how much each delegation token's lifetime has been shortened, in milliseconds, by token id.
     tokens: BTreeMap<String, i64>,
 }
 
-/// The ends that the replicas of a partition have had.
+/// The log end offsets that the replicas of a partition had at clock advances.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Notes {
-    /// For each node: the sum of all advances when it last noted its end.
+    /// For each node, the total advance at the time when it last recorded its log end offset.
     noted_at: BTreeMap<i32, i64>,
-    /// A leader epoch and a log end, and the sum of the advances that were made before the log was that long. Both rise.
+    /// Each entry is a (leader epoch, log end offset) pair, and the total advance that preceded the records below that offset. Later advances age those records. Both values are in ascending order.
     ends: Vec<((i32, i64), i64)>,
 }
 
 impl Notes {
-    /// The replica on `node` has had these records in all advances since its last note.
+    /// Records the log end of the replica on `node`. The records below it have aged by every advance since that node's previous call.
     fn record_end(&mut self, node: i32, end: Option<(i32, i64)>, advanced_ms: i64) {
         let before_ms = self.noted_at.insert(node, advanced_ms).unwrap_or(0);
         let Some(end) = end.filter(|_| before_ms < advanced_ms) else { return };
+
+        // Keep the list minimal. An entry is redundant if another entry covers at least the same records and ages them at least as much.
         if !self.ends.iter().any(|known| known.0 >= end && known.1 <= before_ms) {
             self.ends.retain(|known| known.0 > end || known.1 < before_ms);
             self.ends.insert(self.ends.partition_point(|known| known.0 < end), (end, before_ms));
@@ -78,7 +80,7 @@ impl Notes {
 }
 
 impl Ages {
-    /// Makes all that has existed at `at_ms` older.
+    /// Ages everything that existed at `at_ms` by `by_ms`.
     pub(crate) fn advance(&self, at_ms: i64, by_ms: i64) {
         let state = &mut *self.state.lock();
         let advances = &mut state.saved.advances;
@@ -87,7 +89,7 @@ impl Ages {
         state.advances = Advances(advances[..].into());
     }
 
-    /// Notes the last leader epoch and the end of a replica, if it has records. Returns its ages, if there was an advance.
+    /// Records a replica's last leader epoch and log end offset. `end` is `None` for an empty log. Returns the ages of its records, or `None` if the clock has never been advanced.
     pub(crate) fn of_log(&self, log: (Uuid, i32), node: i32, end: Option<(i32, i64)>) -> Option<LogAges> {
         let state = &mut *self.state.lock();
         let &(_, advanced_ms) = state.saved.advances.first()?;
@@ -104,7 +106,7 @@ impl Ages {
         }
     }
 
-    /// By how much a token has been made to end earlier.
+    /// By how much a delegation token's lifetime has already been shortened, in milliseconds.
     pub(crate) fn token_shortened_ms(&self, id: &str) -> i64 {
         self.state.lock().saved.tokens.get(id).copied().unwrap_or(0)
     }
@@ -124,7 +126,7 @@ impl Ages {
         self.state.lock().saved.clone()
     }
 
-    /// Goes back to these ages. Sessions run again.
+    /// Restores saved ages. This also lifts any hold on sessions.
     pub(crate) fn restore(&self, saved: SavedAges) {
         let advances = Advances(saved.advances[..].into());
         *self.state.lock() = State { saved, advances, ..State::default() };

@@ -25,16 +25,16 @@ use crate::metadata_cache::{
 };
 
 const CREATE_TOPICS_VERSION: i16 = 7;
-/// The largest number of topics that are being created at a time. For more topics, the client must ask again.
+/// The maximum number of topics being created at a time. Further topics are skipped, and the client must retry.
 const MAX_PENDING_TOPICS: usize = 10_000;
-/// Each internal topic, the key of its replication factor, and what cannot work without it.
+/// For each internal topic: its name, the property for its replication factor, and the clients that depend on it.
 const INTERNAL_TOPICS: [(&str, &str, &str); 3] = [
     (GROUP_METADATA_TOPIC, "offsets.topic.replication.factor", "Group consumers"),
     (TRANSACTION_STATE_TOPIC, "transaction.state.log.replication.factor", "Transactional producers"),
     (SHARE_STATE_TOPIC, "share.coordinator.state.topic.replication.factor", "Consumers of share groups"),
 ];
 
-/// Creates topics. Knows the topics that the controller was asked for and that this broker cannot serve yet.
+/// Creates topics, and tracks those that were requested from the controller but that this broker cannot serve yet.
 pub(crate) struct AutoTopics {
     node_id: i32,
     fixed: Arc<StaticConfig>,
@@ -44,18 +44,18 @@ pub(crate) struct AutoTopics {
     controller: Arc<dyn ControllerChannel>,
     metadata: Arc<MetadataCache>,
     pending: Mutex<HashMap<String, Creation>>,
-    /// One for each row of [`INTERNAL_TOPICS`]. Clients ask for their coordinator several times a second.
+    /// Rate limits for warnings, one for each row of [`INTERNAL_TOPICS`]. Clients look up their coordinator several times a second, and each lookup could cause a warning.
     factor_warnings: [LogPause; INTERNAL_TOPICS.len()],
     lost_topic_warnings: LogPause,
 }
 
-/// One request to the controller.
+/// One CreateTopics request to the controller.
 #[derive(Clone)]
 struct Creation {
     began: Instant,
     /// Cancelled when this broker can serve the topics, or when their creation has failed.
     ended: CancellationToken,
-    /// The topics that the controller has refused.
+    /// The topics that the controller has rejected.
     rejected: Arc<OnceLock<Vec<CreatableTopicResult>>>,
 }
 
@@ -90,12 +90,9 @@ impl AutoTopics {
         self.settings.load().auto_create_topics_enable
     }
 
-    /// Creates the topics with valid names. Waits a moment until this broker can serve them. `client` needs the right to
-    /// create them, and its quota counts them; the text is its client id. Without a client, the broker creates them
-    /// for itself.
+    /// Creates the topics that have valid names, and waits briefly until this broker can serve them. `client` is the requester and its client id. It must have the permission to create the topics, and they count against its quota. If `client` is `None`, the broker creates them on its own behalf.
     ///
-    /// The creation continues after this wait, and the next request for the same topics does not wait again.
-    /// If a topic cannot be created, the reason is in the log, and the client sees that the topic is missing.
+    /// If the wait times out, the creation continues, and later requests for the same topics do not wait again. If a topic cannot be created, the reason is logged, and the client sees the topic as missing.
     pub(crate) async fn create(self: &Arc<Self>, client: Option<(&Requester, &str)>, names: &[String]) {
         let wait = self.metadata.leniency.request_wait();
         for creation in self.begin_named(client, names) {
@@ -106,8 +103,7 @@ impl AutoTopics {
         }
     }
 
-    /// Creates the topics that a client's request needs. Returns false immediately if the cluster does not wait for auto-created
-    /// topics. The response must then have Kafka's error, however soon the topics exist.
+    /// Creates the topics that a client's request needs, and returns whether it has waited for them. If waiting is disabled, returns false immediately. The response must then contain the error that Kafka returns, even if the topics exist by then.
     pub(crate) async fn create_for_request(
         self: &Arc<Self>,
         client: Option<(&Requester, &str)>,
@@ -128,8 +124,7 @@ impl AutoTopics {
         self.begin(client, valid.map(|name| creatable(&settings, &self.fixed, name)))
     }
 
-    /// Creates these topics, and waits until this broker can serve them or their creation has failed. Returns an error
-    /// with which the controller has refused one.
+    /// Creates these topics, and waits until this broker can serve them or their creation has failed. If the controller rejects any, returns the first error.
     pub(crate) async fn create_these(
         self: &Arc<Self>,
         client: Option<(&Requester, &str)>,
@@ -138,17 +133,20 @@ impl AutoTopics {
         self.create_or_explain(client, topics).await.first().map(|topic| ErrorCode(topic.error_code))
     }
 
-    /// Like [`Self::create_these`], but returns the controller's result for each topic that it has refused.
+    /// Like [`Self::create_these`], but returns the controller's result for each rejected topic.
     pub(crate) async fn create_or_explain(
         self: &Arc<Self>,
         client: Option<(&Requester, &str)>,
         topics: Vec<CreatableTopic>,
     ) -> Vec<CreatableTopicResult> {
-        // A creation in progress may also have the topics of another client.
+        // A creation that is already in progress may include other clients' topics, so filter its results by name.
         let mut names: HashSet<TopicName> = topics.iter().map(|topic| topic.name.clone()).collect();
+
+        // Several topics may share one creation. Wait for each creation only once.
         let mut creations = self.begin(client, topics.into_iter());
         let mut seen = HashSet::new();
         creations.retain(|creation| seen.insert(Arc::as_ptr(&creation.rejected).addr()));
+
         let mut own = Vec::new();
         for creation in creations {
             creation.ended.cancelled().await;
@@ -158,7 +156,7 @@ impl AutoTopics {
         own
     }
 
-    /// The creations for these topics: those in progress, and a new one for the other topics.
+    /// Starts creating the topics that are not pending yet. Returns the new creation, and those already in progress for the other topics.
     fn begin(
         self: &Arc<Self>,
         client: Option<(&Requester, &str)>,
@@ -174,6 +172,8 @@ impl AutoTopics {
                 None => {}
             }
         }
+
+        // Create the rest in a separate task, which continues even if the caller stops waiting.
         if !missing.is_empty() {
             let creation =
                 Creation { began: Instant::now(), ended: CancellationToken::new(), rejected: Arc::default() };
@@ -190,7 +190,7 @@ impl AutoTopics {
     }
 }
 
-/// Topics for the controller to create. Dropping the order removes them from `pending`, with or without success.
+/// The task that sends one CreateTopics request. Dropping it removes its topics from `pending` and wakes the waiters, whether or not it has succeeded.
 struct CreationTask {
     auto_topics: Arc<AutoTopics>,
     topics: Vec<CreatableTopic>,
@@ -224,13 +224,15 @@ impl CreationTask {
                 self.creation.rejected.get_or_init(|| results.iter().filter(is_failure).cloned().collect());
                 results.retain(|result| !self.explain_replication_factor(result));
                 log_failures(&results);
+
+                // The topics stay pending until this broker's metadata includes them.
                 metadata.wait_for(committed_offset).await;
             }
             Err(e) => tracing::warn!("Auto topic creation failed for {} topics: {e}", self.topics.len()),
         }
     }
 
-    /// The topics to create, except those whose metadata an operator may still restore.
+    /// Returns the topics to create, without those whose metadata is lost and may still be restored by an operator.
     async fn without_lost_topics(&self) -> Vec<CreatableTopic> {
         let names = self.topics.iter().map(|topic| topic.name.to_string()).filter(|name| is_valid_name(name));
         let gaps = self.auto_topics.metadata.image().gaps.clone();
@@ -249,13 +251,14 @@ impl CreationTask {
             .collect()
     }
 
-    /// Returns whether an internal topic has failed for its replication factor, and names the remedy then.
+    /// Returns whether an internal topic was rejected because of its replication factor. If so, logs a rate-limited warning that explains the fix.
     fn explain_replication_factor(&self, result: &CreatableTopicResult) -> bool {
         let name = result.name.as_str();
         let Some(at) = INTERNAL_TOPICS.iter().position(|(topic, ..)| *topic == name) else { return false };
         if ErrorCode(result.error_code) != ErrorCode::INVALID_REPLICATION_FACTOR {
             return false;
         }
+
         if self.auto_topics.factor_warnings[at].is_over(Instant::now()) {
             let (_, key, clients) = INTERNAL_TOPICS[at];
             let factor = creatable(&self.auto_topics.settings.load(), &self.auto_topics.fixed, name).replication_factor;
@@ -274,7 +277,7 @@ fn is_failure(topic: &&CreatableTopicResult) -> bool {
     !matches!(ErrorCode(topic.error_code), ErrorCode::NONE | ErrorCode::TOPIC_ALREADY_EXISTS)
 }
 
-/// Logs one line per failed topic. If there are more than 10, one line has the number of the others.
+/// Logs one line for each of the first 10 failed topics, and one line with the number of remaining failures.
 fn log_failures(topics: &[CreatableTopicResult]) {
     const LINES: usize = 10;
     for topic in topics.iter().filter(is_failure).take(LINES) {
@@ -288,8 +291,7 @@ fn log_failures(topics: &[CreatableTopicResult]) {
     }
 }
 
-/// The settings for a new topic. Internal topics have their own settings.
-/// Other topics get the defaults that the file of this broker sets, and else those of the controller (KIP-1211).
+/// Builds the CreateTopics entry for a new topic. Internal topics have their own configuration. Other topics use the defaults in this broker's properties file, or the controller's defaults if the file sets none (KIP-1211).
 fn creatable(settings: &BrokerSettings, fixed: &StaticConfig, name: &str) -> CreatableTopic {
     let (partitions, replication, configs): (i32, i16, Vec<(&'static str, String)>) = match name {
         GROUP_METADATA_TOPIC => (
@@ -324,6 +326,7 @@ fn creatable(settings: &BrokerSettings, fixed: &StaticConfig, name: &str) -> Cre
             ],
         ),
         _ => {
+            // -1 selects the controller's default.
             let own = |key, value| {
                 if fixed.leaves_to_controller(key) { -1 } else { value }
             };
@@ -335,6 +338,7 @@ fn creatable(settings: &BrokerSettings, fixed: &StaticConfig, name: &str) -> Cre
             )
         }
     };
+
     CreatableTopic::default()
         .with_name(TopicName(StrBytes::from_string(name.to_owned())))
         .with_num_partitions(partitions)

@@ -1,7 +1,6 @@
 //! The broker's connection to the active controller.
 //!
-//! A request is a Kafka frame (header and body). So a controller in the same process and a controller on
-//! another node look the same, and an admin request is forwarded with exactly the bytes that the client sent.
+//! Requests are passed as Kafka frames (header and body). So the interface is the same whether the controller is in this process or on another node, and an admin request is forwarded with exactly the bytes that the client sent.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -25,7 +24,7 @@ pub struct ControllerResponse {
 #[error("the active controller cannot be reached")]
 pub struct ControllerUnavailable;
 
-/// A future response of the controller.
+/// A future that completes with the controller's response.
 pub type ControllerCall =
     Pin<Box<dyn Future<Output = Result<ControllerResponse, ControllerUnavailable>> + Send>>;
 
@@ -34,20 +33,18 @@ pub type ControllerCall =
 pub enum Origin {
     /// The broker itself, for example for its registration and its heartbeats.
     Broker,
-    /// A client. The controller asks for the rights of this client (Envelope, KIP-590).
+    /// A client whose request is forwarded. The controller checks this client's permissions (Envelope, KIP-590).
     Client(Requester),
-    /// The broker itself, because of a request of this client: the client did not ask for it, but needs the right.
+    /// The broker, on behalf of a client, as in automatic topic creation. The client did not send this request, but must have the permission for it.
     BrokerFor(Requester),
 }
 
-/// A connection to the active controller. It finds the controller by itself, also when there is a new one.
+/// A connection to the active controller. It finds the controller by itself, and follows controller failovers.
 pub trait ControllerChannel: Send + Sync + 'static {
     /// Sends one request, header and body.
     fn call(&self, origin: Origin, request: Bytes) -> ControllerCall;
 
-    /// Passes a request of another broker to the controller in this process, which may not be the active one. Only
-    /// in ZooKeeper mode: there, brokers send ControlledShutdown, AlterPartition and AllocateProducerIds to a listener
-    /// for brokers.
+    /// Passes another broker's request to the controller in this process, which may not be the active one. This is used only in ZooKeeper mode, where ControlledShutdown, AlterPartition and AllocateProducerIds arrive on a broker listener.
     fn answer_here(&self, _request: Bytes) -> ControllerCall {
         Box::pin(async { Err(ControllerUnavailable) })
     }
@@ -65,7 +62,7 @@ pub trait ControllerChannel: Send + Sync + 'static {
     }
 }
 
-/// Why a call has no response.
+/// The reason why a call has no usable response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CallError {
     #[error(transparent)]
@@ -99,7 +96,9 @@ where
     let mut bytes = BytesMut::new();
     RequestHeader::put(Req::KEY, version, 0, Some(client_id), &mut bytes);
     request.encode(&mut bytes, version).map_err(|e| malformed(&e))?;
+
     let reply = channel.call(origin, bytes.freeze()).await?;
+
     let (_, start) = parse_response_header(Req::KEY, version, &reply.response).map_err(|e| malformed(&e))?;
     let decoded = guard::decode_response::<Req>(version, reply.response.slice(start..));
     Ok((decoded.map_err(|e| malformed(&e))?, reply.committed_offset))

@@ -3,9 +3,7 @@
 //!   register → apply the metadata → heartbeat (want no fence) until unfenced → running
 //!   running → heartbeat (want shut down) until the controller agrees → stopped
 //!
-//! A registration of an earlier process of this broker may arrive late. If it arrives after the registration of this
-//! process, it takes over the broker id, and the heartbeats of this process are stale. This process then registers
-//! again. Kafka's broker does not do this, and stays fenced until it is restarted.
+//! A registration request from an earlier process of this broker may reach the controller late. If it arrives after this process has registered, it takes over the broker id, and this process's heartbeats have a stale epoch. This process then registers again. Kafka's broker does not, and stays fenced until it is restarted.
 //!
 //! Source: `BrokerLifecycleManager`, KIP-631, KIP-841.
 
@@ -34,17 +32,17 @@ use crate::metadata_cache::MetadataCache;
 use crate::replica::manager::ReplicaManager;
 
 const BROKER_REGISTRATION_VERSION: i16 = 4;
-/// The time between two lines of the log about a registration that does not succeed.
+/// The time between two warnings that the broker is not registered yet.
 const REGISTRATION_LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// The shortest pause between two heartbeats, even if the connection to the controller ends again and again.
+/// The minimum time between two heartbeats when the connection to the controller keeps closing.
 const MIN_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
-/// The shortest pause between two regular heartbeats while the cluster waits for slow nodes. It is Kafka's default.
+/// The minimum time between two regular heartbeats while the cluster tolerates slow nodes, as `dev` can. This is Kafka's default heartbeat interval.
 const LENIENT_HEARTBEAT: Duration = Duration::from_secs(2);
 
 /// Why the broker was not registered.
 #[derive(Debug, thiserror::Error)]
 pub enum RegistrationError {
-    /// The controller refused the broker, and a retry does not help.
+    /// The controller rejected the registration with an error that is not retriable.
     #[error("the controller refused the registration of broker {id}: {code:?} {name}")]
     Refused {
         /// `node.id`.
@@ -59,23 +57,23 @@ pub enum RegistrationError {
     TimedOut(Duration),
 }
 
-/// A registered broker. It waits and sends for its [`LifecycleRules`].
+/// A registered broker. This type does the IO and the waiting for the [`LifecycleRules`] state machine.
 pub(crate) struct Lifecycle {
     channel: Arc<dyn ControllerChannel>,
     metadata: Arc<MetadataCache>,
     replicas: Arc<ReplicaManager>,
     node_id: i32,
     rules: Mutex<LifecycleRules>,
-    /// The time 0 of the rules.
+    /// The origin of the millisecond times that are passed to `rules`.
     began: Instant,
     state: watch::Sender<BrokerState>,
     epoch: AtomicI64,
     accepted_heartbeats: AtomicU64,
     registered_at: AtomicI64,
     registration: BrokerRegistrationRequest,
-    /// Notified when this broker has applied metadata that others wait for.
+    /// Notified when this broker has applied a metadata change that should be reported in an early heartbeat.
     applied: Notify,
-    /// Cancelled when the broker leaves. From then on it does not ask to be unfenced.
+    /// Cancelled when the controlled shutdown begins. From then on, the broker does not request to be unfenced.
     leaving: CancellationToken,
 }
 
@@ -105,6 +103,8 @@ impl Lifecycle {
             applied: Notify::new(),
             leaving: CancellationToken::new(),
         };
+
+        // The state machine runs until the registration has succeeded or failed permanently.
         match lifecycle.drive(LifecycleInput::Tick).await {
             BrokerState::Failed(Some(code)) => {
                 Err(RegistrationError::Refused { id, code: code.code(), name: code.name() })
@@ -136,7 +136,7 @@ impl Lifecycle {
         self.channel.registered_epoch().unwrap_or_else(|| self.epoch())
     }
 
-    /// The number of heartbeats that the controller has accepted. While it grows, the controller is within reach.
+    /// The number of heartbeats that the controller has accepted. An increase shows that the controller is reachable.
     pub(crate) fn accepted_heartbeats(&self) -> u64 {
         self.accepted_heartbeats.load(Ordering::Relaxed)
     }
@@ -152,19 +152,19 @@ impl Lifecycle {
         self.applied.notify_one();
     }
 
-    /// Sends heartbeats until `cancel`, or until the broker has left. The broker has caught up with its registration.
+    /// Sends heartbeats until `cancel` is cancelled or the controlled shutdown has ended. The broker must already have applied the metadata up to its registration.
     pub(crate) async fn keep_alive(&self, cancel: CancellationToken) {
         cancel.run_until_cancelled(self.drive(LifecycleInput::CaughtUp)).await;
         self.state.send_replace(BrokerState::ShuttingDown);
     }
 
-    /// Leaves the cluster cleanly: the controller first moves the leaderships to other brokers. The wait has a limit.
+    /// Performs a controlled shutdown: waits, with a timeout, until the controller has moved this broker's leaderships to other brokers.
     pub(crate) async fn shut_down(&self) {
         self.leaving.cancel();
         self.wait_for(BrokerState::ShuttingDown).await;
     }
 
-    /// Whether the broker leaves the cluster, or has left it.
+    /// Whether the controlled shutdown has begun.
     pub(crate) fn is_leaving(&self) -> bool {
         self.leaving.is_cancelled()
     }
@@ -201,10 +201,11 @@ impl Lifecycle {
         let _ = self.state.subscribe().wait_for(|state| *state == target).await;
     }
 
-    /// Sends what the rules want, until they wait for the metadata or have ended.
+    /// Runs the state machine and sends its requests. Returns when it has to wait for the metadata to catch up, or has reached a final state.
     async fn drive(&self, mut input: LifecycleInput) -> BrokerState {
         let mut dir_failures = self.replicas.dir_failures();
         loop {
+            // Pass the input to the state machine, and publish the resulting epoch and state.
             let now_ms = self.now_ms();
             let (request, state, deadline) = {
                 let mut rules = self.rules.lock();
@@ -216,8 +217,9 @@ impl Lifecycle {
             if request.is_none() && deadline.is_none() {
                 return state;
             }
+
+            // Send the request, if any, and wait for the next input. Only a shutdown can interrupt a request: either it begins, or its deadline passes. The response is not needed in either case.
             let sends_heartbeats = matches!(state, BrokerState::Fenced | BrokerState::Running);
-            // While a request is open, the only deadline ends the life cycle. So no other branch loses a response that counts.
             input = tokio::select! {
                 () = self.leaving.cancelled(), if sends_heartbeats => LifecycleInput::ShutDown { replicas: self.replicas.all().len() },
                 Some(response) = self.call(request) => response,
@@ -233,12 +235,12 @@ impl Lifecycle {
         if state != BrokerState::Running {
             return due.await;
         }
-        // A controller that waits for slow nodes counts the connection as a heartbeat, so idle clusters can send fewer.
+
+        // While the controller tolerates slow nodes, it treats an open connection as a heartbeat. So an idle cluster can send fewer heartbeats.
         tokio::join!(due, self.metadata.leniency.sleep_while_waiting_for_slow_nodes(LENIENT_HEARTBEAT));
     }
 
-    /// Completes when an extra heartbeat must go out: a directory fails, others wait for metadata that this broker has
-    /// applied, or there is a new controller or connection. So no controller treats the broker as dead.
+    /// Completes when an extra heartbeat is needed: a log directory has failed, an applied metadata change must be reported, or the controller or the connection has changed. In the last case, the heartbeat keeps the controller from treating the broker as dead.
     async fn heartbeat_needed<T>(&self, dir_failures: &mut watch::Receiver<T>) {
         let lost_touch = async {
             tokio::time::sleep(MIN_HEARTBEAT_INTERVAL).await;
@@ -265,7 +267,8 @@ impl Lifecycle {
         let (client_id, version) = (self.node_id.to_string(), BROKER_REGISTRATION_VERSION);
         let (response, committed_offset) =
             send(&*self.channel, Origin::Broker, version, &client_id, &request).await?;
-        // The epoch is also the metadata offset of the registration. A controller on another node reports no other offset.
+
+        // The broker epoch is also the metadata offset of the registration. It is the only offset available if the controller is on another node.
         self.registered_at.store(committed_offset.max(response.broker_epoch), Ordering::Relaxed);
         Ok(LifecycleInput::Registration(response))
     }
@@ -274,19 +277,23 @@ impl Lifecycle {
         let request = heartbeat(self.node_id, self.epoch(), &self.metadata, want_shut_down)
             .with_offline_log_dirs(self.replicas.offline_dirs())
             .with_cordoned_log_dirs(Some(self.replicas.cordoned_dirs()));
-        // With that level, every controller has version 2.
+
+        // If the metadata version supports cordoned directories, every controller accepts version 2 of the request.
         let version =
             1 + i16::from(self.metadata.image().features.metadata_version().is_cordoned_log_dirs_supported());
         let client_id = self.node_id.to_string();
         let (response, _) = send(&*self.channel, Origin::Broker, version, &client_id, &request).await?;
+
         let is_accepted = response.error_code == 0 && !response.is_fenced;
         self.accepted_heartbeats.fetch_add(is_accepted.into(), Ordering::Relaxed);
+
+        // Include the epoch of the newest known registration, so that the state machine can detect that this one was replaced.
         let in_metadata = || self.metadata.image().cluster.broker(self.node_id).map(|known| known.epoch);
         Ok(LifecycleInput::Heartbeat(response, self.channel.registered_epoch().or_else(in_metadata)))
     }
 }
 
-/// A heartbeat that says nothing of log directories.
+/// Builds a heartbeat request without the log directory fields.
 fn heartbeat(
     node_id: i32,
     epoch: i64,
@@ -301,7 +308,7 @@ fn heartbeat(
         .with_want_shut_down(want_shut_down)
 }
 
-/// Tells the operator again and again that the registration takes long. It never ends.
+/// Periodically warns that the broker is not registered yet. Never returns.
 pub(crate) async fn report_waiting(node_id: i32) -> std::convert::Infallible {
     loop {
         tokio::time::sleep(REGISTRATION_LOG_INTERVAL).await;
@@ -316,7 +323,7 @@ fn is_live(image: &MetadataImage, node_id: i32) -> bool {
     image.cluster.broker(node_id).is_some_and(|broker| !broker.fenced)
 }
 
-/// A registration without log directories and the previous epoch.
+/// Builds the fixed part of the registration request. The log directories and the previous epoch are added for each attempt.
 fn registration(config: &BrokerConfig) -> BrokerRegistrationRequest {
     let text = |s: &str| StrBytes::from_string(s.to_owned());
     let listeners = config
@@ -329,6 +336,7 @@ fn registration(config: &BrokerConfig) -> BrokerRegistrationRequest {
             Some(known.with_security_protocol(listener.security_protocol))
         })
         .collect();
+
     let supported = features::FEATURES
         .iter()
         .map(|feature| {
@@ -338,6 +346,7 @@ fn registration(config: &BrokerConfig) -> BrokerRegistrationRequest {
                 .with_max_supported_version(feature.max)
         })
         .collect();
+
     BrokerRegistrationRequest::default()
         .with_broker_id(BrokerId(config.node_id))
         .with_cluster_id(text(&config.cluster_id))

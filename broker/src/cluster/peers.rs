@@ -1,5 +1,4 @@
-//! A pool of connections to the other brokers. Transaction verification, share state, dead-letter queues and the
-//! fetches for high watermarks each have their own.
+//! A pool of connections to the other brokers. Transaction verification, share state, dead-letter queues and high watermark fetches each have their own pool.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,7 +13,7 @@ use crate::clock::millis;
 use crate::config::{BrokerSettings, PeerIdentity};
 use crate::metadata_cache::MetadataCache;
 
-/// The largest number of requests in progress for each broker.
+/// The maximum number of requests in flight to each broker.
 const MAX_IN_FLIGHT_PER_BROKER: usize = 8;
 
 /// A connection pool.
@@ -27,13 +26,13 @@ pub(crate) struct Peers {
     pools: Mutex<HashMap<i32, Arc<BrokerPool>>>,
 }
 
-/// The connections to one broker. Each has one request at a time, because a request waits for the disks of the replicas.
+/// The connections to one broker. Each carries one request at a time, because a request may wait for replicas to write to disk, and would delay those behind it.
 struct BrokerPool {
     permits: Arc<Semaphore>,
     idle: Mutex<Vec<Connection>>,
 }
 
-/// A connection for one request.
+/// A connection that is borrowed from the pool for one request.
 pub(crate) struct Peer {
     pub(crate) connection: Connection,
     pool: Arc<BrokerPool>,
@@ -41,14 +40,14 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    /// The request has its response, so the connection can take another one.
+    /// Returns the connection to the pool. Call this only after the response has arrived.
     pub(crate) fn keep(self) {
         self.pool.idle.lock().push(self.connection);
     }
 }
 
 impl Peers {
-    /// `purpose` is the end of the client id.
+    /// `purpose` is the suffix of the client id.
     pub(crate) fn new(
         me: PeerIdentity,
         purpose: &str,
@@ -66,7 +65,7 @@ impl Peers {
         }
     }
 
-    /// Connects to a broker, or takes a connection that is idle. Waits while too many requests are in progress.
+    /// Takes an idle connection to a broker, or opens a new one. Waits while too many requests are in flight.
     pub(crate) async fn reach(&self, broker: i32) -> Result<Peer, ClientError> {
         let new = || {
             Arc::new(BrokerPool {
@@ -76,6 +75,7 @@ impl Peers {
         };
         let pool = self.pools.lock().entry(broker).or_insert_with(new).clone();
         let permit = pool.permits.clone().acquire_owned().await.map_err(|_| ClientError::Disconnected)?;
+
         let idle = pool.idle.lock().pop().filter(Connection::is_open);
         let connection = match idle {
             Some(connection) => connection,
@@ -84,7 +84,7 @@ impl Peers {
         Ok(Peer { connection, pool, _permit: permit })
     }
 
-    /// Waits for the response of a broker as long as the broker lives.
+    /// Waits for a broker's response. Fails early if the broker leaves the cluster.
     pub(crate) async fn while_alive<T>(
         &self,
         broker: i32,
@@ -95,7 +95,7 @@ impl Peers {
             () = self.metadata.broker_is_gone(broker) => Err(ClientError::Disconnected),
         };
 
-        // The idle connections may have gone silent too, and each would cost another request its whole timeout.
+        // After a timeout, close the idle connections too. They may be dead as well, and each would make another request wait for its whole timeout.
         if matches!(response, Err(ClientError::TimedOut))
             && let Some(pool) = self.pools.lock().get(&broker)
         {

@@ -1,9 +1,9 @@
 //! Producer ids. The controller grants them to the broker in blocks of a thousand (KIP-730).
 //!
-//! A controller that was restored from a backup grants blocks a second time. A partition would then acknowledge the first
-//! batch of a new producer as a duplicate, without storing it. So a broker that knows of a restore accepts only ids in the
-//! range of that restore ([`metadata::restore`]). In case nobody has announced it, a broker that starts also asks for blocks
-//! until they are above the ids in its logs. Both move the controller's counter for all brokers.
+//! A controller that was restored from a backup would grant the same blocks a second time. A partition would then acknowledge the first batch of a new producer as a duplicate, without storing it. Two measures prevent this, and both advance the controller's counter for all brokers:
+//!
+//! - A broker that knows about a restore accepts only ids in the range of that restore ([`metadata::restore`]).
+//! - In case a restore was not announced, a starting broker requests blocks until they are above the ids in its logs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use crate::cluster::controller_channel::{ControllerChannel, Origin, send};
 use crate::cluster::lifecycle::Lifecycle;
 
-/// An id that is further ahead of the controller than this was made up by a client, and is not skipped.
+/// An id in the logs that is further than this ahead of the controller's counter is assumed to be made up by a client, and is not skipped.
 const MAX_SKIPPED_IDS: i64 = 10_000_000;
 /// The pause after a failed attempt to skip ids.
 const SKIP_RETRY_BACKOFF: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ const SKIP_RETRY_BACKOFF: Duration = Duration::from_secs(1);
 struct Block {
     next: i64,
     end: i64,
-    /// Cancelled when the request has ended.
+    /// Cancelled when the request for the next block has completed.
     request_done: Option<CancellationToken>,
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct ProducerIds {
     controller: Arc<dyn ControllerChannel>,
     block: Mutex<Block>,
     restore: Option<Restore>,
-    /// The last id of each block that the logs used before this start.
+    /// The last id of each block that was in use in the logs before this broker started.
     used: watch::Receiver<BTreeSet<i64>>,
 }
 
@@ -56,29 +56,32 @@ impl ProducerIds {
         Self { node_id, lifecycle, controller, block: Mutex::default(), restore, used }
     }
 
-    /// Returns a unique producer id. Without a controller, the error makes clients try again.
+    /// Returns a unique producer id. If the controller is unavailable, returns a retriable error.
     pub(crate) async fn next(self: &Arc<Self>) -> Result<i64, ErrorCode> {
         if let Some(id) = self.take() {
             return Ok(id);
         }
-        // If this wait ends, the request continues.
+
+        // The request continues in the background after a timeout, so the client's retry can use its block.
         let _ = timeout(self.lifecycle.request_wait(), self.request_block().cancelled()).await;
         self.take().ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
     }
 
-    /// Skips the ids in the logs, even if no producer comes to this broker. `granted` is a lower bound of the controller's
-    /// counter. Runs until it is dropped.
+    /// Advances the controller's counter past the ids in this broker's logs, even if no producer requests an id here. `granted` is a lower bound of that counter. Runs until it is dropped.
     ///
-    /// It keeps none of these blocks: one that is above the ids here may have been used in the logs of another broker.
+    /// The allocated blocks are discarded, because a block above the ids in these logs may still have been used in another broker's logs.
     pub(crate) async fn skip_used(self: Arc<Self>, granted: i64) {
         let (mut used, mut counter) = (self.used.clone(), None);
         loop {
+            // Only a lower bound of the counter is known until the first block has been allocated.
             let may_reuse_ids = match counter {
                 None => {
                     self.restore.is_some() || self.used.borrow().last().is_some_and(|last| *last >= granted)
                 }
                 Some(next) => self.is_behind_logs(next),
             };
+
+            // Allocate blocks until the counter is safe. Then wait in case more used ids are found.
             if may_reuse_ids {
                 match self.allocate().await {
                     Some((_, end)) => counter = Some(end),
@@ -90,6 +93,7 @@ impl ProducerIds {
         }
     }
 
+    /// Whether the logs use ids at or above `id`, ignoring those that are more than `MAX_SKIPPED_IDS` ahead.
     fn is_behind_logs(&self, id: i64) -> bool {
         self.used.borrow().range(id..id.saturating_add(MAX_SKIPPED_IDS)).next().is_some()
     }
@@ -109,6 +113,8 @@ impl ProducerIds {
         if let Some(request_done) = block.request_done.as_ref().filter(|request_done| !request_done.is_cancelled()) {
             return request_done.clone();
         }
+
+        // Allocate in a separate task, which outlives a caller that times out. Skip blocks whose ids may be in use.
         let request_done = CancellationToken::new();
         block.request_done = Some(request_done.clone());
         let (ids, ended) = (self.clone(), request_done.clone().drop_guard());
@@ -125,8 +131,7 @@ impl ProducerIds {
         request_done
     }
 
-    /// Asks the controller to move its counter to the range of the restore. The report names no partition, because this broker
-    /// may have none. The next block shows whether it has worked.
+    /// Requests that the controller advance its counter to the range of the restore. The request names no real partition, because this broker may have none. The response is ignored, because the next block shows whether the counter has moved.
     async fn report(&self, restore: Restore) {
         let report =
             PartitionData::default().with_partition_epoch(-1).with_leader_epoch(restore.first_epoch());
@@ -137,18 +142,21 @@ impl ProducerIds {
         let _ = send(&*self.controller, Origin::Broker, 3, &self.node_id.to_string(), &request).await;
     }
 
-    /// The first id of a new block, and the id after its last one.
+    /// Requests a block from the controller. Returns its first id and its exclusive end, or `None` after logging a failure.
     async fn allocate(&self) -> Option<(i64, i64)> {
         if let Some(restore) = self.restore {
             self.report(restore).await;
         }
+
         let request = AllocateProducerIdsRequest::default()
             .with_broker_id(BrokerId(self.node_id))
             .with_broker_epoch(self.lifecycle.epoch());
         let client_id = self.node_id.to_string();
         let sent = send(&*self.controller, Origin::Broker, 0, &client_id, &request);
+
         match sent.await {
             Ok((response, _)) if response.error_code == 0 && response.producer_id_len > 0 => {
+                // A block below the range of the restore may have been granted before.
                 let next = response.producer_id_start.0;
                 if self.restore.is_some_and(|restore| next < restore.first_producer_id()) {
                     tracing::warn!(

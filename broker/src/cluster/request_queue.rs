@@ -1,28 +1,28 @@
 //! Batches a broker's updates for the controller. The code is pure: the caller does the IO.
 //!
-//! One request is in flight at a time, and is retried until the controller has decided. Later updates go into the next one.
+//! One request is in flight at a time, and is retried until the controller has accepted or rejected all its updates. Later updates go into the next request.
 
 use std::collections::VecDeque;
 
 use protocol::Request;
 
-/// Something that a broker tells the controller.
+/// An update that a broker sends to the controller in batches.
 pub(crate) trait Queued: Sized {
     /// The request for a batch.
     type Request: Request;
     const VERSION: i16;
-    /// The largest batch.
+    /// The maximum number of updates in one request.
     const MAX_PER_REQUEST: usize;
-    /// The first pause before a request is repeated. It doubles up to `RETRY_MAX_MS`.
+    /// The initial retry backoff. It doubles up to `RETRY_MAX_MS`.
     const RETRY_MIN_MS: i64;
     const RETRY_MAX_MS: i64;
 
     fn request(node_id: i32, broker_epoch: i64, batch: &[Self]) -> Self::Request;
 
-    /// Takes out of `batch` what the response decides. The error says why something is left.
+    /// Removes the updates that the response completes from `batch`. If any remain to be retried, returns the reason as an error.
     fn settle(batch: &mut Vec<Self>, response: &ResponseTo<Self>) -> Result<(), String>;
 
-    /// Logs that `count` of them are sent again, after this pause.
+    /// Logs that `count` updates will be retried after `pause_ms`.
     fn log_retry(count: usize, pause_ms: i64, why: &str);
 }
 
@@ -31,7 +31,7 @@ pub(crate) type ResponseTo<T> = <<T as Queued>::Request as Request>::Response;
 pub(crate) struct RequestQueue<T> {
     waiting: VecDeque<T>,
     batch: Vec<T>,
-    /// When the next request may leave. `None` while one is open.
+    /// When the next request may be sent. `None` while a request is in flight.
     due_ms: Option<i64>,
     pause_ms: i64,
 }
@@ -45,12 +45,12 @@ impl<T: Queued> RequestQueue<T> {
         self.waiting.push_back(item);
     }
 
-    /// When [`RequestQueue::poll`] has a request.
+    /// The time at which [`RequestQueue::poll`] will return a request. `None` if the queue is empty or a request is in flight.
     pub(crate) fn next_deadline(&self) -> Option<i64> {
         self.due_ms.filter(|_| !self.batch.is_empty() || !self.waiting.is_empty())
     }
 
-    /// The request to send now. Its outcome goes to [`RequestQueue::step`].
+    /// Returns the request to send now, if any. The caller must pass its result to [`RequestQueue::step`].
     pub(crate) fn poll(&mut self, node_id: i32, broker_epoch: i64, now_ms: i64) -> Option<T::Request> {
         self.next_deadline().filter(|at| *at <= now_ms)?;
         self.due_ms = None;
@@ -60,7 +60,7 @@ impl<T: Queued> RequestQueue<T> {
         Some(T::request(node_id, broker_epoch, &self.batch))
     }
 
-    /// Takes the response, or the reason why there is none.
+    /// Handles the response to the request in flight, or the reason why it has failed.
     pub(crate) fn step(&mut self, response: Result<&ResponseTo<T>, String>, now_ms: i64) {
         match response.and_then(|response| T::settle(&mut self.batch, response)) {
             Ok(()) => (self.due_ms, self.pause_ms) = (Some(now_ms), T::RETRY_MIN_MS),

@@ -21,12 +21,12 @@ use net::tls::{TlsClient, TlsListener, TlsSettings, rehearse};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-/// How long a client waits for the check of new stores.
+/// How long a client's request waits for the validation of new keystores and truststores.
 const VALIDATION_TIMEOUT: Duration = Duration::from_secs(10);
-/// One check runs at a time. So a file system that hangs costs one thread, however often clients ask.
+/// Allows one validation at a time, so that a hung file system blocks only one thread, however often clients retry.
 static CHECKING: Semaphore = Semaphore::const_new(1);
 
-/// The keys whose values can change while a listener is open.
+/// The properties that can change while a listener is open.
 const RELOADABLE_KEYS: [&str; 10] = [
     "ssl.key.password",
     "ssl.keystore.certificate.chain",
@@ -40,27 +40,26 @@ const RELOADABLE_KEYS: [&str; 10] = [
     "ssl.truststore.type",
 ];
 
-/// All that a node does with the stores of one listener.
+/// The keystore and truststore of one listener, and the TLS endpoints that use them.
 #[derive(Clone, Debug)]
 pub struct ListenerStores {
     /// The name of the listener.
     pub name: String,
-    /// Its protocol, which has TLS.
+    /// The listener's security protocol, which uses TLS.
     pub protocol: SecurityProtocol,
-    /// Whether it is a listener of controllers.
+    /// Whether this is a controller listener.
     pub is_of_controllers: bool,
-    /// `None` if only other nodes have this listener.
+    /// For incoming connections. `None` if only other nodes have this listener.
     pub incoming: Option<Arc<TlsListener>>,
-    /// For connections to this listener of other nodes.
+    /// For outgoing connections to this listener on other nodes.
     pub outgoing: Option<TlsClient>,
-    /// Whether brokers connect to each other here, and the stores of the start allow that. Then new ones have to allow it too.
-    /// A single broker needs no trust in itself.
+    /// Whether new stores must let brokers connect to each other. True for the inter-broker listener, if the stores at startup allowed that. They might not, because a single broker does not need to trust its own certificate.
     pub joins_brokers: bool,
     /// Shared by all clones, and locked during a reload.
     pub sources: Arc<Mutex<StoreSources>>,
 }
 
-/// The latest properties of a listener's stores, so that neither kind of reload undoes the other.
+/// The latest static and dynamic properties of a listener's stores. Both are kept, so that reloading one kind does not undo changes to the other.
 #[derive(Default)]
 pub struct StoreSources {
     renewed: Option<Arc<StaticConfig>>,
@@ -88,7 +87,7 @@ impl ListenerStores {
         TlsSettings::read(&|key| keys.get(key).map(str::to_owned))
     }
 
-    /// The settings, if both directions can take them.
+    /// Returns the TLS settings, after checking that they work for incoming and outgoing connections.
     fn validated_settings(&self, layers: &Layers<'_>) -> Result<TlsSettings, String> {
         let settings = self.settings(layers)?;
         self.incoming.iter().try_for_each(|tls| tls.check(&settings))?;
@@ -106,7 +105,7 @@ impl ListenerStores {
         RELOADABLE_KEYS.iter().any(|key| old.get(key) != new.get(key))
     }
 
-    /// The right name of a key that is meant for a store of this listener, but has capitals and would not count.
+    /// If `name` differs only in case from one of this listener's reloadable properties, returns the correct spelling. The misspelled property would be ignored.
     fn correct_name(&self, layers: &Layers<'_>, name: &str) -> Option<String> {
         let keys = self.keys(layers);
         RELOADABLE_KEYS
@@ -115,10 +114,11 @@ impl ListenerStores {
             .find(|correct| correct != name && correct.eq_ignore_ascii_case(name))
     }
 
-    /// This blocks on file operations.
+    /// Validates the stores in the `changed` configuration. This blocks on file operations.
     fn check(&self, now: &Layers<'_>, changed: &Layers<'_>) -> Result<(), String> {
         let new = self.validated_settings(changed)?;
-        // The other brokers still have stores like the old ones. If those files are gone or damaged, nothing can be told.
+
+        // The other brokers still use stores like the old ones, so the old and new stores must accept each other. Skip this check if the old files are missing or damaged.
         match self.settings(now) {
             Ok(old) if self.joins_brokers && rehearse(&old, &old).is_ok() => {
                 rehearse(&old, &new).and_then(|()| rehearse(&new, &old))
@@ -133,14 +133,14 @@ impl ListenerStores {
         self.outgoing.iter().try_for_each(|tls| tls.replace(&settings))
     }
 
-    /// Reads the stores again, if `delta` has changed a key of this node. Without keys of its own, the listener returns to the
-    /// stores of the properties. This blocks on file operations.
+    /// Reloads the stores if `delta` changes this node's dynamic configuration. If the dynamic values were removed, the listener returns to the stores in the static properties. This blocks on file operations.
     pub fn follow(&self, node_id: i32, fixed: &StaticConfig, delta: &MetadataDelta) {
         let own = ConfigResource::broker(node_id);
         if !delta.changes.configs.contains(&own) {
             return;
         }
-        // Certificates cannot be set for all nodes at once.
+
+        // Ignore the cluster-wide defaults, because certificates can only be set per node.
         let mut sources = self.sources.lock();
         sources.dynamic = delta.after().configs.of(&own).into_iter().collect();
         self.reload(&with_own(sources.renewed.as_deref().unwrap_or(fixed), &sources.dynamic));
@@ -178,11 +178,10 @@ impl ListenerStores {
     }
 }
 
-/// Whether the listeners can have the stores that new values name. `now` and `changed` are the keys of this node, before and
-/// after the change. A thread that serves nobody reads the files.
+/// Validates the keystores and truststores that a configuration change would use. `now` and `changed` are this node's dynamic properties before and after the change. Reads the files on a blocking thread.
 ///
 /// # Errors
-/// The reason why one of them cannot.
+/// The reason why a listener cannot use its new stores.
 pub(crate) async fn check(
     listeners: &[ListenerStores],
     fixed: &Arc<StaticConfig>,
@@ -193,6 +192,8 @@ pub(crate) async fn check(
     if affected.is_empty() {
         return Ok(());
     }
+
+    // The blocking thread owns the permit, so a hung read keeps it even after the timeout below.
     let checked = async move {
         let permit = CHECKING.acquire().await.map_err(|error| error.to_string())?;
         let checked = tokio::task::spawn_blocking(move || {
@@ -205,13 +206,14 @@ pub(crate) async fn check(
         });
         checked.await.map_err(|error| error.to_string())?
     };
+
     let late = |_| {
         format!("The keystore and truststore could not be read within {} s", VALIDATION_TIMEOUT.as_secs())
     };
     tokio::time::timeout(VALIDATION_TIMEOUT, checked).await.map_err(late)?
 }
 
-/// The listeners whose stores a change concerns. It is an error if a new key only seems to concern one.
+/// Returns the listeners whose stores are affected by a change. Fails if a new property is a store property in the wrong case.
 fn affected(
     listeners: &[ListenerStores],
     fixed: &StaticConfig,

@@ -4,23 +4,23 @@ use std::io;
 
 use uuid::Uuid;
 
-/// The faults of one run of a node.
+/// The faults that are injected into one run of a node.
 pub trait Faults: Send + Sync {
     /// Called before records are written or a log is created. It blocks for as long as the disk is slow.
     ///
     /// # Errors
     ///
-    /// The error of the disk.
+    /// The injected disk error.
     fn before_write(&self) -> io::Result<()>;
 
     /// Called before the logs are opened, and before records are read.
     ///
     /// # Errors
     ///
-    /// The error of the disk.
+    /// The injected disk error.
     fn before_read(&self) -> io::Result<()>;
 
-    /// Whether the node goes on when all its log directories have failed. Its broker then only leaves the cluster.
+    /// Whether the node keeps running when all its log directories have failed. Its broker then leaves the cluster, but the node does not stop.
     fn spares_node(&self) -> bool;
 
     /// Whether the replica of a partition on `node` must not join the ISR.

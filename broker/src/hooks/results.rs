@@ -1,6 +1,6 @@
-//! Reports the errors and offsets in a response to the request log and the rules, while a thread writes the response.
+//! Reports the errors and offsets in a response to the request log and the fault injection rules, while the response is being written.
 //!
-//! They cannot read the finished response instead: it may contain file ranges, and a Produce with acks=0 has none.
+//! The finished response cannot be parsed instead, because it may contain file ranges, and a Produce with acks=0 has no response.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ impl Drop for Observing {
     }
 }
 
-/// Runs `write`, which calls the broker or polls a pending response. Also returns the first error that it has written.
+/// Runs `write`, which calls the broker or polls a pending response, and reports the results to `observer`. Also returns the first error in the response.
 ///
 /// `image` resolves topic ids. It should date from the request's arrival, because a topic may be deleted meanwhile.
 pub fn observe<T>(
@@ -49,7 +49,8 @@ pub fn observe<T>(
     OBSERVATIONS.with_borrow_mut(|all| all.push(Observation { observer, image, has_error: false }));
     let _observing = Observing;
     let (written, error) = with_first_error(write);
-    // An error that belongs to no part is that of the whole request.
+
+    // If no part has reported the error, report it for the request as a whole.
     if error.is_error() && OBSERVATIONS.with_borrow(|all| all.last().is_some_and(|own| !own.has_error)) {
         note_part(Part { error, ..Part::default() });
     }
@@ -57,17 +58,18 @@ pub fn observe<T>(
     (written, error)
 }
 
-/// Whether anybody observes the response that this thread is writing.
+/// Whether the response that this thread is writing has an observer.
 pub(crate) fn is_observed() -> bool {
     OBSERVATIONS.with_borrow(|all| !all.is_empty())
 }
 
-/// Reports a part of the response that this thread is writing. A negative offset means none.
+/// Reports a part of the response that this thread is writing. A negative offset is treated as absent.
 pub fn note_part(part: Part<'_>) {
     let offset = part.offset.filter(|offset| *offset >= 0);
     if offset.is_none() && !part.error.is_error() {
         return;
     }
+
     note_first(part.error);
     OBSERVATIONS.with_borrow_mut(|all| {
         for Observation { observer, image, has_error } in all {

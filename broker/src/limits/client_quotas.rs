@@ -1,7 +1,6 @@
 //! Client quotas: bytes that clients produce and fetch, and the time that their requests take (KIP-13, KIP-124).
 //!
-//! The response is sent at once. Then the connection is muted until the client's rate is down again (KIP-219). The rules
-//! are in [`metadata::quotas`]. Without any quota, a request only reads one flag.
+//! A throttled client gets its response immediately. The connection is then muted until the client's rate is within the quota again (KIP-219). The rules are in [`metadata::quotas`]. If no quota is set, the cost per request is reading one flag.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,15 +12,15 @@ use parking_lot::Mutex;
 use protocol::throttle::rate::{Rate, Window};
 use tokio::time::Instant;
 
-/// Above this number of rates, idle ones are removed. Clients choose their ids, so there may be many.
+/// Idle rates are removed once there are this many rates. There can be many, because clients choose their own ids.
 const RATES_BEFORE_CLEANUP: usize = 10_000;
 
-/// What is limited.
+/// The resource that a quota limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Limited {
     ProducedBytes,
     FetchedBytes,
-    /// Bytes of a ShareFetch. They count as fetched bytes, but are sent in any case: the member has acquired them.
+    /// The bytes of a ShareFetch. They count as fetched bytes, but are sent even above the quota, because the member has already acquired the records.
     AcquiredBytes,
     RequestTime,
 }
@@ -36,24 +35,24 @@ impl Limited {
     }
 }
 
-/// The client that a quota is for.
+/// The client that a quota applies to.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Consumer<'a> {
     pub(crate) user: &'a str,
     pub(crate) client_id: &'a str,
 }
 
-/// Until when a throttled connection is muted.
+/// The throttling state of one connection.
 #[derive(Debug, Default)]
 pub(crate) struct Muting {
-    /// In ms since the start of the broker; 0 if the connection is not muted.
+    /// When the connection is unmuted, in milliseconds since the broker started. 0 if it was never muted.
     until_ms: AtomicU64,
-    /// Whether another broker fetches on this connection. No quota counts its fetches.
+    /// Whether a follower fetches on this connection. Its fetches are exempt from client quotas.
     is_follower: AtomicBool,
 }
 
 impl Muting {
-    /// Another broker fetches on this connection.
+    /// Marks the connection as a follower's.
     pub(crate) fn follower(&self) {
         self.is_follower.store(true, Ordering::Relaxed);
     }
@@ -74,7 +73,7 @@ pub(crate) struct ClientQuotas {
 
 #[derive(Default)]
 struct Rates {
-    /// By the key of the quota, and those who share it.
+    /// The rates, by quota name and by the clients that share the quota.
     all: HashMap<(&'static str, Sharers), Rate>,
     /// The number of rates at which idle ones are removed next.
     cleanup_threshold: usize,
@@ -91,12 +90,12 @@ impl ClientQuotas {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    /// The quotas have changed.
+    /// Updates [`ClientQuotas::is_on`] after the quotas have changed.
     pub(crate) fn set(&self, image: &MetadataImage) {
         self.is_on.store(image.quotas.keys().any(is_of_clients), Ordering::Relaxed);
     }
 
-    /// Counts an amount. Returns the throttle time in ms.
+    /// Records `amount` against the client's quota. Returns the throttle time in milliseconds.
     pub(crate) fn record(
         &self,
         image: &MetadataImage,
@@ -106,19 +105,22 @@ impl ClientQuotas {
     ) -> u64 {
         let found = quota_of(&image.quotas, limited.key(), client.user, client.client_id);
         let Some(Quota { limit, sharers }) = found else { return 0 };
+
+        // Remove idle rates. Doubling the threshold keeps the amortized cost low when most rates are active.
         let now_ms = self.now_ms();
         let mut rates = self.rates.lock();
         if rates.all.len() >= rates.cleanup_threshold {
             rates.all.retain(|_, rate| !rate.is_idle(now_ms));
             rates.cleanup_threshold = (2 * rates.all.len()).max(RATES_BEFORE_CLEANUP);
         }
+
         let rate = rates.all.entry((limited.key(), sharers)).or_insert_with(|| Rate::new(self.window));
         let throttle_ms = rate.record(now_ms, amount, limit);
         match limited {
-            // The client has used the time already. So no wait is longer than a sample.
+            // The time has already been spent, so the throttle is capped at one sample window.
             Limited::RequestTime => throttle_ms.min(self.window.sample_ms()),
             Limited::FetchedBytes if throttle_ms > 0 => {
-                // These bytes are not sent.
+                // A throttled fetch is sent without its records, so do not count them.
                 rate.take_back(amount);
                 throttle_ms
             }
@@ -126,7 +128,7 @@ impl ClientQuotas {
         }
     }
 
-    /// The most bytes that a client may fetch at once.
+    /// The maximum number of bytes that the client's quota allows in one fetch.
     pub(crate) fn most_fetched(&self, image: &MetadataImage, client: Consumer<'_>) -> usize {
         let quota = quota_of(&image.quotas, Limited::FetchedBytes.key(), client.user, client.client_id);
         quota.map_or(usize::MAX, |quota| (quota.limit * self.window.shortest_ms() as f64 / 1000.0) as usize)
@@ -137,13 +139,13 @@ impl ClientQuotas {
         1 + u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX - 1)
     }
 
-    /// When the next request of a connection may be served. `None`: now.
+    /// When the connection's next request may be handled. `None` if it is not muted.
     pub(crate) fn muted_until(&self, muting: &Muting) -> Option<Instant> {
         let until_ms = muting.until_ms.load(Ordering::Relaxed);
         (until_ms > self.now_ms()).then(|| self.started + Duration::from_millis(until_ms))
     }
 
-    /// Makes the next request of a connection wait.
+    /// Mutes a connection for at least `throttle_ms`.
     pub(crate) fn mute(&self, muting: &Muting, throttle_ms: u64) {
         muting.until_ms.fetch_max(self.now_ms() + throttle_ms, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! The limits for connections and for the memory of requests, from the configuration.
+//! Derives the limits for connections and request memory from the configuration.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -21,9 +21,9 @@ pub struct Capacity {
     pub memory_bytes: usize,
     /// The memory of the process, which may run several nodes.
     pub process_memory: ProcessMemory,
-    /// The largest number of open files for connections.
+    /// The maximum number of file descriptors for this broker's connections.
     pub files: usize,
-    /// The same for all brokers of the process together, if there can be several.
+    /// The maximum for the connections of all brokers together, if the process can run several.
     pub shared_files: Option<usize>,
 }
 
@@ -73,6 +73,7 @@ pub(crate) fn connection_quotas(
     let settings = BrokerSettings::of(layers);
     let count = |n: i64| usize::try_from(n).unwrap_or(0);
     let rate = |n: i64| u32::try_from(n).unwrap_or(0);
+
     let own = |listener: &String| {
         let integer = |key| layers.listener_integer(listener, key);
         ListenerQuota {
@@ -80,6 +81,7 @@ pub(crate) fn connection_quotas(
             creation_rate: rate(integer("max.connection.creation.rate")),
         }
     };
+
     QuotaSettings {
         connections: count(settings.max_connections.into()),
         files: capacity.files,
@@ -90,7 +92,7 @@ pub(crate) fn connection_quotas(
         per_ip: count(settings.max_connections_per_ip.into()),
         per_ip_overrides: per_ip_overrides(&settings.max_connections_per_ip_overrides),
         listeners: listeners.iter().map(|listener| (listener.clone(), own(listener))).collect(),
-        // If there is only one listener, no other listener can give up a connection for it.
+        // Exempt the inter-broker listener only if there is another listener whose connections can be closed to make room.
         exempt: exempt.filter(|_| listeners.len() > 1).map(str::to_owned),
     }
 }
@@ -98,7 +100,7 @@ pub(crate) fn connection_quotas(
 /// The limits for single addresses. An unknown host is skipped with a warning.
 fn per_ip_overrides(text: &str) -> HashMap<IpAddr, usize> {
     let mut overrides = HashMap::new();
-    // The configuration has only texts that can be parsed.
+    // The value was validated with the configuration, so parsing does not fail.
     for (host, count) in parse_per_ip_overrides(text).unwrap_or_default() {
         let count = usize::try_from(count).unwrap_or(0);
         let found: Vec<IpAddr> = match host.parse() {

@@ -1,8 +1,6 @@
 //! Limits the decompression that the validation of produced batches may do on the threads that serve clients.
 //!
-//! A few KiB can expand to many MiB, and no field of a batch reliably gives the size. So the thread that serves the
-//! connection decompresses only a small amount. If the batch has more, its validation restarts as blocking work, while
-//! another thread serves the other connections. The connection's next request then runs that way too, if a slot is free.
+//! A few KiB can expand to many MiB, and no field of a batch reliably gives the size. So the thread that serves the connection decompresses only a small amount. If the batch is larger, its validation restarts as blocking work, while another thread serves the other connections. The connection's next request also runs as blocking work, if a slot is free.
 
 use net::{LogPause, ProcessMemory};
 use parking_lot::{Condvar, Mutex};
@@ -13,19 +11,18 @@ use tokio::time::Instant;
 
 use crate::blocking::aside;
 
-/// The most work that runs on the thread that serves the connection. Work is counted in bytes of lz4 or snappy, which
-/// decompress at 1 to 5 GB/s.
+/// The maximum work that runs on the thread that serves the connection. The unit of work is one byte of lz4 or snappy, which decompress at 1 to 5 GB/s.
 const INLINE_BYTES: usize = 1024 * 1024;
 /// After this much work, a connection yields to others before its next request.
 const TURN_BYTES: usize = INLINE_BYTES / 2;
 /// Decompressing gzip or zstd takes this many times longer.
 const SLOW_CODEC_WEIGHT: usize = 3;
-/// The weight of a compressed byte of gzip or zstd. Their blocks can take long to decode and still have no content.
+/// The work for each compressed byte of gzip or zstd. Their blocks can be slow to decode even if they produce no output.
 const SLOW_INPUT_WEIGHT: usize = 16;
 /// Compressing a record takes this many times longer than checking it.
 const REWRITE_WEIGHT: usize = 8;
 
-/// Limits how many large batches are open at once.
+/// Limits how many large batches are decompressed at once.
 ///
 /// A request cannot be parked once some of its batches are appended, so its thread waits here. That wait is short: a slot
 /// is held only for computation, never for IO.
@@ -42,12 +39,12 @@ impl DecompressionSlots {
         Self { free: Mutex::new(slots), freed: Condvar::new(), memory, warnings: LogPause::default() }
     }
 
-    /// The memory that one batch may take now. Ordinary batches are never refused, however little is free.
+    /// The memory that one batch may use now. It is at least [`ALWAYS_ALLOWED`], so ordinary batches are never rejected.
     pub(crate) fn free_memory(&self) -> usize {
         self.memory.free_bytes().max(ALWAYS_ALLOWED)
     }
 
-    /// Validates large batches in a slot, within the memory that is free by then.
+    /// Waits for a slot, and validates large batches within the memory that is free at that point.
     fn validate(&self, records: &mut [u8], args: &ValidateArgs<'_>) -> Result<Validated, ValidateError> {
         let validated = self.run(|| {
             validate::validate(records, &ValidateArgs { free_memory_bytes: self.free_memory(), ..*args })
@@ -104,7 +101,7 @@ impl DecompressionBudget {
         self.is_heavy
     }
 
-    /// The next batch is known to be heavy.
+    /// Marks the next batch as heavy in advance.
     pub(crate) fn expect_heavy(&mut self) {
         self.is_heavy = true;
     }
@@ -119,14 +116,14 @@ impl DecompressionBudget {
         self.used = 0;
     }
 
-    /// Calls [`validate::validate`]. If that is much work, another thread serves the other connections meanwhile.
+    /// Calls [`validate::validate`]. If that is expensive, another thread serves the other connections in the meantime.
     pub(crate) fn validate(
         &mut self,
         records: &mut [u8],
         args: &ValidateArgs<'_>,
         slots: &DecompressionSlots,
     ) -> Result<Validated, ValidateError> {
-        // The last batch of a turn may exceed what is left. Restarting it would waste what was decompressed so far.
+        // Validate inline if the batch looks light, and restart in a slot if it expands too far. The inline limit ignores the work already done in this turn, because a restart wastes what was decompressed.
         let expected = expected_work(records, args.compression);
         let is_light = !self.is_heavy && self.used < INLINE_BYTES && expected <= INLINE_BYTES;
         let inline_args =
@@ -140,6 +137,7 @@ impl DecompressionBudget {
             None => slots.validate(records, args),
         };
 
+        // Charge the work to the connection, weighted by the cost of the codec and of recompression.
         let reported = match &validated {
             Ok(done) if done.rewritten.is_some() => done.opened_bytes.saturating_mul(REWRITE_WEIGHT),
             Ok(done) if matches!(done.first.codec(), Some(Codec::Gzip | Codec::Zstd)) => {
@@ -147,7 +145,7 @@ impl DecompressionBudget {
             }
             Ok(done) => done.opened_bytes,
 
-            // An error does not say how much was decompressed before it.
+            // An error does not say how much was decompressed before it, so assume the worst.
             Err(_) if expected > 0 => usize::MAX,
             Err(_) => 0,
         };
@@ -158,7 +156,7 @@ impl DecompressionBudget {
     }
 }
 
-/// The work to expect before a batch is opened. It is 0 if the batch is neither decompressed nor compressed.
+/// Estimates the work for a batch from its header and size. Returns 0 if it needs neither decompression nor compression.
 fn expected_work(records: &[u8], topic: CompressionType) -> usize {
     let Some(source) = BatchHeader::parse(records).ok().and_then(|header| header.codec()) else { return 0 };
 

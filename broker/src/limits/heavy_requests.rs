@@ -1,6 +1,6 @@
-//! Requests that cause much work. Only a few run at a time, and not on the threads that serve other requests.
+//! Limits expensive requests. Only a few run at a time, and they do not block the threads that serve other requests.
 //!
-//! The table of APIs ([`crate::api`]) marks these requests.
+//! The API table ([`crate::api`]) marks these requests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,7 +10,7 @@ use net::tasks::aside;
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
-/// The slots for heavy requests. No slot is reserved for a waiting request: its connection may be busy with a slow peer.
+/// The slots for heavy requests. A freed slot is not reserved for a waiting request, because that request's connection may be blocked by a slow peer.
 pub(crate) struct Heavy {
     free: AtomicUsize,
     freed: Arc<Notify>,
@@ -29,7 +29,7 @@ impl Heavy {
         }
     }
 
-    /// The same for a request that is parked already.
+    /// Like [`Heavy::run`], for a request that is already parked.
     pub(crate) async fn run_in_turn<T>(&self, work: impl FnOnce() -> T) -> T {
         loop {
             match self.take() {

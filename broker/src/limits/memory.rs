@@ -1,7 +1,6 @@
 //! Derives defaults from the memory of a node, which in a container is the container's limit.
 //!
-//! Invariant: at its share, work waits or goes more slowly. Only group members are refused, because they cannot wait. Whatever
-//! has no share here is limited by the memory that is really free ([`net::ProcessMemory`]). An explicit setting replaces its share.
+//! Invariant: work that has used up its share waits or slows down. Only group members are rejected, because they cannot wait. Anything without a share is limited by the memory that is actually free ([`net::ProcessMemory`]). An explicitly set property overrides the corresponding share.
 
 use std::fmt;
 
@@ -17,13 +16,13 @@ const FETCH_SESSIONS: usize = 2;
 const REST: usize = 7;
 const WHOLE: usize = REQUESTS + GROUP_MEMBERS + CLEANER + REPLICA_FETCHES + FETCH_SESSIONS + REST;
 
-/// What a partition in a fetch session uses.
+/// The memory that one partition in a fetch session uses.
 const SESSION_PARTITION_BYTES: usize = 400;
-/// Enough for 100,000 partitions. Fetch sessions get more only as far as that is a tenth of the memory for requests.
+/// Enough memory for 100,000 partitions. Fetch sessions may use this or a tenth of the request memory, whichever is larger, but never more than their share.
 const AMPLE_SESSION_BYTES: usize = 100_000 * SESSION_PARTITION_BYTES;
-/// What the decompression of a large batch is expected to use.
+/// The expected memory use for decompressing one large batch.
 const DECOMPRESSION_BYTES: usize = 16 << 20;
-/// Apache Kafka has as many request handler threads.
+/// Matches the number of request handler threads in Apache Kafka.
 const MAX_DECOMPRESSIONS: usize = 8;
 
 /// The limits that follow from a node's memory and its settings.
@@ -34,7 +33,7 @@ pub(crate) struct MemoryShares {
     pub(crate) request_bytes: usize,
     /// `log.cleaner.dedupe.buffer.size`.
     pub(crate) cleaner_bytes: usize,
-    /// For the responses of all leaders. `None` if `replica.fetch.response.max.bytes` is set.
+    /// The memory for the fetch responses from all leaders together. `None` if `replica.fetch.response.max.bytes` is set.
     replica_fetch_bytes: Option<usize>,
     /// The partitions in all fetch sessions.
     pub(crate) session_partitions: usize,
@@ -45,7 +44,7 @@ pub(crate) struct MemoryShares {
 }
 
 impl MemoryShares {
-    /// The shares of `total_bytes`. None of them raises one of Kafka's defaults.
+    /// Divides `total_bytes` into shares. No resulting limit is higher than Kafka's default.
     pub(crate) fn new(total_bytes: usize, layers: &Layers<'_>) -> Self {
         let settings = BrokerSettings::of(layers);
         let share = |parts: usize| total_bytes / WHOLE * parts;
@@ -70,7 +69,7 @@ impl MemoryShares {
         }
     }
 
-    /// The most bytes that each of this many fetchers may ask for. A fetcher can have two requests in flight.
+    /// The maximum response size for each of `fetchers` fetchers. It allows for two requests in flight per fetcher.
     pub(crate) fn bytes_per_replica_fetch(&self, fetchers: usize) -> i32 {
         let bytes = self.replica_fetch_bytes.map(|bytes| bytes / fetchers.max(1) / 2);
         bytes.and_then(|bytes| i32::try_from(bytes).ok()).unwrap_or(i32::MAX)

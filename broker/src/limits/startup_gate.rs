@@ -1,7 +1,6 @@
 //! Delays requests until the broker is ready for clients.
 //!
-//! In KRaft mode the listeners open when the broker is ready. In ZooKeeper mode they open earlier, because the metadata
-//! comes in requests of the controller.
+//! In KRaft mode, the listeners open when the broker is ready. In ZooKeeper mode they must open earlier, because the metadata arrives in requests from the controller.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 /// Closed until the broker is ready.
 #[derive(Default)]
 pub(crate) struct Gate {
-    /// The same as `opened`, but cheaper to read for every request.
+    /// Mirrors `opened`, but is cheaper to read for every request.
     is_open: AtomicBool,
     opened: CancellationToken,
 }

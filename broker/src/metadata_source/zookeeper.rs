@@ -6,8 +6,7 @@
 //!   configurations, quotas, ACLs in ZooKeeper ──┘
 //! ```
 //!
-//! Invariant: an older state of a znode never replaces a newer one. A reader holds the lock [`ZkMetadata::turn`] from its
-//! read until the result is in [`ZkState`].
+//! Invariant: an older state of a znode never replaces a newer one. To ensure this, a reader holds the lock [`ZkMetadata::turn`] from the start of its read until the result is in [`ZkState`].
 //!
 //! The image is used for responses to clients, while replicas follow only LeaderAndIsr and StopReplica. There is one
 //! exception: a replica stops when the image shows that it was removed from its partition, because a broker that was
@@ -43,9 +42,9 @@ use crate::metadata_source::{MetadataSource, SourceRules};
 
 pub(crate) use self::fencing::{Arrival, LogState};
 
-/// The most znodes that a refresh reads while it holds the lock. Other changes wait meanwhile.
+/// The maximum number of znodes that a refresh reads while it holds the lock. Other changes wait in the meantime.
 const REFRESH_STEP: usize = 500;
-/// How long a refresh waits for one step. While ZooKeeper is unreachable, the known state is the newest available.
+/// How long a refresh waits for one batch of reads. After a timeout, the last known state is used.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The controller that sent the last UpdateMetadata.
@@ -55,22 +54,21 @@ pub struct ControllerNode {
     pub id: i32,
     /// The epoch of the controller.
     pub epoch: i32,
-    /// Its host, on the listener between brokers.
+    /// The controller's host on the inter-broker listener.
     pub host: String,
-    /// Its port, on the listener between brokers.
+    /// The controller's port on the inter-broker listener.
     pub port: u16,
 }
 
-/// Znodes by their paths, as they are now. `None`: the znode does not exist.
+/// Paths with their current znodes. `None` means that the znode does not exist.
 pub type Znodes = Vec<(String, Option<Znode>)>;
 
 /// Reads znodes on demand. This is needed because the configuration of a new topic has no change notification.
 pub trait ZnodeReader: Send + Sync + 'static {
-    /// Reads these paths, and waits until ZooKeeper responds: a topic without its configuration could lose records.
+    /// Reads these paths, and waits for as long as ZooKeeper takes to respond. A topic that ran without its configuration could lose records.
     fn read(&self, paths: Vec<String>) -> Pin<Box<dyn Future<Output = Znodes> + Send>>;
 
-    /// Sets the data of a znode, and creates it and its parents if they are missing. Only the oldest consumers need this, for
-    /// their offsets. A reader that cannot write refuses them.
+    /// Sets the data of a znode, and creates it and its parents if they are missing. This is needed only for the oldest consumers, which store their offsets in ZooKeeper. The default implementation returns UNSUPPORTED_VERSION.
     fn write(
         &self,
         _path: String,
@@ -99,7 +97,7 @@ struct Shared {
 struct Inner {
     state: ZkState,
     changes: mpsc::UnboundedSender<Arc<MetadataDelta>>,
-    /// Taken by the source.
+    /// The receiver for `changes`, until [`ZkMetadata::source`] takes it.
     unread: Option<mpsc::UnboundedReceiver<Arc<MetadataDelta>>>,
 }
 
@@ -120,7 +118,7 @@ impl ZkMetadata {
         }
     }
 
-    /// The source for [`crate::NodeServices`]. Only the first one gets the changes.
+    /// Returns the source for [`crate::NodeServices`]. Only the source from the first call receives changes.
     pub fn source(&self) -> Box<dyn MetadataSource> {
         Box::new(Source {
             changes: self.shared.inner.lock().unread.take(),
@@ -133,13 +131,12 @@ impl ZkMetadata {
         self.shared.znodes.clone()
     }
 
-    /// The lock to hold from a read in ZooKeeper until [`ZkMetadata::observe`] has its result.
+    /// Returns the lock that must be held from the start of a ZooKeeper read until its result has been passed to [`ZkMetadata::observe`].
     pub fn turn(&self) -> Arc<tokio::sync::Mutex<()>> {
         Arc::clone(&self.shared.turn)
     }
 
-    /// Applies znodes with configurations, quotas, SCRAM credentials and ACLs that are new or have
-    /// changed. The first call has all of them. The broker does not start without it. Returns the offset of the change.
+    /// Applies new or changed znodes with configurations, quotas, SCRAM credentials and ACLs. The first call must include all such znodes, and the broker does not start before that call. Returns the metadata offset of the change.
     pub fn observe(&self, znodes: &[(String, Option<Znode>)]) -> i64 {
         let mut inner = self.shared.inner.lock();
         let delta = inner.state.observe(znodes);
@@ -147,15 +144,14 @@ impl ZkMetadata {
         inner.state.offset()
     }
 
-    /// Reads the configurations of these resources again. Another broker may have changed them, and its notification may
-    /// still be on its way. Returns the offset of the newest state, which is the known one if ZooKeeper times out.
+    /// Reads the configurations of these resources again, because another broker may have changed them and the change notification may not have arrived yet. Returns the newest metadata offset. If ZooKeeper times out, the last known configurations stay in place.
     pub(crate) async fn refresh(&self, resources: impl Iterator<Item = ConfigResource>) -> i64 {
         let paths = self.shared.inner.lock().state.config_paths(resources);
         self.reread(&paths).await;
         self.shared.inner.lock().state.offset()
     }
 
-    /// Whether neither the topic's znode nor its configuration is left, as after a deletion. False if that is unknown.
+    /// Whether both the topic's znode and its configuration znode are gone, as after a deletion. Returns false if ZooKeeper times out.
     pub(crate) async fn is_deleted(&self, topic: &str) -> bool {
         let read = self
             .shared
@@ -197,7 +193,7 @@ impl ZkMetadata {
         }
     }
 
-    /// The newest metadata that this broker knows. It may not have applied it yet.
+    /// The newest metadata that this broker has received. The applier may not have applied it yet.
     pub fn image(&self) -> MetadataImage {
         self.shared.inner.lock().state.image().clone()
     }
@@ -207,7 +203,7 @@ impl ZkMetadata {
         self.shared.inner.lock().state.observed()
     }
 
-    /// Reads the configurations of those topics that are new. The logs are created with them.
+    /// Prefetches the configurations of the topics that are new, so that their logs are created with the right configuration.
     pub(crate) async fn read_configs(&self, topics: impl Iterator<Item = (&str, Uuid)>) {
         let paths = self.shared.inner.lock().state.unread_configs(topics);
         if !paths.is_empty() {
@@ -266,7 +262,7 @@ impl ZkMetadata {
         self.apply_control_request(Stamp::from(request), arrival, |state| state.stop_replica(request, logs))
     }
 
-    /// The roles of all replicas here.
+    /// The roles of all local replicas.
     pub(crate) fn roles(&self) -> LocalChanges {
         self.shared.inner.lock().state.roles()
     }
@@ -292,13 +288,13 @@ impl Shared {
         let Some(mut delta) = delta else { return };
         let provenance = delta.after().provenance;
         delta.set_provenance(provenance.last_offset, provenance.last_epoch, clock::now_ms());
-        // The source is gone only while the node stops.
+        // The receiver is dropped only when the node stops.
         let _ = inner.changes.send(Arc::new(delta));
         self.begun.cancel();
     }
 }
 
-/// The node of the controller, if the request has its address.
+/// Returns the controller that sent the request, if the request includes its address on `listener`.
 fn controller_in(request: &UpdateMetadataRequest, listener: &str) -> Option<ControllerNode> {
     let broker = request.live_brokers.iter().find(|broker| broker.id == request.controller_id)?;
     let endpoint = broker.endpoints.iter().find(|endpoint| endpoint.listener == listener)?;

@@ -11,15 +11,15 @@ pub(crate) struct Cleaning(Mutex<CleaningCounts>);
 /// The work of the log cleaner since the start.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CleaningCounts {
-    /// Logs that were cleaned. A log counts each time.
+    /// The number of completed cleanings. A log that is cleaned repeatedly is counted each time.
     pub logs: u64,
     /// The end of the last cleaning.
     pub last_end: Option<Instant>,
-    /// The longest time for one log.
+    /// The duration of the longest cleaning.
     pub longest: Duration,
     /// The sizes of the cleaned part of the last log, before and after.
     pub last_bytes: (u64, u64),
-    /// Partitions that are not cleaned before a restart, because their files are damaged.
+    /// The number of partitions that are excluded from cleaning until a restart, because their files are corrupt.
     pub uncleanable: usize,
 }
 
@@ -28,7 +28,7 @@ impl Cleaning {
         *self.0.lock()
     }
 
-    /// A log was cleaned. `bytes` are its sizes before and after.
+    /// Records a completed cleaning. `bytes` is the size before and after.
     pub(crate) fn cleaned(&self, began: Instant, bytes: (u64, u64)) {
         let mut counts = self.0.lock();
         counts.logs += 1;
@@ -37,7 +37,7 @@ impl Cleaning {
         counts.last_bytes = bytes;
     }
 
-    /// A partition cannot be cleaned any more.
+    /// Counts a partition as uncleanable.
     pub(crate) fn gave_up(&self) {
         self.0.lock().uncleanable += 1;
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The questions to transaction coordinators whether a partition belongs to a transaction.
+/// Counts the requests to transaction coordinators that verify whether a partition is in a transaction.
 #[derive(Debug, Default)]
 pub(crate) struct Verifications {
     answered: AtomicU64,
@@ -13,7 +13,7 @@ pub(crate) struct Verifications {
 }
 
 impl Verifications {
-    /// A question has its response.
+    /// Records a completed verification.
     pub(crate) fn answered(&self, took: Duration, is_refused: bool) {
         let nanoseconds = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         self.answered.fetch_add(1, Ordering::Relaxed);
@@ -30,7 +30,7 @@ impl Verifications {
     }
 }
 
-/// The transactions that are decided, but cannot end now.
+/// The backlog of transactions that are decided, but cannot be completed yet.
 #[derive(Debug, Default)]
 pub(crate) struct MarkerBacklog {
     markers: AtomicU64,
@@ -38,7 +38,7 @@ pub(crate) struct MarkerBacklog {
 }
 
 impl MarkerBacklog {
-    /// Notes how many markers wait for another attempt, and how many ends of transactions are not in the log.
+    /// Sets the number of markers that are waiting for a retry, and the number of unwritten completion records.
     pub(crate) fn set(&self, markers: usize, ends: usize) {
         self.markers.store(markers as u64, Ordering::Relaxed);
         self.ends.store(ends as u64, Ordering::Relaxed);
@@ -62,24 +62,24 @@ impl Acknowledged {
 /// The verifications of transactions since the start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct VerificationCounts {
-    /// Questions that were answered.
+    /// The number of completed verifications.
     pub answered: u64,
-    /// Questions with an error as answer.
+    /// The number of verifications that returned an error.
     pub refused: u64,
-    /// The time until the responses, in total.
+    /// The total time spent waiting for the responses.
     pub time: Duration,
 }
 
 /// The transactions on a broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TransactionSnapshot {
-    /// The producers that the replicas on this broker know.
+    /// The number of producers that have state in this broker's replicas.
     pub producers: usize,
     /// Partitions that this broker leads, with a transaction that should have ended long ago.
     pub late: usize,
-    /// Markers that wait for a leader or for another attempt, and ends of transactions that are not in the log yet.
+    /// The number of markers that are waiting for a leader or a retry, and the number of unwritten completion records.
     pub backlog: (u64, u64),
-    /// The questions to coordinators.
+    /// The verification requests to transaction coordinators.
     pub verifications: VerificationCounts,
 }
 
@@ -94,7 +94,7 @@ pub struct ShareSnapshot {
     pub partitions: Vec<SharePartitionSnapshot>,
 }
 
-/// A partition, as one share group reads it.
+/// The state of one partition for one share group.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SharePartitionSnapshot {
     /// The group.
@@ -103,8 +103,8 @@ pub struct SharePartitionSnapshot {
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// Records from the first unfinished one to the last one that a member has had.
+    /// The number of records from the first unfinished one to the last one that was delivered to a member.
     pub records: i64,
-    /// Ranges of records in the same state.
+    /// The number of ranges of records that are in the same state.
     pub ranges: usize,
 }

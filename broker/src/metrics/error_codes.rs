@@ -1,7 +1,6 @@
 //! Counts the error codes in the response that a thread is writing.
 //!
-//! The table of APIs knows the fields with error codes. Produce, Fetch and ApiVersions write their
-//! responses by hand and call [`note`]. If the request is not watched, a call costs one read of a cell.
+//! The API table lists the fields that contain error codes. Produce, Fetch and ApiVersions encode their responses directly, and call [`note`] instead. If the request is not watched, a call only reads thread-local cells.
 
 use std::cell::{Cell, RefCell};
 
@@ -13,7 +12,7 @@ use protocol::{Decodable, ErrorCode, request};
 pub(crate) struct Tally {
     /// The number of fields with NONE.
     pub(crate) none: u64,
-    /// The other codes in the order of their first field, with the number of fields.
+    /// Each other code with the number of fields that contain it, in order of first occurrence.
     pub(crate) errors: Vec<(i16, u64)>,
 }
 
@@ -41,32 +40,31 @@ thread_local! {
 
 /// Runs `write`, and also returns the first error in the response that it has written, or NONE.
 ///
-/// `write` is a call of the broker, or one poll of a pending answer. Of these, the one that completes the response has
-/// the error.
+/// `write` is a call into the broker, or one poll of a pending response. Only the call that completes the response returns the error.
 pub fn with_first_error<T>(write: impl FnOnce() -> T) -> (T, ErrorCode) {
     let outer = FIRST.replace(Some(ErrorCode::NONE));
     let written = write();
     (written, FIRST.replace(outer).unwrap_or(ErrorCode::NONE))
 }
 
-/// Notes a code only for [`with_first_error`], and not for the metrics.
+/// Records a code for [`with_first_error`] only, without counting it in the metrics.
 pub(crate) fn note_first(code: ErrorCode) {
     if code.is_error() && FIRST.get() == Some(ErrorCode::NONE) {
         FIRST.set(Some(code));
     }
 }
 
-/// From now on, this thread writes a response whose codes count.
+/// Starts counting the codes in the response that this thread writes next.
 pub(crate) fn begin() {
     TALLY.set(Some(Tally::default()));
 }
 
-/// The codes that were noted since [`begin`].
+/// Stops counting, and returns the codes recorded since [`begin`].
 pub(crate) fn end() -> Tally {
     TALLY.take().unwrap_or_default()
 }
 
-/// Notes a code in the response that this thread is writing.
+/// Records a code in the response that this thread is writing.
 pub(crate) fn note(code: ErrorCode) {
     note_first(code);
     TALLY.with_borrow_mut(|tally| {
@@ -80,17 +78,17 @@ fn is_watched() -> bool {
     TALLY.with_borrow(Option::is_some) || FIRST.get().is_some()
 }
 
-/// Passes the error codes of a response to the function. A column of the table of APIs has these functions.
+/// A function that passes each error code of a response to a callback. The API table has one for each API.
 pub(crate) type CodesOf<R> = fn(&R, &mut dyn FnMut(i16));
 
-/// Notes the codes of a whole response.
+/// Records all codes of a response.
 pub(crate) fn note_answer<R>(response: &R, codes: CodesOf<R>) {
     if is_watched() {
         codes(response, &mut |code| note(ErrorCode(code)));
     }
 }
 
-/// Notes the codes of a response that the controller encoded. `frame` is the frame without the size field.
+/// Records the codes of a response that the controller has encoded. `frame` excludes the size field.
 pub(crate) fn note_frame<R: Decodable>(api_key: i16, version: i16, frame: &Bytes, codes: CodesOf<R>) {
     if is_watched()
         && let Ok((_, body)) = request::parse_response_header(api_key, version, frame)

@@ -11,7 +11,7 @@ use protocol::versions;
 
 use crate::blocking::serving_threads;
 
-/// The upper limits of the buckets for request times, in ms. One more bucket has the longer times.
+/// The upper bounds of the buckets for request times, in ms. An additional bucket counts longer times.
 pub const BUCKETS_MS: [f64; 17] = [
     0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0, 250.0, 500.0, 1_000.0, 2_500.0, 5_000.0,
     10_000.0,
@@ -40,15 +40,15 @@ const fn bucket_ns() -> [u64; BUCKETS_MS.len()] {
 struct ApiCounters {
     versions: [AtomicU64; VERSIONS],
     buckets: [AtomicU64; BUCKETS_NS.len() + 1],
-    /// Time of work, in ns.
+    /// The time spent working, in ns.
     local_ns: AtomicU64,
-    /// Time of waiting, in ns: for records, other members or the controller.
+    /// The time spent waiting for records, other group members or the controller, in ns.
     remote_ns: AtomicU64,
     /// The number of sent responses. `sent_ns` is the time for sending them.
     sent: AtomicU64,
     sent_ns: AtomicU64,
     succeeded: AtomicU64,
-    /// Requests that were parked, minus requests that are no longer parked. One shard alone may have a negative value.
+    /// The number of parked requests. A single shard's value can be negative, because a request may be parked and completed on different threads.
     waiting: AtomicI64,
 }
 
@@ -76,9 +76,9 @@ pub struct ApiSnapshot {
     /// The number of requests by time, from the start of the handling to the response.
     /// The buckets are [`BUCKETS_MS`] and one for longer times. They are not cumulative.
     pub times: [u64; BUCKETS_MS.len() + 1],
-    /// The total time of work.
+    /// The total time spent working.
     pub local: Duration,
-    /// The total time of waiting.
+    /// The total time spent waiting.
     pub remote: Duration,
     /// The number of sent responses.
     pub sent: u64,
@@ -128,12 +128,13 @@ impl Requests {
         shard.0.get(usize::from(index))
     }
 
-    /// A request has its response, or needs none.
+    /// Records a completed request, including one that needs no response.
     pub(super) fn finished(&self, api_key: i16, version: i16, local: Duration, remote: Duration) {
         let Some(counters) = self.of(api_key) else { return };
         let ns = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         let (local, remote) = (ns(local), ns(remote));
-        // An ApiVersions request may have any version.
+
+        // An ApiVersions request may have any version. Count out-of-range versions as 0.
         let version = usize::try_from(version).ok().filter(|v| *v < VERSIONS).unwrap_or(0);
         counters.versions[version].fetch_add(1, Ordering::Relaxed);
         let bucket = BUCKETS_NS.partition_point(|bound| *bound < local.saturating_add(remote));
@@ -144,7 +145,7 @@ impl Requests {
         }
     }
 
-    /// A response was sent.
+    /// Records the time that sending a response took.
     pub(super) fn sent(&self, api_key: i16, took: Duration) {
         if let Some(counters) = self.of(api_key) {
             counters.sent.fetch_add(1, Ordering::Relaxed);
@@ -152,14 +153,14 @@ impl Requests {
         }
     }
 
-    /// A response had NONE in this many error code fields.
+    /// Counts `count` error code fields that contain NONE.
     pub(super) fn succeeded(&self, api_key: i16, count: u64) {
         if let Some(counters) = self.of(api_key) {
             counters.succeeded.fetch_add(count, Ordering::Relaxed);
         }
     }
 
-    /// A request is parked (1), or no longer parked (-1).
+    /// Adds `change` to the number of parked requests: 1 when a request is parked, and -1 when it completes.
     pub(super) fn wait(&self, api_key: i16, change: i64) {
         if let Some(counters) = self.of(api_key) {
             counters.waiting.fetch_add(change, Ordering::Relaxed);

@@ -10,17 +10,17 @@ pub enum Flow {
     BytesIn,
     /// Bytes of batches that were sent to consumers.
     BytesOut,
-    /// Bytes of batches that were refused because they are too large.
+    /// Bytes of batches that were rejected because they are too large.
     BytesRejected,
     /// Appended records.
     MessagesIn,
     /// Partitions in Produce requests.
     ProduceRequests,
-    /// Partitions in Produce requests that failed. As in Kafka, errors that a client has to expect do not count.
+    /// Partitions in Produce requests that failed. As in Kafka, errors that are expected in normal operation are not counted.
     ProduceFailures,
     /// Reads of a partition for Fetch requests. A parked fetch reads several times.
     FetchRequests,
-    /// Reads for Fetch requests that failed. Errors that a client has to expect do not count.
+    /// Reads for Fetch requests that failed. Errors that are expected in normal operation are not counted.
     FetchFailures,
     /// Syncs of the log.
     Flushes,
@@ -52,14 +52,13 @@ impl Traffic {
         self.0[flow as usize].fetch_add(n, Ordering::Relaxed);
     }
 
-    /// Adds to a counter that only changes under a certain lock.
-    /// The caller holds this lock, so no atomic addition is needed.
+    /// Adds to a counter that is only ever changed under one lock. The caller holds that lock, so no atomic addition is needed.
     pub(crate) fn add_locked(&self, flow: Flow, n: u64) {
         let counter = &self.0[flow as usize];
         counter.store(counter.load(Ordering::Relaxed).wrapping_add(n), Ordering::Relaxed);
     }
 
-    /// The log was synced. The sync began at `began`.
+    /// Records a sync of the log that began at `began` and has just ended.
     pub(crate) fn flushed(&self, began: Instant) {
         self.add(Flow::Flushes, 1);
         self.add(Flow::FlushNanoseconds, u64::try_from(began.elapsed().as_nanos()).unwrap_or(0));

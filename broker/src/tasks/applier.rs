@@ -1,5 +1,4 @@
-//! Follows the metadata. Each committed change first updates the
-//! replicas and the coordinators. Then the API handlers see it.
+//! The metadata applier. It applies each committed metadata change to the replicas and the coordinators, and then publishes the new image to the API handlers.
 
 use std::sync::Arc;
 
@@ -17,8 +16,7 @@ use crate::metadata_cache::{GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION
 use crate::replica::manager::LeadershipChange;
 use crate::replica::partition::Partition;
 
-/// Applies one change on another thread. If that thread hangs in a log directory, it is abandoned
-/// when the directory is held back or given up. Another thread then starts again without the directory.
+/// Applies one change on a blocking thread. If that thread hangs in a log directory, it is abandoned once the directory is marked as skipped or goes offline. A new thread then applies the same change without that directory.
 pub(crate) async fn apply_aside(ctx: &Arc<Context>, delta: &Arc<MetadataDelta>) {
     loop {
         let hangs = ctx.replicas.applier_hangs();
@@ -30,22 +28,29 @@ pub(crate) async fn apply_aside(ctx: &Arc<Context>, delta: &Arc<MetadataDelta>) 
     }
 }
 
-/// The whole applied metadata as one change.
+/// Returns the current image as a delta from the empty image. Applying it retries the replica changes that have failed or were postponed.
 pub(crate) fn all(ctx: &Context) -> Arc<MetadataDelta> {
     let image = MetadataImage::clone(&ctx.metadata.image());
     let mut delta = MetadataDelta::between(MetadataImage::empty(), image);
+
+    // In ZooKeeper mode, the roles of the replicas come from control requests instead of the image.
     if let Some(zk_metadata) = &ctx.zk_metadata {
         delta.set_local_changes(zk_metadata.roles());
     }
     Arc::new(delta)
 }
 
-/// Applies one change. This blocks on file operations.
+/// Applies one metadata change, and publishes the new image. This blocks on file operations.
 pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
+    // Revoke the previous thread's permission to apply metadata, in case that thread is still hung.
     let attempt = ctx.replicas.begin_turn();
+
+    // Announce the image before the replicas and coordinators act on it. For example, a group shard that is loaded below checks its offsets against the topics in this image.
     let image = Arc::new(delta.after().clone());
     ctx.metadata.announce(image.clone());
     ctx.groups.metadata_coming(image.clone());
+
+    // Apply changes to the dynamic broker configuration, including the connection limits.
     report_invalid_cleanup(ctx, delta);
     let is_broker = |r: &ConfigResource| r.kind == resource_type::BROKER;
     if delta.changes.configs.iter().any(is_broker) {
@@ -58,14 +63,18 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
         });
         ctx.bounds.quotas.set(quotas);
     }
-    // The node itself looks after those of controllers: they are needed before a broker runs, and without one.
+
+    // Reload the keystores. The node reloads those of the controller listeners itself, because they are needed before the broker starts, and on nodes without a broker.
     for stores in ctx.config.stores.iter().filter(|stores| !stores.is_of_controllers) {
         stores.follow(ctx.config.node_id, &ctx.config.properties, delta);
     }
+
     if delta.changes.quotas {
         ctx.client_quotas.set(&image);
         ctx.bounds.quotas.limit_addresses(connection_rates(&image.quotas));
     }
+
+    // A coordinator maps each key to a partition of its internal topic, so it needs the partition count.
     let partitions = |topic| coordinator_partitions(delta, topic);
     if let Some(count) = partitions(GROUP_METADATA_TOPIC) {
         ctx.groups.set_partitions(count);
@@ -77,26 +86,37 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
         ctx.share_states.set_partitions(count);
     }
     ctx.transactions.set_version(image.features.level(TRANSACTION_VERSION));
+
+    // Create and delete replicas, and change their roles. Stop if a disk hung and another thread has taken over, because that thread applies the whole change again.
     let changes = ctx.replicas.apply(delta, &attempt);
     if attempt.is_over() {
         return;
     }
+
+    // Load or unload the coordinator shards whose partitions changed leader. Also unload the share group state of the partitions that this broker has stopped leading.
     for change in &changes {
         update_coordinator(ctx, change);
     }
     let lost = changes.iter().filter(|change| !change.leads);
     ctx.shares.resign(&lost.map(|lost| (lost.partition.topic_id, lost.partition.name.partition)).collect());
+
+    // Publish only now, so that no handler sees this broker as a leader before its replica is ready.
     ctx.metadata.publish(image);
     ctx.groups.metadata_changed(delta);
     crate::hooks::changes::tell();
+
+    // Send the next heartbeat early, because clients wait until every broker knows about a new topic.
     if delta.adds_or_removes_partitions() {
         ctx.lifecycle.tell_applied();
     }
+
     if !delta.changes.brokers.is_empty() {
         ctx.lifecycle.report_fencing(delta);
-        // A fenced broker may not join an ISR. If it lacks records, writes no longer wait for it.
+        // A fenced broker cannot join an ISR, so writes stop waiting for it to catch up. This may let high watermarks advance.
         ctx.replicas.active().iter().for_each(|partition| partition.commit());
     }
+
+    // Complete the delayed requests of deleted replicas, now that the published image shows the deletion. Then let the coordinators drop their state for the deleted topics.
     for change in changes.iter().filter(|change| change.is_deleted) {
         change.partition.complete_delayed_requests();
     }
@@ -106,7 +126,7 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     }
 }
 
-/// Passes the settings on to the parts that keep a copy.
+/// Passes the current settings to the components that keep their own copy.
 pub(crate) fn follow_settings(ctx: &Context) {
     let settings = ctx.settings.load();
     ctx.groups.set_assignment_intervals([
@@ -114,12 +134,14 @@ pub(crate) fn follow_settings(ctx: &Context) {
         settings.group_share_assignment_interval_ms,
         settings.group_streams_assignment_interval_ms,
     ]);
+
+    // The controller learns of cordoned directories from heartbeats, so send one early.
     if ctx.replicas.cordon(&settings.cordoned_log_dirs) {
         ctx.lifecycle.tell_applied();
     }
 }
 
-/// Logs the stored values that suspend retention and compaction. The metadata source has logged its own gaps.
+/// Logs an error for each changed configuration that is invalid, and therefore suspends retention and compaction. Skips missing or unreadable configurations (`gaps`), which the metadata source has already logged.
 fn report_invalid_cleanup(ctx: &Context, delta: &MetadataDelta) {
     let image = delta.after();
     for resource in delta.changes.configs.iter().filter(|resource| !image.gaps.configs.contains(*resource)) {
@@ -133,7 +155,7 @@ fn report_invalid_cleanup(ctx: &Context, delta: &MetadataDelta) {
     }
 }
 
-/// Automation sets keys that have no meaning here, and must not fail. But nobody should believe that they act.
+/// Logs each changed dynamic property that has no effect in minikafka. Such properties are accepted so that automation does not fail, but operators should know that they are ignored.
 fn log_ineffective_properties(ctx: &Context, delta: &MetadataDelta) {
     let layers = Layers::of(&ctx.config.properties);
     for resource in [ConfigResource::broker(ctx.config.node_id), ConfigResource::cluster_default()] {
@@ -148,12 +170,12 @@ fn log_ineffective_properties(ctx: &Context, delta: &MetadataDelta) {
     }
 }
 
-/// The leader of a partition has recovered, and begins to lead. If the partition has groups, they are loaded now.
+/// Called when a leader has completed its recovery and starts serving. If the partition belongs to a coordinator's internal topic, loads the coordinator's state.
 pub(crate) fn recovered_leader(ctx: &Context, partition: &Arc<Partition>) {
     update_coordinator(ctx, &LeadershipChange { partition: partition.clone(), leads: true, is_deleted: false });
 }
 
-/// The leader of a coordinator's partition is the coordinator of what this partition has.
+/// Updates the coordinator if the partition belongs to its internal topic. The leader of such a partition is the coordinator for the groups or transactions stored in it.
 fn update_coordinator(ctx: &Context, change: &LeadershipChange) {
     if &*change.partition.name.topic == GROUP_METADATA_TOPIC {
         load_or_resign(ctx, &ctx.groups, change);
@@ -164,43 +186,46 @@ fn update_coordinator(ctx: &Context, change: &LeadershipChange) {
     }
 }
 
-/// Starts the load of a coordinator's partition, or resigns as its coordinator.
+/// Starts loading a coordinator's shard if this broker now leads the partition. Otherwise unloads the shard.
 fn load_or_resign<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, change: &LeadershipChange) {
     let partition = &change.partition;
     let index = partition.name.partition;
     let Ok((epoch, is_elected)) = partition.enter().map(|state| (state.leader_epoch, state.is_elected()))
     else {
-        // The partition hangs in a log directory that has failed.
+        // The partition cannot be locked, because its log directory has hung and gone offline.
         coordinator.resign(index, None);
         return;
     };
+
     if !change.leads {
-        // The partition is deleted or has another leader. After a deletion, a new topic of the same name may
-        // start at epoch 0. A leader that must first recover may still begin to lead in this same epoch.
+        // The partition was deleted, has another leader, or must recover before this broker leads it. A recovering leader later loads the shard in this same epoch, so resign with the previous epoch. After a deletion, pass no epoch, because a new topic with the same name may start at epoch 0.
         let last_epoch = if is_elected { epoch - 1 } else { epoch };
         let epoch_may_restart = change.is_deleted || epoch < 0;
         coordinator.resign(index, (!epoch_may_restart).then_some(last_epoch));
         return;
     }
+
+    // The coordinator responds to a write only once it is committed, so it must follow the high watermark.
     let weak_coordinator = Arc::downgrade(coordinator);
     partition.on_commit(move |high_watermark| {
         if let Some(coordinator) = weak_coordinator.upgrade() {
             coordinator.on_high_watermark(index, high_watermark);
         }
     });
+
     if let Some(load) = coordinator.begin_load(index, epoch) {
         ctx.loader.load(partition, coordinator.clone(), load);
     }
 }
 
-/// The number of partitions of a coordinator's topic. Our controller refuses to add any, but Apache Kafka's does not, and a
-/// tool can write them to ZooKeeper.
+/// Returns the partition count of a coordinator's topic, and logs an error if it has grown. minikafka's controller rejects adding partitions to these topics, but Apache Kafka's allows it, and a tool can write them to ZooKeeper.
 fn coordinator_partitions(delta: &MetadataDelta, name: &str) -> Option<i32> {
     let topic = delta.after().topics.by_name(name)?;
     let (before, now) = (
         delta.before().topics.by_id(topic.id).map_or(0, |topic| topic.partitions.len()),
         topic.partitions.len(),
     );
+
     if (1..now).contains(&before) {
         tracing::error!(
             "{name} has grown from {before} to {now} partitions. Most groups or transactional ids now belong to another \

@@ -1,12 +1,8 @@
 //! The log cleaner. It compacts the logs of topics with `cleanup.policy` compact, the dirtiest log first.
 //!
-//! It has `log.cleaner.threads` workers. If no topic needs compaction, they wait until one
-//! does. Otherwise each worker checks the logs every `log.cleaner.backoff.ms`, and
-//! continues at once while there is something to clean. The work runs on the threads for
-//! blocking calls. It holds a partition's lock only for short moments ([`storage::compaction`]).
+//! It has `log.cleaner.threads` workers, which sleep while no topic is compacted. Otherwise each worker checks the logs every `log.cleaner.backoff.ms`, and keeps cleaning as long as any log is due. The work runs on blocking threads, and holds a partition's lock only briefly ([`storage::compaction`]).
 //!
-//! Retention leaves a log alone while it is cleaned, or a long cleaning would never find its segments again. The
-//! worker applies retention itself afterwards.
+//! Retention skips a log that is being cleaned. Otherwise it could keep deleting the segments that a long cleaning is about to replace. The worker applies retention itself afterwards.
 
 mod replicated;
 mod schedule;
@@ -43,22 +39,23 @@ use crate::replica::manager::{FlushRequest, ReplicaManager};
 use crate::replica::partition::{LockedLog, Partition};
 use crate::tasks::maintenance;
 
-/// The longest pause for `log.cleaner.io.max.bytes.per.second`. After it, the worker reads the setting again.
+/// The longest single sleep for `log.cleaner.io.max.bytes.per.second`. The worker reads the property again after each sleep.
 const MAX_THROTTLE_SLEEP: Duration = Duration::from_millis(100);
-/// Shorter pauses are added up.
+/// The shortest sleep for throttling. Shorter pauses accumulate until they reach this.
 const MIN_THROTTLE_SLEEP: Duration = Duration::from_millis(2);
-/// After this time without a confirmation of the ISR, a cleaning goes on and keeps all tombstones and markers.
+/// How long a follower waits for confirmation of the ISR. After a timeout, it cleans the log but keeps all tombstones and transaction markers.
 const ISR_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Keeps the configured number of workers until the tasks are
-/// cancelled. With `log.cleaner.enable=false`, it ends at once.
+/// Keeps `log.cleaner.threads` workers running until the tasks are cancelled. Returns immediately if `log.cleaner.enable` is false.
 pub(crate) async fn run(ctx: Arc<Context>, tasks: Tasks) {
     if !ctx.settings().log_cleaner_enable {
         return;
     }
+
     let cancel = tasks.cancelled();
     let cleaner = Arc::new(Cleaner::new(ctx.clone(), cancel.clone()));
     loop {
+        // The thread count can change with the metadata. Missing workers are started here, and surplus workers exit by themselves.
         let mut configs = ctx.metadata.changed();
         while cleaner.try_add_worker() {
             tasks.spawn(cleaner.clone().work());
@@ -71,12 +68,13 @@ pub(crate) async fn run(ctx: Arc<Context>, tasks: Tasks) {
 }
 
 /// Cleans each log that is due, without waiting for `log.cleaner.backoff.ms`. Internal topics are left to the workers.
-/// Returns the logs that this broker leads and that have lost records. This blocks.
+/// Returns the logs that this broker leads and from which records were removed. This blocks.
 pub(crate) fn clean_due(ctx: Arc<Context>, cancel: CancellationToken) -> Vec<LogId> {
     let mut logs = ctx.replicas.compacted.members();
     logs.retain(|log| {
         ctx.settings().log_cleaner_enable && !log.is_offline() && !is_internal(&log.name.topic)
     });
+
     let cleaner = Cleaner::new(ctx, cancel);
     logs.retain(|log| cleaner.clean_now(log, Cleanable::is_due).is_some_and(|removed| removed > 0));
     logs.iter().map(|log| id_of(log)).collect()
@@ -90,6 +88,7 @@ pub(crate) fn roll_and_clean(
     partition: &Arc<Partition>,
 ) -> Option<u64> {
     let cleaner = Cleaner::new(ctx, cancel);
+
     // A log that is being moved or recovered must not be rolled either.
     cleaner.wait_for_cleanable(partition)?;
     let rolled = partition.enter().ok()?.log.roll(clock::now_ms());
@@ -97,6 +96,7 @@ pub(crate) fn roll_and_clean(
         cleaner.ctx.replicas.storage_failed(partition, &error);
         return None;
     }
+
     // A log without dirty records may still have expired tombstones.
     cleaner.clean_now(partition, |log| {
         log.cleanable_bytes > 0
@@ -115,11 +115,11 @@ struct Cleaner {
 struct State {
     workers: usize,
     schedule: Turns,
-    /// Has the logs with `cleanup.policy` compact.
+    /// Tracks the fully replicated offset of each compacted log.
     replicated: HashMap<LogId, Replicated>,
 }
 
-/// A log that a worker has taken.
+/// A log that a worker has claimed for cleaning.
 struct Claim {
     partition: Arc<Partition>,
     /// See [`CleanArgs::replicated_offset`].
@@ -136,7 +136,7 @@ impl Cleaner {
         usize::try_from(self.ctx.settings().log_cleaner_threads).unwrap_or(1).max(1)
     }
 
-    /// If there are too few workers, adds one to the count.
+    /// Increments the worker count if it is too low. If this returns true, the caller must start a worker.
     fn try_add_worker(&self) -> bool {
         let mut state = self.state.lock();
         let too_few = state.workers < self.threads();
@@ -144,7 +144,7 @@ impl Cleaner {
         too_few
     }
 
-    /// If there are too many workers, removes one from the count.
+    /// Decrements the worker count if it is too high. If this returns true, the calling worker must exit.
     fn try_remove_worker(&self) -> bool {
         let mut state = self.state.lock();
         let too_many = state.workers > self.threads();
@@ -162,6 +162,8 @@ impl Cleaner {
             if self.cancel.run_until_cancelled(due).await.is_none() {
                 return;
             }
+
+            // Clean until no log is due. If a hung directory goes offline, stop waiting for the current thread, which may be blocked in it, and continue with the next log.
             let mut cleaned = true;
             while cleaned && !self.cancel.is_cancelled() {
                 let cleaner = self.clone();
@@ -190,8 +192,7 @@ impl Cleaner {
         cleanable(&self.ctx, partition)
     }
 
-    /// Cleans a log if `needs_cleaning`, in as many passes as the offset map needs. Returns the number of removed records, which
-    /// only a leader counts, or `None` if the log cannot be cleaned.
+    /// Cleans a log if `needs_cleaning` returns true, in as many passes as the size of the offset map requires. Returns the number of removed records (always 0 on a follower), or `None` if the log cannot be cleaned.
     fn clean_now(&self, partition: &Arc<Partition>, needs_cleaning: fn(&Cleanable) -> bool) -> Option<u64> {
         let mut removed = 0;
         loop {
@@ -199,6 +200,7 @@ impl Cleaner {
             if !needs_cleaning(&cleanable) {
                 return Some(removed);
             }
+
             let claim =
                 Claim { partition: partition.clone(), replicated_offset: Replicated::default().update(view) };
             let cleaned = self.clean_claimed(&claim, &cleanable)?;
@@ -209,10 +211,11 @@ impl Cleaner {
         }
     }
 
+    /// Syncs the log, cleans it, and applies retention. Returns `None` if the cleaning has failed or was stopped.
     fn clean_claimed(&self, claim: &Claim, cleanable: &Cleanable) -> Option<Cleaned> {
         let (replicas, partition) = (&self.ctx.replicas, &claim.partition);
-        // A record must be on the disk before the one that it replaces is removed there. So must the marker that commits or
-        // aborts it, which can be anywhere below the high watermark.
+
+        // A record must be durable before the older record with the same key is removed. The same holds for the marker that commits or aborts it, which can be anywhere below the high watermark.
         let up_to = cleanable.first_uncleanable_offset.max(partition.high_watermark());
         maintenance::flush(replicas, &FlushRequest { partition: partition.clone(), up_to });
         let cleaned = if partition.enter().is_ok_and(|state| state.log.recovery_point() >= up_to) {
@@ -221,10 +224,13 @@ impl Cleaner {
             Err(CleanError::Stale)
         };
         let cleaned = cleaned.inspect_err(|error| self.failed(partition, error)).ok();
+
+        // The periodic retention check has skipped this log during the cleaning.
         maintenance::apply_retention_to(replicas, partition);
         cleaned
     }
 
+    /// Updates the replicated offset of every compacted log, and claims the next log to clean.
     fn claim_dirtiest(&self) -> Option<(Claim, Cleanable)> {
         let mut state = self.state.lock();
         let mut before = std::mem::take(&mut state.replicated);
@@ -239,13 +245,18 @@ impl Cleaner {
         state.schedule.take(logs, Instant::now())
     }
 
+    /// Runs one compaction pass over a claimed log.
     fn clean(&self, claim: &Claim, cleanable: &Cleanable) -> Result<Cleaned, CleanError> {
         let (replicas, partition) = (&self.ctx.replicas, &claim.partition);
         let settings = self.ctx.settings();
         let memory_bytes = self.ctx.settings_source.with_layers(&self.ctx.metadata.image(), |layers| {
             MemoryShares::new(self.ctx.config.capacity.memory_bytes, layers).cleaner_bytes as u64
         });
+
+        // A replicated offset of 0 keeps all tombstones and transaction markers.
         let replicated_offset = if self.is_isr_confirmed(claim) { claim.replicated_offset } else { 0 };
+
+        // Keep retention and directory moves from changing the files, and let the stall detector monitor the work.
         let _files = partition.files.lock();
         let work = replicas.stall_detector().work(partition.log_dir());
         // This is called after every batch, and during pauses.
@@ -253,6 +264,8 @@ impl Cleaner {
             work.record_progress();
             self.cancel.is_cancelled() || partition.is_deleted() || is_moving(replicas, partition)
         };
+
+        // Claim memory before each large allocation. The claim is released by the next claim or the next batch.
         let space = SpaceGuard::new(&replicas.dirs()[partition.log_dir()], &partition.name);
         let memory = Cell::new(MemoryClaim::default());
         let args = CleanArgs {
@@ -274,7 +287,7 @@ impl Cleaner {
         };
         let lock = || LockedLog(partition.lock());
 
-        // Old segments that wait for their deletion must not push a directory into its reserve.
+        // If the directory has reserved space, delete replaced segments without delay, so that they do not use up the reserve.
         let has_reserve = replicas.reserve_of(partition).is_enabled();
         let delay_ms = if has_reserve { 0 } else { partition.settings().log.file_delete_delay_ms };
         let remove =
@@ -294,6 +307,7 @@ impl Cleaner {
                  more memory than the node has free, or exceeds the limit for decompression"
             );
         }
+
         self.ctx.metrics.cleaning.cleaned(began, (cleaned.bytes_before, cleaned.bytes_after));
         replicas.write_checkpoint(Checkpoint::Cleaner);
         self.state.lock().schedule.succeeded(id_of(partition));
@@ -301,11 +315,12 @@ impl Cleaner {
         Ok(cleaned)
     }
 
-    /// A follower knows the ISR only from its metadata, which may be old. The source of the metadata must confirm it.
+    /// Whether the claim's replicated offset can be trusted. A follower knows the ISR only from its metadata, which may be stale, so the metadata source must confirm that all replicas are in sync.
     fn is_isr_confirmed(&self, claim: &Claim) -> bool {
         if claim.replicated_offset == 0 {
             return true;
         }
+
         let Some(state) = claim.partition.try_enter() else { return false };
         let (is_leader, replicas) = (state.is_leader(), state.replicas.clone());
         drop(state);
@@ -315,9 +330,11 @@ impl Cleaner {
         }
     }
 
+    /// Handles a failed cleaning. The log is retried after a backoff, unless it is corrupt.
     fn failed(&self, partition: &Partition, error: &CleanError) {
         let backoff = millis(self.ctx.settings().log_cleaner_backoff_ms);
         let pause = self.state.lock().schedule.failed(id_of(partition), backoff, Instant::now());
+
         match error {
             CleanError::Corrupt { .. } => {
                 tracing::error!(
@@ -327,19 +344,20 @@ impl Cleaner {
                 self.ctx.metrics.cleaning.gave_up();
                 return;
             }
+            // A full disk does not count as a storage failure here, so the cleaning is only retried.
             CleanError::Io(error) if !error.is_disk_full() => {
                 self.ctx.replicas.storage_failed(partition, error);
             }
             CleanError::Io(_) | CleanError::Stale => {}
             CleanError::Stopped => return,
         }
+
         if !partition.is_deleted() && !partition.is_offline() {
             tracing::warn!(partition = %partition.name, "compaction failed, retrying in {pause:?}: {error}");
         }
     }
 
-    /// Pauses until these bytes are within `log.cleaner.io.max.bytes.per.second`.
-    /// Returns true if the cleaning must stop.
+    /// Sleeps until `bytes` more bytes fit within `log.cleaner.io.max.bytes.per.second`. Returns true if the cleaning must stop.
     fn throttle(&self, bytes: usize, must_stop: &dyn Fn() -> bool) -> bool {
         let mut moved = bytes;
         loop {
@@ -357,9 +375,9 @@ impl Cleaner {
     }
 }
 
-/// How far all workers together are ahead of the allowed rate.
+/// The rate limiter that all workers share.
 struct Pace {
-    /// The bytes above the rate, at the time `at`.
+    /// The number of bytes in excess of the rate, as of `at`.
     debt: f64,
     at: Instant,
 }
@@ -384,12 +402,14 @@ fn is_moving(replicas: &ReplicaManager, partition: &Partition) -> bool {
     replicas.move_of(partition).is_some()
 }
 
-/// The part of a log that can be cleaned, and what the replica knows of the others. `None` if the log is not compacted.
+/// Returns the part of the log that can be cleaned, and the replica's view of the replication state. Returns `None` if the log is not compacted, is being moved, or is unavailable.
 fn cleanable(ctx: &Context, partition: &Partition) -> Option<(Cleanable, View)> {
     let replicas = &ctx.replicas;
     if is_moving(replicas, partition) {
         return None;
     }
+
+    // Read both under the same lock. This periodic check must not mark an idle replica as active.
     let mut state = partition.try_enter()?;
     let found = state.without_activating().log.cleanable(clock::now_ms()).transpose()?;
     let view = View {
@@ -401,6 +421,7 @@ fn cleanable(ctx: &Context, partition: &Partition) -> Option<(Cleanable, View)> 
         at: Instant::now(),
     };
     drop(state);
+
     match found {
         Ok(cleanable) => Some((cleanable, view)),
         Err(error) => {

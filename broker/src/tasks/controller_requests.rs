@@ -10,7 +10,7 @@ use crate::cluster::controller_channel::{Origin, send};
 use crate::cluster::request_queue::{Queued, RequestQueue, ResponseTo};
 use crate::context::Context;
 
-/// Runs until cancelled.
+/// Sends the received items to the controller in batches, until cancelled.
 pub(crate) async fn run<T: Queued>(
     ctx: Arc<Context>,
     mut items: mpsc::UnboundedReceiver<T>,
@@ -19,7 +19,10 @@ pub(crate) async fn run<T: Queued>(
     let mut queue = RequestQueue::new();
     let work = async {
         loop {
+            // Queue everything that has arrived, so that one request covers as much as possible.
             while items.try_recv().map(|item| queue.push(item)).is_ok() {}
+
+            // Send the next request if it is due. Otherwise wait for the retry backoff, or for a new item.
             let now_ms = net::steady_ms();
             if let Some(request) = queue.poll(ctx.config.node_id, ctx.lifecycle.epoch(), now_ms) {
                 let response = call::<T>(&ctx, &request).await;
@@ -35,7 +38,7 @@ pub(crate) async fn run<T: Queued>(
     cancel.run_until_cancelled(work).await;
 }
 
-/// Sends one batch past the queue, once.
+/// Sends one batch directly, bypassing the queue. Does not retry.
 pub(crate) async fn send_now<T: Queued>(ctx: &Context, mut batch: Vec<T>) -> Result<(), String> {
     let request = T::request(ctx.config.node_id, ctx.lifecycle.epoch(), &batch);
     let response = call::<T>(ctx, &request).await?;

@@ -30,7 +30,7 @@ impl Queued for DirAssignment {
     }
 
     fn log_retry(count: usize, pause_ms: i64, why: &str) {
-        // A change of the controller is over before the pause has grown to its limit.
+        // Warn only once the backoff has reached its maximum, so that a controller failover causes no warning.
         if pause_ms == Self::RETRY_MAX_MS {
             tracing::warn!("cannot report the directories of {count} replicas, trying again: {why}");
         }
@@ -43,6 +43,7 @@ impl Queued for DirAssignment {
                 by_dir.entry(assignment.dir).or_default().entry(assignment.topic_id).or_default();
             partitions.push(PartitionData::default().with_partition_index(assignment.partition));
         }
+
         let topics = |topics: BTreeMap<Uuid, Vec<PartitionData>>| {
             let topic = |(id, partitions)| TopicData::default().with_topic_id(id).with_partitions(partitions);
             topics.into_iter().map(topic).collect()

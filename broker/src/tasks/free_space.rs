@@ -14,12 +14,12 @@ use crate::replica::manager::ReplicaManager;
 
 /// The time between two measurements while the free space does not change.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// The same while it changes. Appends do not count what others write to the volume.
+/// The time between two measurements while the free space is changing. Counting appends is not enough, because other writers may share the volume.
 const BUSY_INTERVAL: Duration = Duration::from_millis(100);
-/// The most stray folders that a log line names.
+/// The maximum number of stray directories that one log message lists.
 const NAMED_STRAYS_MAX: usize = 10;
 
-/// Runs until it is cancelled or the directory fails. Without a reserve, it ends at once.
+/// Runs until it is cancelled or the directory fails. Returns immediately if the directory has no reserve.
 pub(crate) async fn run(replicas: Arc<ReplicaManager>, log_dir: usize, cancel: CancellationToken) {
     cancel.run_until_cancelled(watch(replicas, log_dir)).await;
 }
@@ -27,14 +27,14 @@ pub(crate) async fn run(replicas: Arc<ReplicaManager>, log_dir: usize, cancel: C
 async fn watch(replicas: Arc<ReplicaManager>, log_dir: usize) {
     let dir = &replicas.dirs()[log_dir];
     let mut last_space = None;
-    // While the reserve is reached, the stray folders that the log has named.
+    // The stray directories listed in the last error message. `None` while the reserve is not reached.
     let mut reported: Option<Vec<String>> = None;
     while dir.reserve.is_enabled() && !dir.is_offline() {
         let shared = replicas.clone();
         let measured = blocking(move || shared.dirs()[log_dir].update_reserve()).await;
 
         if let Some(space) = measured.filter(|space| space.usable <= dir.reserve.bytes(*space)) {
-            // Folders become strays after the first measurement, so look again each time.
+            // Directories can become strays later, so list them each time, and log again if the list has changed.
             let path = dir.dir.path().to_owned();
             let strays = blocking(move || stray_dirs(&path)).await;
             if reported.as_ref() != Some(&strays) {
@@ -58,7 +58,7 @@ async fn watch(replicas: Arc<ReplicaManager>, log_dir: usize) {
     }
 }
 
-/// The names of the stray folders in a log directory, sorted. This blocks.
+/// Returns the sorted names of the stray replica directories in a log directory. This blocks.
 fn stray_dirs(log_dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(log_dir).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());

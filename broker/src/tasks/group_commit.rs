@@ -1,7 +1,6 @@
 //! Runs the syncs that `flush.messages` requires. The rules are in `replica/partition/syncing.rs`.
 //!
-//! A partition has a task only while its log needs syncs. The task runs one sync at a time, on a thread for blocking
-//! calls. Different partitions sync at the same time.
+//! A partition has a task only while its log needs syncs. The task runs one sync at a time, on a blocking thread. Different partitions sync concurrently.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,9 +15,9 @@ use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{NextSync, Partition};
 use crate::tasks::maintenance;
 
-/// The most syncs at a time in one log directory, so that a hung disk cannot take all threads.
+/// The maximum number of concurrent syncs in one log directory, so that a hung disk cannot occupy all blocking threads.
 const SYNCS_PER_DIR: usize = 32;
-/// The pause after a sync has failed although the disk works, because too many files were open.
+/// The backoff after a sync has failed for a temporary reason, such as too many open files.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Starts a task for each partition that requests a sync, until `tasks` are cancelled.
@@ -34,7 +33,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Waits for the syncs that are needed now.
+/// Waits until the records that are currently waiting for a sync have been synced.
 pub(crate) async fn settled(replicas: &ReplicaManager) {
     let mut ack = None;
     let wait = |partition: &Arc<Partition>| {
@@ -47,6 +46,7 @@ pub(crate) async fn settled(replicas: &ReplicaManager) {
     }
 }
 
+/// Syncs one partition's log repeatedly, until no more syncs are needed.
 async fn sync_while_needed(
     replicas: Arc<ReplicaManager>,
     partition: Arc<Partition>,
@@ -57,9 +57,12 @@ async fn sync_while_needed(
         if partition.is_offline() || partition.is_deleted() {
             return;
         }
+
         let (replicas, synced) = (replicas.clone(), partition.clone());
         let next = blocking(move || sync(&replicas, &synced)).await;
         drop(permit);
+
+        // Lingering lets one sync cover more appends. It holds no permit, so other partitions can sync meanwhile.
         match next {
             Ok(NextSync::None) => return,
             Ok(NextSync::Now) => {}

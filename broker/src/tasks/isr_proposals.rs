@@ -49,7 +49,7 @@ pub(crate) async fn watch_lag(ctx: Arc<Context>, cancel: CancellationToken) {
 
 impl Queued for IsrProposal {
     type Request = AlterPartitionRequest;
-    /// This version has the broker epoch of every member of the ISR.
+    /// Version 3 includes the broker epoch of every ISR member.
     const VERSION: i16 = 3;
     const MAX_PER_REQUEST: usize = 2000;
     const RETRY_MIN_MS: i64 = 50;
@@ -59,7 +59,7 @@ impl Queued for IsrProposal {
         let mut topics: BTreeMap<Uuid, Vec<PartitionData>> = BTreeMap::new();
         for proposal in batch {
             let isr = proposal.isr.iter().map(|(id, epoch)| {
-                // For this broker, the epoch is the current one.
+                // Use this broker's current epoch, because it may have registered again since the proposal.
                 let broker_epoch = if *id == node_id { epoch_of_broker } else { *epoch };
                 BrokerState::default().with_broker_id(BrokerId(*id)).with_broker_epoch(broker_epoch)
             });
@@ -84,7 +84,7 @@ impl Queued for IsrProposal {
     fn settle(batch: &mut Vec<Self>, response: &AlterPartitionResponse) -> Result<(), String> {
         let code = ErrorCode(response.error_code);
         if code.is_error() {
-            // This also applies to STALE_BROKER_EPOCH: the next registration brings a new epoch.
+            // Retry the whole batch. This includes STALE_BROKER_EPOCH, because the next registration brings a new epoch.
             return Err(code.name().to_owned());
         }
 
@@ -125,7 +125,7 @@ fn handle_result(proposal: &IsrProposal, result: &PartitionResponse) -> bool {
             partition.handle_isr_response(epoch, proposal.partition_epoch, Some(committed));
             true
         }
-        // The controller refused the change. The committed ISR stays, and the follower can try to join again.
+        // The controller rejected the change. The committed ISR stays, and the follower can try to join again.
         ErrorCode::OPERATION_NOT_ATTEMPTED | ErrorCode::INELIGIBLE_REPLICA => {
             partition.handle_isr_response(epoch, proposal.partition_epoch, None);
             true

@@ -1,5 +1,4 @@
-//! Completes the recovery of leaders whose log may lack records, such as those from outside the ISR
-//! ([`crate::replica::recovery`]).
+//! Completes the recovery of leaders whose log may be missing records, such as leaders elected from outside the ISR ([`crate::replica::recovery`]).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +13,10 @@ use crate::tasks::applier;
 
 /// The pause between two checks of the followers' responses.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
-/// The largest number of partitions that are received at once.
+/// The maximum number of partitions that one call takes from the channel.
 const MAX_PARTITIONS_PER_RECEIVE: usize = 10_000;
 
-/// Runs until cancelled. It waits while no leader has to recover.
+/// Advances the recovery of each partition received from `elected`, until cancelled.
 pub(crate) async fn run(
     ctx: Arc<Context>,
     mut elected: mpsc::UnboundedReceiver<Arc<Partition>>,
@@ -25,6 +24,7 @@ pub(crate) async fn run(
 ) {
     let mut recovering: Vec<Arc<Partition>> = Vec::new();
     loop {
+        // Poll only while some partition is recovering.
         let next_check = async {
             if recovering.is_empty() {
                 elected.recv_many(&mut recovering, MAX_PARTITIONS_PER_RECEIVE).await;
@@ -35,9 +35,12 @@ pub(crate) async fn run(
             () = cancel.cancelled() => return,
             () = next_check => {}
         }
+
         while let Ok(partition) = elected.try_recv() {
             recovering.push(partition);
         }
+
+        // A step may access the disk, so it runs on a blocking thread. Keep the partitions that are still recovering.
         let (thread_ctx, mut partitions) = (ctx.clone(), std::mem::take(&mut recovering));
         recovering = blocking(move || {
             partitions.retain(|partition| !take_step(&thread_ctx, partition));

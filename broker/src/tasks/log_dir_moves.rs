@@ -4,7 +4,7 @@
 //! log. When the copy is complete, the controller stores the new directory. Then the broker replaces the
 //! old log by the copy. So the directory that the controller knows always has a complete log.
 //!
-//! A move that cannot go on now lets the others go first.
+//! A move that is blocked goes to the back of the queue.
 //!
 //! A crash leaves either the old log and a partial copy, from which the move resumes, or the new log. A partition is
 //! not compacted while it is being moved.
@@ -26,16 +26,16 @@ use crate::tasks::controller_requests;
 
 /// The pause while the throttle is exceeded, the controller cannot be reached, or the log is busy.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
-/// The time between two lines of the log about a move that cannot go on.
+/// The minimum time between two warnings about the same blocked move.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Runs until cancelled.
+/// Runs the received moves one at a time, until cancelled.
 pub(crate) async fn run(
     ctx: Arc<Context>,
     mut moves: mpsc::UnboundedReceiver<Arc<Move>>,
     cancel: CancellationToken,
 ) {
-    // Each with the time of its last line in the log.
+    // The queued moves, each with the time of its last warning.
     let mut waiting: VecDeque<(Arc<Move>, Option<Instant>)> = VecDeque::new();
     let work = async {
         loop {
@@ -43,8 +43,11 @@ pub(crate) async fn run(
                 let Some(next) = moves.recv().await else { return };
                 waiting.push_back((next, None));
             }
+
             let Some((next, mut reported_at)) = waiting.pop_front() else { continue };
             let Err(reason) = run_move(&ctx, &next).await else { continue };
+
+            // The move is blocked. Queue it behind all others, including new ones, so that it does not hold them up.
             if reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
                 tracing::warn!(
                     "{}: the move to another directory has to wait: {reason}",
@@ -60,20 +63,23 @@ pub(crate) async fn run(
     cancel.run_until_cancelled(work).await;
 }
 
-/// Ends a move in one way or another. An error says why it must be continued later.
+/// Runs a move until it is complete or aborted. An error is the reason why it is blocked and must be resumed later.
 async fn run_move(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String> {
     while !must_abort(ctx, moving) {
+        // Pause the move if the target directory is low on space. Skip this check once the controller has stored the new directory, because only the last records are then left to copy.
         let reserve = &ctx.replicas.dirs()[moving.to].reserve;
-        // Once the controller has stored the new directory, only the last records are left to copy.
         let is_optional = !moving.is_assigned.load(Ordering::Acquire);
         if is_optional && reserve.is_reached() {
             return Err("the free space there is below log.dir.reserved.space".to_owned());
         }
+
         let rate = ctx.settings().replica_alter_log_dirs_io_max_bytes_per_second;
         if ctx.throttles.log_dirs.is_exceeded(rate, net::steady_ms()) {
             tokio::time::sleep(RETRY_BACKOFF).await;
             continue;
         }
+
+        // Copy the next chunk. If the thread hangs in a directory that goes offline, abandon it and abort the move.
         let (replicas, step) = (ctx.replicas.clone(), moving.clone());
         let copy = move || {
             let has_space = !is_optional || replicas.dirs()[step.to].admits_copy(0);
@@ -83,14 +89,17 @@ async fn run_move(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String> 
             copied = blocking(copy) => copied.ok_or("that directory is nearly full")?,
             () = hung_and_must_abort(ctx, moving) => break,
         };
+
         match copied {
             Ok(Progress::Copied(bytes)) => {
                 reserve.record_write(bytes);
                 ctx.throttles.log_dirs.record(bytes, net::steady_ms());
             }
+            // Report the new directory before the logs are swapped, and only once the copy is complete.
             Ok(Progress::CaughtUp) if !moving.is_assigned.load(Ordering::Acquire) => {
                 assign(ctx, moving).await?;
             }
+            // The controller has stored the new directory, so replace the log with the copy.
             Ok(Progress::CaughtUp) => {
                 let (ctx, step) = (ctx.clone(), moving.clone());
                 let finished = blocking({
@@ -111,12 +120,14 @@ async fn run_move(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String> 
             Err(error) => return failed(ctx, moving, &error),
         }
     }
+
+    // Abort the move, and delete the copy.
     let (ctx, moving) = (ctx.clone(), moving.clone());
     blocking(move || ctx.replicas.give_up(&moving)).await;
     Ok(())
 }
 
-/// Whether the move has become useless: the replica is deleted, or one of the directories has failed.
+/// Whether the move cannot complete: it was aborted, the replica was deleted, or one of the two directories has failed.
 fn must_abort(ctx: &Context, moving: &Move) -> bool {
     let partition = &moving.partition;
     moving.is_given_up()
@@ -125,7 +136,7 @@ fn must_abort(ctx: &Context, moving: &Move) -> bool {
         || ctx.replicas.dirs()[moving.to].is_offline()
 }
 
-/// Completes when a directory that hangs was given up, and the move has become useless.
+/// Completes when the move must be aborted. The condition is checked again whenever a hung directory goes offline.
 async fn hung_and_must_abort(ctx: &Context, moving: &Move) {
     while !must_abort(ctx, moving) {
         ctx.replicas.hangs().await;
@@ -136,6 +147,8 @@ async fn hung_and_must_abort(ctx: &Context, moving: &Move) {
 async fn assign(ctx: &Context, moving: &Move) -> Result<(), String> {
     let (topic_id, partition) = (moving.partition.topic_id, moving.partition.name.partition);
     let dir = ctx.replicas.dirs()[moving.to].id;
+
+    // Set this before sending, because the controller may store the directory even if its response is lost. An abort must then report the old directory again.
     moving.was_reported.store(true, Ordering::Release);
     let result = controller_requests::send_now(ctx, vec![DirAssignment { topic_id, partition, dir }]).await;
     result.map_err(|error| format!("cannot notify the controller: {error}"))?;
@@ -143,12 +156,14 @@ async fn assign(ctx: &Context, moving: &Move) -> Result<(), String> {
     Ok(())
 }
 
-/// Gives the move up. If only open files or memory are lacking, it returns that as an error, and the move stays.
+/// Handles an error by aborting the move. A shortage of file descriptors or memory is returned as an error instead, so that the move is retried.
 fn failed(ctx: &Context, moving: &Move, error: &MoveError) -> Result<(), String> {
     if is_shortage(error) {
         ctx.replicas.io_failed(moving.to, error);
         return Err(error.to_string());
     }
+
+    // A read error concerns the source directory. Invalid records and name clashes are not disk failures. Any other error is a failure of the target directory.
     match error {
         MoveError::Read(error) => {
             ctx.replicas.read_failed(&moving.partition, error);

@@ -1,10 +1,8 @@
 //! Background work: syncs of finished segments, checkpoints, retention, and the removal of deleted files.
 //!
-//! One task with one timer does this for the whole node. Work on files runs on the threads
-//! for blocking calls. So a slow disk delays neither requests nor the timers of others.
+//! A single task does this for the whole node. File operations run on blocking threads, so a slow disk delays neither requests nor other tasks.
 //!
-//! Records and producers expire in idle logs too. So these two checks visit every replica, which needs no file
-//! after the first time. All other work visits only the active replicas.
+//! Records and producers also expire in idle logs, so the checks for retention and producer expiration visit every replica. For an idle log, only the first check reads files. All other work visits only the active replicas.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -26,14 +24,14 @@ use crate::context::Context;
 use crate::replica::manager::{FlushRequest, Removal, ReplicaManager};
 use crate::replica::partition::{Locked, Partition};
 
-/// The longest time that the task waits for one piece of work before it continues with the next.
+/// How long the task waits for one job before it continues with the next.
 const JOB_WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time between two checks of `flush.ms`.
 const FLUSH_CHECK: Duration = Duration::from_millis(100);
 /// The pause after a log could not be opened, because too many files were open.
 const OPEN_RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Files and folders that will be removed.
+/// Files and directories that are waiting to be removed, ordered by their removal time.
 #[derive(Default)]
 struct PendingRemovals {
     heap: BinaryHeap<Reverse<(Instant, Vec<PathBuf>)>>,
@@ -62,7 +60,7 @@ impl PendingRemovals {
     }
 }
 
-/// Runs until cancelled. `removed` receives the folders of deleted replicas, with their `file.delete.delay.ms`.
+/// Runs until cancelled. `removed` receives the files and directories to remove, each with its `file.delete.delay.ms`.
 pub(crate) async fn run(
     ctx: Arc<Context>,
     mut flushes: mpsc::Receiver<FlushRequest>,
@@ -78,6 +76,8 @@ pub(crate) async fn run(
     retention.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut producers = every(i64::from(settings.producer_id_expiration_check_interval_ms));
     let mut pending_removals = PendingRemovals::default();
+
+    // Run one job at a time. The timers delay missed ticks, so a slow job does not cause a burst of checks.
     loop {
         let replicas = ctx.replicas.clone();
         let next_removal = pending_removals.next();
@@ -120,7 +120,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Opens and checks the logs that the start has left closed, unless requests do that first.
+/// Opens and checks, in the background, the logs that were left closed at startup. Requests may open some of them first.
 pub(crate) async fn open_logs(replicas: Arc<ReplicaManager>, cancel: CancellationToken) {
     while replicas.has_unopened() && !cancel.is_cancelled() {
         let (thread_replicas, stop) = (replicas.clone(), cancel.clone());
@@ -134,8 +134,7 @@ pub(crate) async fn open_logs(replicas: Arc<ReplicaManager>, cancel: Cancellatio
     }
 }
 
-/// Flushes logs with `flush.ms`. This is a separate task, because it checks the
-/// logs often. If no topic has the setting, it waits until one has.
+/// Flushes the logs of topics that set `flush.ms`. This is a separate task because it checks the logs often. It sleeps while no topic sets the property.
 pub(crate) async fn flush_by_time(ctx: Arc<Context>, cancel: CancellationToken) {
     let due = || async {
         ctx.replicas.flushed_by_time.wait_for_member().await;
@@ -165,10 +164,9 @@ async fn until(deadline: Option<Instant>) {
     }
 }
 
-/// Runs work on files and waits for it, but not forever. The work
-/// may hang in one directory, and other directories must not wait.
+/// Runs file operations on a blocking thread, and waits for at most [`JOB_WAIT_TIMEOUT`]. The timeout keeps one hung directory from blocking maintenance in the others.
 async fn run_with_timeout(work: impl FnOnce() + Send + 'static) {
-    // After the timeout, the work continues on its own.
+    // After the timeout, the work continues in the background.
     let _ = tokio::time::timeout(JOB_WAIT_TIMEOUT, blocking(work)).await;
 }
 
@@ -180,23 +178,26 @@ pub(crate) fn flush(replicas: &ReplicaManager, request: &FlushRequest) {
     }
 }
 
-/// Syncs the log below `up_to`. The partition's lock is free during the sync. An IO error may take the directory offline.
+/// Syncs the log below `up_to`, without holding the partition's lock during the sync. An IO error may take the directory offline.
 ///
-/// `watch` gets the log directory, and returns a guard that is held while this thread waits for its disk.
+/// `watch` is called with the index of the log directory. The guard that it returns is held while this thread waits for the disk.
 pub(crate) fn sync_log<Guard>(
     replicas: &ReplicaManager,
     partition: &Partition,
     up_to: i64,
     watch: impl Fn(usize) -> Guard,
 ) -> Result<(), ErrorCode> {
+    // Allow only one sync of this log at a time. Waiting for another sync counts as waiting for the disk.
     let _only_sync = {
         let _watched = watch(partition.log_dir());
         partition.syncing.lock()
     };
     if partition.is_offline() {
-        // After a failed sync, the next one would succeed without the lost writes.
+        // An earlier sync may have failed. A new sync would then succeed, although writes were lost.
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
+
+    // Prepare the job under the partition's lock.
     let (log_dir, job) = {
         let mut state = partition.enter()?;
         state.flushed_at_ms = net::steady_ms();
@@ -204,11 +205,14 @@ pub(crate) fn sync_log<Guard>(
     };
     let failed = |error| replicas.storage_failed_in(log_dir, partition, &error);
     let Some(job) = job.map_err(failed)? else { return Ok(()) };
+
+    // Run the job without the lock, so that appends and reads can continue.
     let (watched, began) = (watch(log_dir), std::time::Instant::now());
     let result = job.run();
     drop(watched);
     partition.traffic.flushed(began);
-    // The replica may have moved to another directory. The result of this job does not matter there.
+
+    // Record the result. It has no effect if the replica has moved to another directory in the meantime.
     let completed = partition.enter()?.log.complete_flush(job, result);
     completed.map_err(failed)
 }
@@ -225,7 +229,7 @@ fn flush_if_due(replicas: &ReplicaManager, partition: &Arc<Partition>) {
     }
 }
 
-/// Forgets idle producers (`producer.id.expiration.ms`).
+/// Removes the state of producers that have been idle for `producer.id.expiration.ms`.
 fn forget_producers(replicas: &ReplicaManager) {
     for partition in replicas.all().iter().filter(|p| !p.is_offline()) {
         let Some(mut state) = partition.try_enter() else { continue };
@@ -238,7 +242,7 @@ fn apply_retention(replicas: &ReplicaManager) {
     replicas.all().iter().for_each(|partition| apply_retention_to(replicas, partition));
 }
 
-/// Removes the old segments of a log, unless it is being compacted. Also frees memory that idle readers have left.
+/// Removes the old segments of a log, unless it is being compacted. Also closes the files and drops the indexes that earlier reads have loaded.
 pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partition) {
     if partition.is_offline() {
         return;
@@ -249,7 +253,7 @@ pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partitio
     }
 }
 
-/// The same with the locks taken. Returns the number of removed segments.
+/// Like [`apply_retention_to`], but the caller has taken the locks. If `files` is `None`, no segments are removed. Returns the number of removed segments.
 pub(crate) fn apply_retention_locked(
     replicas: &ReplicaManager,
     partition: &Partition,
@@ -259,12 +263,14 @@ pub(crate) fn apply_retention_locked(
     if partition.is_offline() || partition.is_deleted() {
         return 0;
     }
+
+    // Apply retention without marking the replica as active, so that idle replicas stay idle.
     let (delay_ms, log_start) = (state.settings.log.file_delete_delay_ms, state.log.log_start_offset());
     let (is_idle, first_segment) = (state.is_idle(), state.log.first_segment_base_offset());
     let log = &mut state.without_activating().log;
     let mut removed = log.release_idle().and_then(|()| match files {
         Some(_) => {
-            // Below the reserve, no append rolls an active segment whose records are all deleted.
+            // Once the reserve is reached, no append arrives to roll the active segment. If all its records are deleted, roll it here so that its space can be freed.
             if replicas.reserve_of(partition).is_reached() && log_start == log.log_end_offset() {
                 log.roll(clock::now_ms())?;
             }
@@ -273,18 +279,22 @@ pub(crate) fn apply_retention_locked(
         None => Ok(DoomedFiles::default()),
     });
     if is_idle {
-        // The first check reads the indexes.
+        // The retention check may have loaded the indexes, so release them again.
         removed = removed.and_then(|deleted_files| log.release().map(|()| deleted_files));
     }
+
+    // If the log has changed, the periodic tasks must visit it, and delayed requests must see the new log start offset.
     if state.log.first_segment_base_offset() != first_segment || removed.is_err() {
         state.mark_active();
     }
     if state.log.log_start_offset() != log_start {
         partition.waiters.wake_all();
-        // The oldest leader epoch now starts later, perhaps above the recovery point.
+        // The start offset of the oldest leader epoch has moved too, possibly beyond the recovery point.
         partition.request_sync(state.without_activating());
     }
     drop((state, files));
+
+    // Schedule the removal of the files. Each segment has exactly one `.log.deleted` file.
     match removed {
         Ok(DoomedFiles { paths, .. }) => {
             let segments = paths

@@ -1,9 +1,7 @@
 //! Sends the markers of decided transactions to the leaders of their partitions (WriteTxnMarkers). Partitions that this
 //! broker leads need no request.
 //!
-//! A broker usually has one request in progress. Markers that are ordered meanwhile go into the next request. So many
-//! transactions need few requests. A request is answered when all its markers are committed. If one partition delays that,
-//! the next request does not wait for it.
+//! There is usually one request in flight to each broker. Markers that are added in the meantime go into the next request, so many transactions share few requests. The leader responds once all markers of a request are committed. If one slow partition delays the response, the next request is sent without waiting for it.
 //!
 //! Source: Kafka's `TransactionMarkerChannelManager`.
 
@@ -27,12 +25,12 @@ use crate::context::Context;
 
 /// The versions of WriteTxnMarkers that this broker sends. Apache Kafka has version 2 since 4.2.
 const VERSIONS: std::ops::RangeInclusive<i16> = 1..=2;
-/// The pause before a marker is sent again, or the end of a transaction is written again.
+/// The backoff before a marker is sent again, or before writing a transaction's completion record is retried.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// After this time, a request no longer delays the next one to the same broker.
+/// If a request takes longer than this, the next request to the same broker is sent without waiting for it.
 const SLOW_REQUEST_AFTER: Duration = Duration::from_millis(100);
-/// The largest number of requests in progress for each broker.
+/// The maximum number of requests in flight to each broker.
 const MAX_IN_FLIGHT: usize = 8;
 
 /// The connections to one broker.
@@ -53,14 +51,14 @@ impl ConnectionPool {
     }
 }
 
-/// The response of a broker to some markers, and the connection for the next request.
+/// The result of one WriteTxnMarkers request. A successful result includes the connection, so that it can be reused.
 struct CompletedRequest {
     broker: i32,
     pieces: Vec<Piece>,
     response: Result<(Option<Connection>, WriteTxnMarkersResponse), ClientError>,
 }
 
-/// Carries out orders until cancelled. It begins when the broker is ready, because it must know which partitions exist.
+/// Writes the markers of the received transactions, until cancelled.
 pub(crate) async fn run(
     ctx: Arc<Context>,
     mut transactions_rx: mpsc::UnboundedReceiver<Order>,
@@ -73,14 +71,19 @@ pub(crate) async fn run(
         requests: JoinSet::new(),
         unwritten: Vec::new(),
     };
+
+    // Wait until the broker is ready, because routing a marker requires knowing which partitions exist.
     tokio::select! {
         () = cancel.cancelled() => return,
         () = sender.ctx.gate.opened() => {}
     }
+
     let mut retry_timer = tokio::time::interval(RETRY_BACKOFF);
     retry_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         sender.send();
+
+        // Wait for new transactions, a response or the next retry. Take all queued transactions at once, so that they share requests.
         tokio::select! {
             () = cancel.cancelled() => return,
             Some(transaction) = transactions_rx.recv() => {
@@ -96,6 +99,7 @@ pub(crate) async fn run(
             }
             _ = retry_timer.tick(), if sender.has_work() => sender.try_again(),
         }
+
         sender.complete();
         sender.ctx.metrics.marker_backlog.set(sender.markers.waiting(), sender.unwritten.len());
     }
@@ -106,7 +110,7 @@ struct Sender {
     markers: Markers,
     pools: HashMap<i32, ConnectionPool>,
     requests: JoinSet<CompletedRequest>,
-    /// Transactions with all markers, whose end is not in the log yet.
+    /// Transactions whose markers are all written, but whose completion record is not in the log yet.
     unwritten: Vec<Order>,
 }
 
@@ -115,11 +119,12 @@ impl Sender {
         self.markers.add(transaction, &|topic, partition| route(&self.ctx, topic, partition));
     }
 
-    /// Whether something waits for another attempt, or for a slow request.
+    /// Whether any markers or completion records are waiting for a retry, or for a slow request.
     fn has_work(&self) -> bool {
         self.markers.are_waiting() || !self.unwritten.is_empty()
     }
 
+    /// Looks up the leaders again for the markers that have failed, and retries the unwritten completion records.
     fn try_again(&mut self) {
         let ctx = &self.ctx;
         let route = |topic: &str, partition| route(ctx, topic, partition);
@@ -135,6 +140,7 @@ impl Sender {
             if !pool.may_send() {
                 continue;
             }
+
             (pool.in_progress, pool.sent) = (pool.in_progress + 1, Some(Instant::now()));
             let connection = pool.idle.pop();
             let pieces = self.markers.take(broker);
@@ -159,13 +165,15 @@ impl Sender {
                 None
             }
         };
+
         self.markers.answered(completed.pieces, response.as_ref());
     }
 
+    /// Writes the completion record of each transaction whose markers are all written.
     fn complete(&mut self) {
         for transaction in self.markers.complete() {
             if let Err(error) = self.ctx.transactions.finish(&transaction) {
-                // The next attempts say nothing: there may be many, for a long time.
+                // Only the first failure is logged, because the retries may continue for a long time.
                 tracing::warn!(id = &*transaction.id, error = error.name(), "cannot complete a transaction now");
                 self.unwritten.push(transaction);
             }
@@ -173,6 +181,7 @@ impl Sender {
     }
 }
 
+/// Finds the broker that must write the marker for a partition.
 fn route(ctx: &Context, topic: &str, partition: i32) -> Route {
     let image = ctx.metadata.image();
     let Some(partition) = image.topics.by_name(topic).and_then(|topic| topic.partition(partition)) else {
@@ -184,6 +193,7 @@ fn route(ctx: &Context, topic: &str, partition: i32) -> Route {
     }
 }
 
+/// Sends one WriteTxnMarkers request, or handles it locally if `broker` is this broker.
 async fn write_markers(
     ctx: &Context,
     broker: i32,
@@ -195,6 +205,7 @@ async fn write_markers(
         let written = write_txn_markers::handle(ctx.replicas.clone(), ctx.groups.clone(), limit, request);
         return Ok((None, written.await));
     }
+
     let exchange = async {
         let connection = match connection.filter(Connection::is_open) {
             Some(connection) => connection,
@@ -203,6 +214,8 @@ async fn write_markers(
         let (_, response) = connection.request(VERSIONS, |_| request).await?;
         Ok((Some(connection), response))
     };
+
+    // Stop waiting if the broker leaves the cluster, so that the markers can go to the new leaders.
     tokio::select! {
         exchange = exchange => exchange,
         () = ctx.metadata.broker_is_gone(broker) => Err(ClientError::Disconnected),

@@ -1,66 +1,63 @@
-//! When a broker registers, sends a heartbeat, and gives up. The code is pure: the caller does the IO.
+//! The state machine that decides when a broker registers, sends heartbeats and gives up. The code is pure: the caller does the IO.
 //!
-//! At most one request is open. A new one takes its place.
+//! At most one request is in flight. A new request replaces it.
 
 use protocol::ErrorCode;
 use protocol::messages::{BrokerHeartbeatResponse, BrokerRegistrationResponse};
 
 use crate::config::BrokerSettings;
 
-/// The first pause before a registration or a heartbeat is repeated. It doubles up to the heartbeat
-/// interval, but not beyond `RETRY_MAX_MS`, because the cluster waits for a node that returns.
+/// The initial backoff before a registration or a heartbeat is retried. It doubles up to the heartbeat interval, but not beyond `RETRY_MAX_MS`, so that a restarted node rejoins the cluster quickly.
 const RETRY_MIN_MS: i64 = 10;
 const RETRY_MAX_MS: i64 = 200;
-/// How long a stopping broker waits for its release.
+/// How long a stopping broker waits for the controller's permission to stop.
 const SHUTDOWN_TIMEOUT_MS: i64 = 5_000;
-/// How long a stopping broker looks for a controller that responds. The controllers may have stopped too. If
-/// not, they move its leaderships when they notice that its process has ended.
+/// How long a stopping broker waits if no controller responds. This is short because the controllers may have stopped too. If they are running, they move the broker's leaderships when they notice that its process has ended.
 const CONTROLLER_LOST_MS: i64 = 1_500;
-/// The wait for the release is this much longer for each replica, because the other brokers must apply its change first. The
-/// controller must write these changes before it responds, so the search for it gets a quarter of that time.
+/// The time added to `SHUTDOWN_TIMEOUT_MS` for each replica, because the other brokers must first apply the partition changes. A quarter of it is added to `CONTROLLER_LOST_MS`, because the controller must write those changes before it responds.
 const SHUTDOWN_MS_PER_REPLICA: i64 = 2;
-/// The pause between two heartbeats while the broker waits for its release.
+/// The time between two heartbeats during a controlled shutdown.
 const SHUTDOWN_HEARTBEAT_MS: i64 = 20;
 
-/// A registration with such an error will not succeed later.
+/// The registration errors that are not retriable.
 const FATAL_ERRORS: [ErrorCode; 3] =
     [ErrorCode::INCONSISTENT_CLUSTER_ID, ErrorCode::UNSUPPORTED_VERSION, ErrorCode::INVALID_REQUEST];
 
-/// Where a broker is in its life.
+/// The state of a broker's life cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BrokerState {
-    /// It asks for a broker epoch.
+    /// The broker is registering, to get a broker epoch.
     Registering,
-    /// It applies the metadata up to its registration, and sends nothing.
+    /// The broker is applying the metadata up to its registration, and sends no requests.
     Recovery,
-    /// It asks to be unfenced.
+    /// The broker sends heartbeats, and is waiting to be unfenced.
     Fenced,
-    /// It was unfenced.
+    /// The broker has been unfenced.
     Running,
-    /// It waits until the controller has moved its leaderships.
+    /// The broker is waiting for the controller to move its leaderships.
     PendingControlledShutdown,
-    /// It was released, or waits no longer.
+    /// The controller has permitted the shutdown, or the broker has stopped waiting for permission.
     ShuttingDown,
-    /// Its registration was refused with this error, or has timed out.
+    /// The registration was rejected with this error, or has timed out (`None`).
     Failed(Option<ErrorCode>),
 }
 
-/// What has happened.
+/// An event for the state machine.
 #[derive(Debug)]
 pub(crate) enum LifecycleInput {
     /// The time of [`LifecycleRules::next_deadline`] has come.
     Tick,
     /// The broker has applied the metadata up to its registration.
     CaughtUp,
-    /// The controller should hear from the broker now.
+    /// The next heartbeat should be sent immediately.
     Hurry,
-    /// The broker wants to stop.
+    /// The controlled shutdown begins. `replicas` is the number of replicas on this broker.
     ShutDown { replicas: usize },
     /// The response to a registration.
     Registration(BrokerRegistrationResponse),
     /// The response to a heartbeat, and the epoch of the newest known registration of this broker.
     Heartbeat(BrokerHeartbeatResponse, Option<i64>),
-    /// The open request gets no response, for this reason.
+    /// The request in flight has failed for this reason.
     NoResponse(String),
 }
 
@@ -74,7 +71,7 @@ pub(crate) enum LifecycleRequest {
     },
     /// BrokerHeartbeat.
     Heartbeat {
-        /// Whether the broker asks for its release.
+        /// Whether the broker requests permission to shut down.
         want_shut_down: bool,
     },
 }
@@ -88,17 +85,17 @@ pub(crate) struct LifecycleRules {
     previous_epoch: i64,
     interval_ms: i64,
     pause_ms: i64,
-    /// When the next request leaves. `None` while one is open, or none is wanted.
+    /// When the next request is sent. `None` while a request is in flight, or if none is needed.
     due_ms: Option<i64>,
-    /// When the registration or the controlled shutdown is given up.
+    /// When the registration or the controlled shutdown times out.
     deadline_ms: i64,
-    /// When a controller has last responded to a heartbeat, or the controlled shutdown has begun.
+    /// The time of the last heartbeat response, or of the start of the controlled shutdown if that is later.
     heard_ms: i64,
     /// The time between the last two responses to heartbeats.
     last_gap_ms: i64,
-    /// The time that the controlled shutdown gets for this broker's replicas.
+    /// The extra time that the controlled shutdown gets for this broker's replicas.
     allowance_ms: i64,
-    /// When a fenced broker has last warned, or has begun to send heartbeats.
+    /// The time of the last warning while fenced. Initially, the time at which heartbeats began.
     warned_ms: i64,
 }
 
@@ -121,7 +118,7 @@ impl LifecycleRules {
         }
     }
 
-    /// Where the broker is.
+    /// The current state.
     pub(crate) fn state(&self) -> BrokerState {
         self.state
     }
@@ -131,7 +128,7 @@ impl LifecycleRules {
         self.epoch
     }
 
-    /// For how long the controller has not responded to a heartbeat, now or just before its last response.
+    /// How long the controller has recently left heartbeats without a response: the time since its last response, or the gap before that response if that is longer.
     pub(crate) fn recent_silence_ms(&self, now_ms: i64) -> i64 {
         self.last_gap_ms.max(now_ms - self.heard_ms)
     }
@@ -141,7 +138,7 @@ impl LifecycleRules {
         self.due_ms.into_iter().chain(self.gives_up_at()).min()
     }
 
-    /// Takes an input, and returns the request to send now.
+    /// Processes an input, and returns the request to send now, if any.
     pub(crate) fn step(&mut self, input: LifecycleInput, now_ms: i64) -> Option<LifecycleRequest> {
         use BrokerState::{Fenced, PendingControlledShutdown, Recovery, Running, ShuttingDown};
         match (input, self.state) {
@@ -167,11 +164,13 @@ impl LifecycleRules {
             (LifecycleInput::Heartbeat(response, known_epoch), _) => {
                 self.last_gap_ms = now_ms - std::mem::replace(&mut self.heard_ms, now_ms);
                 let code = ErrorCode(response.error_code);
-                // A removed registration (UnregisterBroker) does not count, because an administrator removed it on purpose.
+
+                // Register again if a newer registration has replaced this one. Do not do so if the registration was removed (UnregisterBroker), because an administrator did that on purpose.
                 if code == ErrorCode::STALE_BROKER_EPOCH && known_epoch > Some(self.epoch) {
-                    // Nothing proves a clean shutdown now. If another live process has the id, the controller refuses.
+                    // Send no previous epoch, because a clean shutdown cannot be proven now. If another live process has this broker id, the controller rejects the registration.
                     return Some(LifecycleRequest::Registration { previous_epoch: -1 });
                 }
+
                 if code.is_error() && self.may_warn(now_ms) {
                     tracing::warn!("heartbeat refused: {}", code.name());
                 } else if !code.is_error() && !response.is_fenced {
@@ -188,10 +187,11 @@ impl LifecycleRules {
             }
             _ => {}
         }
+
         self.due(now_ms)
     }
 
-    /// A fenced broker tries often, and its first attempts may well fail. So it warns only once in each interval.
+    /// Whether to log a failed heartbeat as a warning. A fenced broker retries often and its first attempts may fail, so it warns at most once per heartbeat interval.
     fn may_warn(&mut self, now_ms: i64) -> bool {
         let is_due = self.state == BrokerState::Fenced && now_ms >= self.warned_ms + self.interval_ms;
         if is_due {
@@ -204,6 +204,7 @@ impl LifecycleRules {
         (self.state, self.due_ms, self.pause_ms) = (state, due_ms, RETRY_MIN_MS);
     }
 
+    /// The time at which the controlled shutdown stops waiting for the controller. `None` in other states.
     fn gives_up_at(&self) -> Option<i64> {
         let is_leaving = self.state == BrokerState::PendingControlledShutdown;
         is_leaving.then(|| {
@@ -212,12 +213,14 @@ impl LifecycleRules {
         })
     }
 
+    /// Returns the request that is due now, if any. Also ends a controlled shutdown that has timed out.
     fn due(&mut self, now_ms: i64) -> Option<LifecycleRequest> {
         if self.gives_up_at().is_some_and(|at| at <= now_ms) {
             let waited = now_ms + SHUTDOWN_TIMEOUT_MS - self.deadline_ms;
             tracing::warn!("no controller approved the controlled shutdown within {waited} ms");
             self.enter(BrokerState::ShuttingDown, None);
         }
+
         self.due_ms.take_if(|at| *at <= now_ms)?;
         Some(match self.state {
             BrokerState::Registering => {
@@ -229,7 +232,7 @@ impl LifecycleRules {
         })
     }
 
-    /// Plans the request after the one that has just ended.
+    /// Schedules the next request after one has completed. Fails the registration instead if its timeout has expired.
     fn pause(&mut self, now_ms: i64) {
         let pause_ms = match self.state {
             BrokerState::Registering if now_ms >= self.deadline_ms => {
@@ -243,6 +246,7 @@ impl LifecycleRules {
         self.due_ms = Some(now_ms + pause_ms);
     }
 
+    /// Handles the response to a registration. Only the first registration can fail permanently. A running broker whose registration was replaced keeps retrying.
     fn registered(&mut self, response: &BrokerRegistrationResponse, now_ms: i64) {
         let (id, epoch, code) = (self.id, response.broker_epoch, ErrorCode(response.error_code));
         let (is_first, error) = (self.state == BrokerState::Registering, code.name());

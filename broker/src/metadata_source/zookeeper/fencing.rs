@@ -11,9 +11,9 @@ use protocol::messages::{
 };
 use uuid::Uuid;
 
-/// The epoch of a broker in a request that is for any epoch.
+/// The broker epoch in a request that is valid for any epoch.
 const ANY_BROKER_EPOCH: i64 = -1;
-/// No topic has as many partitions: ZooKeeper could not store them.
+/// An upper bound for partition indexes. ZooKeeper could not store a topic with this many partitions.
 const PARTITIONS_MAX: i32 = 1 << 20;
 
 /// The epochs that a control request carries.
@@ -56,8 +56,7 @@ macro_rules! stamp_of {
 stamp_of!(LeaderAndIsrRequest, StopReplicaRequest, UpdateMetadataRequest);
 
 impl Stamp {
-    /// Refuses a request that is not for this process of the broker, or not from the newest controller. The controller
-    /// may know a new broker epoch before this broker does. Returns the sender of an accepted request.
+    /// Rejects a request that is meant for an earlier registration of this broker, or is not from the newest controller. A higher broker epoch is accepted, because the controller may learn of it before this broker does. Returns the sender of an accepted request.
     pub(super) fn check(self, newest: Sender, arrival: Arrival) -> Result<Sender, ErrorCode> {
         if self.is_kraft_controller {
             // Only a migration to KRaft sends this.
@@ -70,8 +69,7 @@ impl Stamp {
             return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
         }
 
-        // After a timeout, a controller repeats its request on a new connection. If the first attempt still arrives, it would
-        // undo the requests since then, and nothing would correct that: UpdateMetadata has only changes, and no version.
+        // After a timeout, a controller resends its request on a new connection. If the first attempt arrived late, it would undo the requests sent since then. The damage would be permanent, because UpdateMetadata is incremental and has no version.
         if self.controller_epoch == newest.epoch && arrival.connection_number < newest.connection_number {
             return Err(ErrorCode::REQUEST_TIMED_OUT);
         }
@@ -79,29 +77,29 @@ impl Stamp {
     }
 }
 
-/// The last LeaderAndIsr for a replica.
+/// The topic id and leader epoch of a replica's last accepted LeaderAndIsr.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ZkRole {
     pub(super) topic_id: Uuid,
     pub(super) leader_epoch: i32,
 }
 
-/// What this broker has of a replica.
+/// The state of a replica's log on this broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LogState {
-    /// The log is there, or can be created.
+    /// The log exists, or can be created.
     Usable,
     /// Its log directory has failed.
     Offline,
-    /// The log could not be opened or created. A new role is another attempt.
+    /// The log could not be opened or created. A role with a higher leader epoch triggers another attempt.
     Unavailable,
     /// There is no log. If there was one, it may be in a directory that has failed.
     PerhapsOffline,
-    /// Logs of the topic are open under an id that ZooKeeper has lost. They get the new id at the next start.
+    /// The topic's logs are open under a topic id that ZooKeeper has lost. They get the new id at the next startup.
     OpenWithLostId,
 }
 
-/// Whether broker `me` takes the role that LeaderAndIsr has for its replica.
+/// Checks whether broker `me` accepts the role that LeaderAndIsr assigns to its replica.
 pub(super) fn check_role(
     me: i32,
     known: Option<ZkRole>,
@@ -110,6 +108,7 @@ pub(super) fn check_role(
     state: &LeaderAndIsrPartitionState,
 ) -> Result<(), ErrorCode> {
     let is_known = known.is_some_and(|known| state.leader_epoch <= known.leader_epoch);
+    // If a directory has failed, create a missing log only for a new replica. An existing replica's log may be in that directory.
     match log {
         LogState::Offline => return Err(ErrorCode::KAFKA_STORAGE_ERROR),
         LogState::Unavailable if is_known => return Err(ErrorCode::KAFKA_STORAGE_ERROR),
@@ -117,6 +116,7 @@ pub(super) fn check_role(
         LogState::OpenWithLostId => return Err(ErrorCode::INCONSISTENT_TOPIC_ID),
         _ => {}
     }
+
     if known.is_some_and(|known| known.topic_id != topic_id) {
         return Err(ErrorCode::INCONSISTENT_TOPIC_ID);
     }
@@ -130,7 +130,7 @@ pub(super) fn check_role(
     Ok(())
 }
 
-/// Whether a replica stops because of StopReplica. One that is not here has stopped already.
+/// Checks whether StopReplica applies to a replica. It succeeds for a replica that this broker does not have.
 pub(super) fn check_stop(
     known: Option<ZkRole>,
     log: LogState,
@@ -139,14 +139,14 @@ pub(super) fn check_stop(
     if log == LogState::Offline {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
-    // Below 0 there is no epoch: the topic is deleted (-2), or the request is for any epoch (-1).
+    // A negative epoch skips the check: -2 means that the topic is being deleted, and -1 matches any epoch.
     if state.leader_epoch >= 0 && known.is_some_and(|known| state.leader_epoch < known.leader_epoch) {
         return Err(ErrorCode::FENCED_LEADER_EPOCH);
     }
     Ok(())
 }
 
-/// Refuses a request with an invalid topic name or partition index.
+/// Rejects a request with an invalid topic name or partition index.
 pub(super) fn check_partitions(request: &UpdateMetadataRequest) -> Result<(), ErrorCode> {
     let mut all = request.topic_states.iter().flat_map(|topic| {
         topic.partition_states.iter().map(|state| (topic.topic_name.as_str(), state.partition_index))
@@ -154,7 +154,7 @@ pub(super) fn check_partitions(request: &UpdateMetadataRequest) -> Result<(), Er
     all.try_for_each(|(topic, partition)| check_name(topic, partition))
 }
 
-/// Refuses an invalid topic name or partition index, because they become the name of a folder.
+/// Rejects an invalid topic name or partition index, because together they form a directory name.
 pub(super) fn check_name(topic: &str, partition: i32) -> Result<(), ErrorCode> {
     if validate_topic_name(topic).is_err() {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);

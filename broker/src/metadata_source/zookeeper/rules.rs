@@ -1,5 +1,4 @@
-//! The [`SourceRules`] of ZooKeeper mode. The broker's metadata can be incomplete or stale: a new controller may name a
-//! leader before it has sent all topics, and there are no heartbeats. So what must be certain is read from ZooKeeper.
+//! The [`SourceRules`] of ZooKeeper mode. The broker's metadata can be incomplete or stale: a new controller may name a leader before it has sent all topics, and there are no heartbeats. So facts that must be certain are read directly from ZooKeeper.
 
 use std::sync::Arc;
 
@@ -11,7 +10,7 @@ use storage::TopicPartition;
 use super::{ZnodeReader, Znodes};
 use crate::metadata_source::{Absence, SourceRules};
 
-/// The newest version of an offset's value that Apache Kafka 3.9 writes. It has no topic id.
+/// The newest version of the committed offset record that Apache Kafka 3.9 writes. It has no topic id.
 const OFFSET_VERSION_OF_3_9: i16 = 3;
 
 pub(super) struct ZnodeRules(pub(super) Arc<dyn ZnodeReader>);
@@ -36,7 +35,7 @@ impl SourceRules for ZnodeRules {
         self.read(paths).map(move |znodes| {
             let mut lost = Vec::new();
             for (name, znodes) in names.into_iter().zip(znodes.as_chunks().0) {
-                // A deletion removes both znodes.
+                // A deletion removes both znodes, so a configuration without its topic suggests that the topic was lost. It counts as lost if this broker saw it vanish, or if the configuration is not empty.
                 let [(_, Some(config)), (_, None)] = znodes else { continue };
                 if gaps.vanished_topics.contains(&name)
                     || ConfigZnode::decode(&config.data) != Ok(ConfigZnode::default())

@@ -17,12 +17,12 @@ pub(super) struct SettingZnodes {
 }
 
 impl SettingZnodes {
-    /// The paths of the znodes that wait for a correction.
+    /// The paths of the missing or unreadable znodes, which an operator must correct.
     pub(super) fn damaged(&self) -> impl Iterator<Item = &String> {
         self.damaged.keys()
     }
 
-    /// Replays what the new state of a znode means. The configuration of an unknown topic means nothing.
+    /// Applies the new content of a znode to `delta`. The configuration of an unknown topic is ignored.
     pub(super) fn apply(&mut self, delta: &mut MetadataDelta, path: &str, znode: Option<&Znode>) {
         let consequence = match ZnodeKind::of(path) {
             ZnodeKind::Config(ConfigEntity::Resource(resource)) => {
@@ -37,6 +37,7 @@ impl SettingZnodes {
             _ => "Its unreadable credentials and quotas are ignored",
         };
 
+        // If the znode is unreadable, replay substitute records that have the consequence described above.
         let result = match diff::data(delta.after(), path, znode, &mut |_| Uuid::nil()) {
             Ok(difference) => replay(delta, &difference.records),
             Err(error) => {
@@ -62,7 +63,7 @@ impl SettingZnodes {
         self.record_result(path, result.map_err(|error| format!("{error}. {consequence}")));
     }
 
-    /// Logs an error unless it is the znode's last one.
+    /// Records whether a znode is damaged. Logs the error, unless the same error was last logged for this znode.
     fn record_result(&mut self, path: &str, result: Result<(), String>) {
         let logged = self.damaged.remove(path);
         let Err(error) = result else { return };
@@ -74,7 +75,7 @@ impl SettingZnodes {
     }
 }
 
-/// Replays as much of a configuration as can be read. Fails unless that shows which records may be deleted.
+/// Replays as much of a configuration as can be read. Fails if the result does not reliably determine retention and compaction.
 fn replay_config(
     delta: &mut MetadataDelta,
     resource: &ConfigResource,

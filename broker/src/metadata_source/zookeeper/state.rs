@@ -1,10 +1,8 @@
-//! A broker's metadata from control requests and from ZooKeeper. The code is pure: each request gives a delta.
+//! Builds a broker's metadata from control requests and znodes. The code is pure: each request produces a delta.
 //!
-//! The image is for clients. The replicas here follow LeaderAndIsr and StopReplica alone, because UpdateMetadata is ahead
-//! of them. At the end of a reassignment, for example, it leaves out a replica that is still in sync. If the replica were
-//! deleted then, and the controller died, the replica could be elected without its records.
+//! The image is used for responses to clients. The local replicas follow only LeaderAndIsr and StopReplica, because UpdateMetadata can be ahead of those. At the end of a reassignment, for example, UpdateMetadata omits a replica that is still in the ISR. If that replica were deleted and the controller then died, the replica could be elected without its records.
 //!
-//! Invariants: the first delta has the brokers that the controller knows, and all configurations. Offsets count the deltas from 0.
+//! Invariants: the first delta contains all configurations and the brokers that the controller knows. Metadata offsets number the deltas from 0.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -29,7 +27,7 @@ use super::Znodes;
 use super::fencing::{Arrival, LogState, Sender, Stamp, ZkRole, check_name, check_role, check_stop};
 use super::settings::SettingZnodes;
 
-/// The state of a replica's log, by topic id.
+/// Looks up the state of a replica's log by topic id and partition.
 pub(super) type Logs<'a> = &'a dyn Fn(Uuid, &TopicPartition) -> LogState;
 
 /// The metadata of one broker, and the roles of its replicas.
@@ -38,9 +36,9 @@ pub(super) struct ZkState {
     image: MetadataImage,
     /// The newest controller that has sent a request.
     controller: Sender,
-    /// The roles of the replicas here.
+    /// The roles of the local replicas.
     roles: HashMap<TopicPartition, LocalPartition>,
-    /// The configurations of topics that the image does not have yet, by their paths.
+    /// The prefetched configuration znodes of topics that are not in the image yet, by path.
     configs: HashMap<String, Option<Znode>>,
     settings: SettingZnodes,
     /// The zxid of the last write to this broker's own configuration.
@@ -71,8 +69,7 @@ impl ZkState {
         &self.image
     }
 
-    /// The image, once znodes have been read. Before the first UpdateMetadata its offset is 0 instead of -1, so that its
-    /// ACLs apply: the controller may need one of them to send that request.
+    /// Returns the image, or `None` if no znodes have been read yet. Before the first UpdateMetadata, its offset is reported as 0 instead of -1 so that its ACLs take effect. The controller may need one of those ACLs to send that request.
     pub(super) fn observed(&self) -> Option<MetadataImage> {
         let mut image = self.image.clone();
         image.provenance.last_offset = image.provenance.last_offset.max(0);
@@ -84,13 +81,13 @@ impl ZkState {
         self.image.provenance.last_offset
     }
 
-    /// Notes the epoch and the connection of a controller, or refuses its request.
+    /// Records the controller epoch and the connection of a control request, or rejects the request as stale.
     pub(super) fn admit(&mut self, stamp: Stamp, arrival: Arrival) -> Result<(), ErrorCode> {
         self.controller = stamp.check(self.controller, arrival)?;
         Ok(())
     }
 
-    /// Applies znodes with configurations and the like.
+    /// Applies znodes that contain configurations, quotas, credentials or ACLs.
     pub(super) fn observe(&mut self, znodes: &[(String, Option<Znode>)]) -> Option<MetadataDelta> {
         self.has_observed = true;
         let mut delta = MetadataDelta::new(self.image.clone());
@@ -104,12 +101,12 @@ impl ZkState {
         self.publish(delta, LocalChanges::default())
     }
 
-    /// The paths of the znodes that wait for a correction.
+    /// The paths of the missing or unreadable znodes, which an operator must correct.
     pub(super) fn damaged_znodes(&self) -> Vec<String> {
         self.settings.damaged().cloned().collect()
     }
 
-    /// Any write to this broker's configuration reloads its keystores. So the delta has it, even if no value has changed.
+    /// Marks this broker's configuration as changed if its znode was written, even if no value has changed. Any such write must reload the keystores.
     fn mark_own_config_if_written(&mut self, znodes: &[(String, Option<Znode>)], delta: &mut MetadataDelta) {
         let own = ConfigResource::broker(self.me);
         let own_path = ConfigEntity::Resource(own.clone()).path();
@@ -122,7 +119,7 @@ impl ZkState {
         }
     }
 
-    /// The paths of the configurations of those resources that this broker can describe.
+    /// Returns the configuration paths of the resources that this broker can describe: known topics, itself, and the cluster defaults.
     pub(super) fn config_paths(&self, resources: impl Iterator<Item = ConfigResource>) -> Vec<String> {
         let me = self.me.to_string();
         let known = resources.filter(|resource| match resource.kind {
@@ -132,24 +129,26 @@ impl ZkState {
         known.filter_map(|resource| ConfigEntity::Resource(resource).path()).collect()
     }
 
-    /// The configuration paths of those topics that the image lacks, by id: a topic may be recreated under the same name.
+    /// Returns the configuration paths of the topics that are not in the image. Topics are compared by id, because a topic may be recreated under the same name.
     pub(super) fn unread_configs<'a>(&self, topics: impl Iterator<Item = (&'a str, Uuid)>) -> Vec<String> {
-        // A name that is not valid is refused later.
+        // Skip invalid names here. They are rejected when the request is applied.
         let new = topics
             .filter(|(topic, id)| self.image.topics.by_id(*id).is_none() && check_name(topic, 0).is_ok());
         new.filter_map(|(topic, _)| config_path(topic)).collect()
     }
 
-    /// Keeps the configurations of topics until a control request creates them. [`ZkState::observe`] keeps them current.
+    /// Stores prefetched topic configurations until a control request creates the topics. [`ZkState::observe`] keeps them current.
     pub(super) fn keep_configs(&mut self, znodes: Znodes) {
         self.configs = znodes.into_iter().collect();
     }
 
+    /// Applies UpdateMetadata to the image.
     pub(super) fn update_metadata(&mut self, request: &UpdateMetadataRequest) -> Option<MetadataDelta> {
         self.has_update_metadata = true;
         let mut delta = self.replay(&decode::update_metadata(&self.image, self.me, request));
         mark_vanished_topics(&mut delta, request);
 
+        // Replicas take only the changes that no LeaderAndIsr or StopReplica will deliver: changes within a leader epoch, and removals that this broker has missed.
         let changed = delta.local_changes(self.me);
         let mut local = self.within_epochs(changed.leads.into_iter().chain(changed.follows));
         if request.request_type == FULL {
@@ -161,8 +160,7 @@ impl ZkState {
         self.publish(delta, local)
     }
 
-    /// Ends the roles of replicas whose StopReplica was lost with a controller or a registration. A full UpdateMetadata is never
-    /// ahead of ZooKeeper. But ZooKeeper may have been restored, so their last role makes them strays instead of deleting them.
+    /// Removes the roles of replicas that were reassigned away, but whose StopReplica was lost in a controller failover or a new registration. This is safe because a full UpdateMetadata is never ahead of ZooKeeper. The replicas become strays instead of being deleted, because ZooKeeper may have been restored from a backup.
     fn release_moved(&mut self, image: &MetadataImage, local: &mut LocalChanges) {
         self.roles.retain(|_, role| {
             let now =
@@ -174,8 +172,7 @@ impl ZkState {
         });
     }
 
-    /// Stops a replica whose partition was deleted or reassigned. A broker gets no StopReplica for what happened while it
-    /// was not registered, and would otherwise lead forever.
+    /// Stops a replica whose partition was deleted or reassigned. A broker gets no StopReplica for changes that were made while it was not registered, so it would otherwise remain the leader forever.
     fn stop_if_replaced(
         &mut self,
         dropped: &DroppedReplica,
@@ -186,6 +183,7 @@ impl ZkState {
         let Some(known) = self.current_role(&replica).filter(|known| known.topic_id == dropped.topic_id) else {
             return;
         };
+
         let now = image.topics.by_id(dropped.topic_id).and_then(|topic| topic.partition(dropped.partition));
         match now {
             None => self.reset(replica, local),
@@ -194,8 +192,7 @@ impl ZkState {
         }
     }
 
-    /// Leaves the replica without a role and without epochs, as after a restart. If the znodes of its topic are corrected or
-    /// written back, they can have the same epochs as before, or lower ones.
+    /// Clears the replica's leader and epochs, as after a restart. If the topic's znodes are later corrected or restored, their epochs may be equal to or lower than the previous ones, and must still be accepted.
     fn reset(&mut self, replica: TopicPartition, local: &mut LocalChanges) {
         if let Some(mut role) = self.roles.get(&replica).cloned() {
             let state = Arc::make_mut(&mut role.state);
@@ -204,7 +201,7 @@ impl ZkState {
         }
     }
 
-    /// The replica follows nobody until its next role, which has a later epoch.
+    /// Clears the replica's leader. The replica stays stopped until it gets a role with a higher leader epoch.
     fn stop(&mut self, replica: TopicPartition, local: &mut LocalChanges) {
         if let Some(mut role) = self.roles.get(&replica).cloned() {
             Arc::make_mut(&mut role.state).leader = NO_LEADER;
@@ -212,7 +209,7 @@ impl ZkState {
         }
     }
 
-    /// Forgets the stopped replicas of deleted topics whose names have new topics in this request.
+    /// Forgets the stopped replicas of deleted topics if this request has a new topic with the same name.
     fn forget_predecessors(&mut self, request: &LeaderAndIsrRequest) {
         let topics: HashMap<&str, _> =
             request.topic_states.iter().map(|topic| (&*topic.topic_name, topic)).collect();
@@ -225,7 +222,7 @@ impl ZkState {
         });
     }
 
-    /// Applies the new roles of local replicas. The response has an error for each one that is refused.
+    /// Applies the new roles of local replicas. The response has an error for each rejected role.
     pub(super) fn leader_and_isr(
         &mut self,
         request: &LeaderAndIsrRequest,
@@ -233,6 +230,8 @@ impl ZkState {
     ) -> (Option<MetadataDelta>, LeaderAndIsrResponse) {
         let (mut response, mut local) = (LeaderAndIsrResponse::default(), LocalChanges::default());
         self.forget_predecessors(request);
+
+        // Check each partition separately, so that one stale entry does not affect the others.
         for topic in &request.topic_states {
             let topic_id = topic.topic_id;
             let mut partition_errors = Vec::new();
@@ -247,8 +246,9 @@ impl ZkState {
                     error_code: checked.err().unwrap_or(ErrorCode::NONE).code(),
                     ..LeaderAndIsrPartitionError::default()
                 });
+
                 if checked.is_ok() {
-                    // After an unclean election the leader serves at once: it could not hand over to another replica.
+                    // Even after an unclean election, the leader serves immediately, because it cannot hand over to another replica in this mode.
                     let leader_recovery_state = LeaderRecoveryState::Recovered;
                     let state = PartitionRegistration { leader_recovery_state, ..decode::role(state) };
                     let topic = StrBytes::from_string(topic.topic_name.clone());
@@ -266,7 +266,7 @@ impl ZkState {
             response.topics.push(LeaderAndIsrTopicError { topic_id, partition_errors });
         }
 
-        // The logs of topics that clients do not see yet are created with their configurations.
+        // A topic may not be in the image yet. Apply its configuration anyway, because its logs are created now.
         let mut delta = self.replay(&[]);
         for topic in &request.topic_states {
             if self.image.topics.by_id(topic.topic_id).is_none() && check_name(&topic.topic_name, 0).is_ok() {
@@ -276,14 +276,14 @@ impl ZkState {
         (self.publish(delta, local), response)
     }
 
-    /// Applies the configuration of a new topic, which was read before the request ([`ZkState::keep_configs`]).
+    /// Applies the configuration of a new topic, which was prefetched before the request ([`ZkState::keep_configs`]).
     fn apply_prefetched_config(&mut self, delta: &mut MetadataDelta, topic: &str) {
         let Some(path) = config_path(topic) else { return };
         let znode = self.configs.get(&path).and_then(Option::as_ref);
         self.settings.apply_config(delta, &ConfigResource::topic(topic), &path, znode);
     }
 
-    /// Stops replicas here, or deletes them. The response has the errors of those that stay.
+    /// Stops or deletes local replicas. The response has an error for each replica for which the request is rejected.
     pub(super) fn stop_replica(
         &mut self,
         request: &StopReplicaRequest,
@@ -294,6 +294,8 @@ impl ZkState {
             for state in &topic.partition_states {
                 let partition = state.partition_index;
                 let replica = TopicPartition::new(&topic.topic_name, partition);
+
+                // StopReplica has no topic ids, so use the id from the replica's current role, if it has one.
                 let known = self.current_role(&replica);
                 let topic_id = known.map_or(Uuid::nil(), |known| known.topic_id);
                 let checked = check_name(&topic.topic_name, partition)
@@ -306,6 +308,7 @@ impl ZkState {
                 if checked.is_err() {
                     continue;
                 }
+
                 if state.delete_partition {
                     self.roles.remove(&replica);
                     let topic = StrBytes::from_string(topic.topic_name.clone());
@@ -315,11 +318,12 @@ impl ZkState {
                 }
             }
         }
+
         let delta = self.replay(&[]);
         (self.publish(delta, local), response)
     }
 
-    /// The roles of all replicas here.
+    /// The roles of all local replicas.
     pub(super) fn roles(&self) -> LocalChanges {
         let mut local = LocalChanges::default();
         self.roles.values().for_each(|role| self.add(role, &mut local));
@@ -341,7 +345,7 @@ impl ZkState {
         roles.push(role.clone());
     }
 
-    /// The changes for replicas that keep their leader and its epoch. The controller sends no LeaderAndIsr for them.
+    /// Applies the partition changes that keep the same leader and leader epoch. The controller sends no LeaderAndIsr for such changes.
     fn within_epochs(&mut self, changed: impl Iterator<Item = LocalPartition>) -> LocalChanges {
         let mut local = LocalChanges::default();
         for mut new in changed {
@@ -360,13 +364,14 @@ impl ZkState {
         local
     }
 
-    /// The delta that results from applying the records to the current image.
+    /// Returns the delta that results from applying the records to the current image. Invalid records are logged and skipped.
     fn replay(&mut self, records: &[Record]) -> MetadataDelta {
         let mut delta = MetadataDelta::new(self.image.clone());
         let mut records = records.iter();
         while let Err(error) = delta.replay_all(&mut records) {
             tracing::error!("ignoring a metadata change: {error}");
         }
+
         let created = delta.changes.topics_created.iter().filter_map(|id| delta.after().topics.by_id(*id));
         for name in Vec::from_iter(created.map(|topic| topic.name.clone())) {
             self.apply_prefetched_config(&mut delta, &name);
@@ -374,8 +379,7 @@ impl ZkState {
         delta
     }
 
-    /// Applies a delta, and returns it if it changes anything. None is returned before both the znodes and an
-    /// UpdateMetadata have arrived; the first one then has everything.
+    /// Applies a delta, and returns it if it changes anything. Returns `None` until both the znodes and an UpdateMetadata have arrived. The first delta that is returned contains the whole image.
     fn publish(&mut self, mut delta: MetadataDelta, local: LocalChanges) -> Option<MetadataDelta> {
         if !self.has_begun {
             self.image = delta.after().clone();
@@ -387,6 +391,7 @@ impl ZkState {
         } else if delta.is_empty() && local == LocalChanges::default() {
             return None;
         }
+
         delta.set_local_changes(local);
         delta.set_provenance(self.offset() + 1, self.controller.epoch, -1);
         self.image = delta.after().clone();
@@ -398,7 +403,7 @@ fn config_path(topic: &str) -> Option<String> {
     ConfigEntity::Resource(ConfigResource::topic(topic)).path()
 }
 
-/// Distinguishes the topics that `request` deletes from those that it only leaves out, or lists with another id.
+/// Marks a topic as vanished if `request` omits it or lists it with another id, without deleting it. A vanished topic keeps its records and committed offsets.
 fn mark_vanished_topics(delta: &mut MetadataDelta, request: &UpdateMetadataRequest) {
     let deleted = request.topic_states.iter().filter(|topic| decode::is_deletion(topic));
     let deleted: BTreeSet<&str> = deleted.map(|topic| topic.topic_name.as_str()).collect();

@@ -1,23 +1,19 @@
 //! Finds the offset below which every assigned replica has all records. The code is pure: the time is an argument.
 //!
-//! Compaction removes tombstones and transaction markers only below it. A replica that missed a tombstone would keep
-//! the deleted value, and one that missed a marker would end the transaction with the producer's next marker.
+//! Compaction removes tombstones and transaction markers only below this offset. A replica that missed a tombstone would keep the deleted value. A replica that missed a marker would end the transaction with the producer's next marker instead.
 //!
-//! While all replicas are in sync, the offset is the high watermark. Otherwise nothing counts, not even what the absent
-//! replica had when it left: it may have lost the end of its log since.
+//! While all replicas are in sync, the offset is the high watermark. Otherwise it is 0. The offset that the missing replica had reached cannot be used, because that replica may since have lost the end of its log.
 //!
-//! A follower needs the offset too, since it may lead later. But it hears of the high watermark from the leader, and of
-//! the ISR from the controller, perhaps later. So it trusts a high watermark only if the partition is still unchanged
-//! after some time, in which the controller was within reach.
+//! A follower needs the offset too, because it may become the leader. It learns the high watermark from the leader, but it learns the ISR from the controller, possibly later. So it trusts a high watermark only after a delay, during which the controller was reachable and the partition epoch did not change.
 
 use std::time::{Duration, Instant};
 
-/// The time in which a change of the ISR reaches a follower that is in touch with the controller.
+/// The time allowed for an ISR change to reach a follower that can reach the controller.
 const METADATA_DELAY: Duration = Duration::from_secs(2);
 /// No record is known to be in every replica.
 const NOTHING: i64 = 0;
 
-/// What a replica knows at one time.
+/// A replica's view of the partition's replication state at one point in time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct View {
     pub(super) is_leader: bool,
@@ -30,23 +26,23 @@ pub(super) struct View {
     pub(super) at: Instant,
 }
 
-/// The offset of one replica.
+/// Tracks the fully replicated offset for one replica.
 #[derive(Debug, Default)]
 pub(super) struct Replicated {
     offset: i64,
-    /// The view whose high watermark is trusted next.
+    /// An earlier view, whose high watermark is trusted once the delay has passed.
     unconfirmed: Option<View>,
 }
 
 impl Replicated {
-    /// Takes the current view, and returns the offset.
+    /// Updates the offset from the current view, and returns it.
     pub(super) fn update(&mut self, now: View) -> i64 {
         let before = self.unconfirmed.filter(|before| before.partition_epoch == now.partition_epoch);
         (self.offset, self.unconfirmed) = match before {
             _ if !now.is_all_in_sync => (NOTHING, None),
             _ if now.is_leader => (now.high_watermark, Some(now)),
             None => (NOTHING, Some(now)),
-            // The first of the two heartbeats may have been answered before.
+            // Require two heartbeats, because the controller may have responded to the first one before the earlier view was taken.
             Some(before)
                 if now.at >= before.at + METADATA_DELAY && now.heartbeats >= before.heartbeats + 2 =>
             {

@@ -1,7 +1,6 @@
 //! Decides which log the cleaner takes next. The code is pure: the time is an argument.
 //!
-//! Invariant: no log keeps the cleaner from the others. Every log that is due is cleaned once before any is cleaned
-//! again, and a log whose cleaning has failed pauses.
+//! Invariant: no log can starve the others. Every log that is due is cleaned once before any is cleaned again, and a log whose cleaning has failed is retried only after a backoff.
 
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
@@ -12,10 +11,10 @@ use uuid::Uuid;
 /// The topic id and the partition number.
 pub(super) type LogId = (Uuid, i32);
 
-/// The pause after a failure doubles up to this. A failed cleaning may have read the whole log, or filled the disk.
+/// The backoff after a failure doubles up to this limit. Retries can be expensive: a failed cleaning may have read the whole log, or filled the disk.
 const MAX_RETRY_BACKOFF: Duration = Duration::from_secs(300);
 
-/// The cleanings that have begun or ended.
+/// The scheduling state of the compacted logs.
 #[derive(Default)]
 pub(super) struct Turns {
     /// Logs that are being cleaned.
@@ -27,7 +26,7 @@ pub(super) struct Turns {
     uncleanable: HashSet<LogId>,
 }
 
-/// The cleanings of a log that have failed in a row.
+/// The consecutive failures to clean one log.
 struct Failures {
     count: u32,
     retry_at: Instant,
@@ -41,15 +40,19 @@ impl Turns {
         mut logs: Vec<(LogId, T, Cleanable)>,
         now: Instant,
     ) -> Option<(T, Cleanable)> {
+        // Forget the failures of logs that are not due. Skip logs that are backing off, being cleaned or corrupt.
         logs.retain(|(_, _, cleanable)| cleanable.is_due());
         self.failing.retain(|failing, _| logs.iter().any(|(id, ..)| id == failing));
         logs.retain(|(id, ..)| {
             let pauses = self.failing.get(id).is_some_and(|failures| now < failures.retry_at);
             !pauses && !self.busy.contains(id) && !self.uncleanable.contains(id)
         });
+
+        // Start a new round once every remaining log has been taken in this one.
         if logs.iter().all(|(id, ..)| self.taken.contains(id)) {
             self.taken.clear();
         }
+
         let waiting = logs.into_iter().filter(|(id, ..)| !self.taken.contains(id));
         let ((id, log), cleanable) = dirtiest(waiting.map(|(id, log, cleanable)| ((id, log), cleanable)))?;
         self.busy.insert(id);
@@ -57,17 +60,17 @@ impl Turns {
         Some((log, cleanable))
     }
 
-    /// The work on a log has ended.
+    /// Releases a log that [`Turns::take`] has returned.
     pub(super) fn release(&mut self, id: LogId) {
         self.busy.remove(&id);
     }
 
-    /// A log was cleaned.
+    /// Resets a log's backoff after a successful cleaning.
     pub(super) fn succeeded(&mut self, id: LogId) {
         self.failing.remove(&id);
     }
 
-    /// The cleaning of a log has failed. Returns its pause, which is `backoff` after the first failure.
+    /// Records a failed cleaning. Returns the pause before the next attempt, which starts at `backoff` and doubles with each failure.
     pub(super) fn failed(&mut self, id: LogId, backoff: Duration, now: Instant) -> Duration {
         let before = self.failing.get(&id).map_or(0, |failures| failures.count);
         let pause = backoff.saturating_mul(2_u32.saturating_pow(before)).min(MAX_RETRY_BACKOFF);
@@ -75,7 +78,7 @@ impl Turns {
         pause
     }
 
-    /// A log cannot be cleaned any more.
+    /// Excludes a log from cleaning until the next restart.
     pub(super) fn give_up(&mut self, id: LogId) {
         self.uncleanable.insert(id);
     }

@@ -1,7 +1,6 @@
 //! Stops a cleaning before it fills a log directory that has a reserve.
 //!
-//! A cleaning writes a copy of each segment before the old one is deleted. It frees space in the end, so it may use the reserve.
-//! It leaves a quarter of what was left of the reserve at its start, for committed offsets and metadata.
+//! A cleaning writes a copy of each segment before the old one is deleted. It may use the reserve for this, because it frees space in the end. But it must leave a quarter of the reserve that was free when it started, for committed offsets and metadata.
 
 use std::cell::Cell;
 
@@ -9,7 +8,7 @@ use storage::TopicPartition;
 
 use crate::replica::dir_state::DirState;
 
-/// The cleaning reads and writes this much between two measurements.
+/// The free space is measured again after the cleaning has read or written this many bytes.
 const MEASURE_EVERY_BYTES: usize = 1 << 20;
 
 /// Watches the free space during one cleaning.

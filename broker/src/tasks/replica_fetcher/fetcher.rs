@@ -41,7 +41,7 @@ const PARTITION_RETRY_MIN_MS: i64 = 1;
 const THROTTLE_PAUSE_MS: i64 = 100;
 /// The pause before a partition is checked again if its directory is stalled or its sync is slow.
 const STALL_PAUSE_MS: i64 = 100;
-/// The pause for a partition whose next batch does not fit in memory. Each attempt interrupts the other partitions.
+/// The pause for a partition whose next batch does not fit in memory. It is long because each failed attempt closes the connection, which interrupts the other partitions.
 const MEMORY_PAUSE_MS: i64 = 3_000;
 /// The maximum number of requests in flight.
 const IN_FLIGHT_MAX: usize = 2;
@@ -56,7 +56,7 @@ pub(super) enum Input {
     Connected(i16),
     /// The connection has failed, or could not be opened.
     Disconnected,
-    /// The connection has ended because a response did not fit in memory. It had records of this partition.
+    /// The connection was closed because a response did not fit in memory. The key identifies the partition with the oversized batch, if it is known.
     Oversized(Option<Key>),
     /// The response to the oldest Fetch.
     Fetched(FetchResponse),
@@ -71,7 +71,7 @@ pub(super) enum Input {
 /// input. The exception is `Fetch`, whose response may come later.
 pub(super) enum Action {
     Connect,
-    /// Closes the connection. The open requests get no response.
+    /// Closes the connection. Requests in flight get no response.
     Disconnect,
     Fetch(FetchRequest),
     /// Asks the leader for the partition's earliest and latest offsets. The result comes back as
@@ -116,7 +116,7 @@ struct Followed {
     sync: Option<AckPlace>,
 }
 
-/// What the next request says about a partition.
+/// How the next request treats a partition.
 enum NextFetch {
     /// Fetch from this position. It stays valid until the partition appears in a response, or until something
     /// other than the fetcher changes the partition.
@@ -130,7 +130,7 @@ enum NextFetch {
     Gone,
 }
 
-/// Copies the logs that one broker leads.
+/// Replicates the partitions that one broker leads.
 pub(super) struct Fetcher {
     leader: i32,
     link: Link,
@@ -205,7 +205,7 @@ impl Fetcher {
         }
     }
 
-    /// The next thing to do. With `None`, the driver waits for an input or for [`Fetcher::next_deadline`].
+    /// Returns the next action. After `None`, the caller waits for an input or for [`Fetcher::next_deadline`].
     pub(super) fn poll(&mut self, now_ms: i64, ctx: &Context) -> Option<Action> {
         // Persist new log start offsets first, because the next request reports them to the leader.
         if !self.trimmed.is_empty() && !std::mem::replace(&mut self.has_tried_trimmed, true) {
@@ -258,11 +258,13 @@ impl Fetcher {
     }
 
     fn fetch(&mut self, version: i16, may_wait: bool, now_ms: i64, ctx: &Context) -> Option<Action> {
+        // Send a second request only for a partition that is new or whose pause has ended.
         let is_urgent = self.has_new || self.resume_ms.is_some_and(|at| at <= now_ms);
         if self.session.in_flight() > 0 && !(is_urgent && self.may_pipeline()) {
             return None;
         }
 
+        // If logs must be synced first, wait for that, and then try again immediately.
         if let Some(syncs) = self.update_positions(now_ms, ctx) {
             self.resume_ms = Some(now_ms);
             return Some(Action::AwaitSyncs(syncs));
@@ -271,6 +273,7 @@ impl Fetcher {
             return None;
         }
 
+        // Limit the response to this fetcher's share of the memory. There can be one fetcher for each other broker and log directory.
         self.link = Link::Up { version, may_wait: true };
         let mut settings = FetchSettings::new(ctx.config.node_id, ctx.lifecycle.epoch(), &ctx.settings());
         let leaders = ctx.metadata.image().cluster.brokers.len().saturating_sub(1);
@@ -296,7 +299,7 @@ impl Fetcher {
             }
         }
 
-        // The leader must hear of a lack of space for idle partitions too. All of them are in the same log directory.
+        // When the directory reaches or leaves its reserve, all partitions must report that to the leader, even idle ones. They share one log directory, so checking one partition is enough.
         let is_short = self
             .followed
             .values()
@@ -306,6 +309,7 @@ impl Fetcher {
             self.due.extend(self.followed.keys());
         }
 
+        // Recompute the positions. A partition stays due while it is paused, or while its position may change without a notification.
         self.has_new = false;
         self.resume_ms = None;
         let mut syncs = None;
@@ -377,7 +381,7 @@ impl Fetcher {
         }
     }
 
-    /// Pauses the partition with the large batch, so that the others go on in the next session.
+    /// Pauses the partition with the oversized batch, so that the other partitions can continue in the next session.
     #[cold]
     fn handle_oversized(&mut self, key: Option<Key>, now_ms: i64, ctx: &Context) {
         static WARNINGS: LogPause = LogPause::new();
@@ -421,7 +425,7 @@ impl Fetcher {
 }
 
 impl Followed {
-    /// Determines what the next request says about this partition.
+    /// Determines how the next request treats this partition.
     fn next_fetch(
         &mut self,
         idle: &Arc<IdlePartitions>,
@@ -446,6 +450,8 @@ impl Followed {
         let me = ctx.config.node_id;
         let index = partition.name.partition;
         let key = (TopicKey::Id(partition.topic_id), index);
+
+        // Register for notifications of changes, because the position is otherwise not computed again.
         self.idle.get_or_insert_with(|| partition.waiters.add_idle(idle, key, WaitsFor::LogStarts));
         if !response::is_followed(&state, self.leader_epoch) || partition.is_offline() {
             return NextFetch::Gone;
@@ -462,6 +468,7 @@ impl Followed {
         }
         self.sync = None;
 
+        // The replication throttle applies only to replicas outside the ISR.
         let is_throttled = state.settings.follower_throttled.has(index, me) && !state.isr.contains(&me);
         if is_throttled && is_over_quota(ctx) {
             return NextFetch::Paused(now_ms + THROTTLE_PAUSE_MS);

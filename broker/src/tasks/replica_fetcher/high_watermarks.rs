@@ -5,12 +5,9 @@
 //!   this task                     Fetch: asks for no bytes ──▶   returns when they are committed ──▶ consumer
 //! ```
 //!
-//! A fetcher learns a new high watermark only with the next records, or at the end of its long poll. If the leader
-//! ended that poll early, the next record would have to wait for a new fetch, which costs producers a round trip. So
-//! this task asks on other connections, and only while a consumer waits for uncommitted records. Its requests run side
-//! by side, so that a partition that commits slowly does not delay the others.
+//! A fetcher learns a new high watermark only with the next records, or at the end of its long poll. If the leader ended that poll early, the next record would have to wait for a new fetch, which costs producers a round trip. So this task requests the high watermark on separate connections, and only while a consumer is waiting for uncommitted records. Its requests run concurrently, so that a partition that commits slowly does not delay the others.
 //!
-//! Consumers never depend on this task: if it fails, they get their records as late as with Apache Kafka.
+//! This task is only an optimization. If it fails, consumers get their records with the same delay as in Apache Kafka.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,22 +31,21 @@ use crate::fetch_session::FINAL_EPOCH;
 use crate::replica::awaited_commits::Partitions;
 use crate::replica::partition::Partition;
 
-/// The end of the client id of these requests.
+/// The suffix of the client id in these requests.
 pub const HIGH_WATERMARK_CLIENT: &str = "high-watermarks";
-/// The most requests in flight to one leader.
+/// The maximum number of requests in flight to one leader.
 const IN_FLIGHT_MAX: usize = 4;
-/// The shortest time that a request without a result takes, even if `replica.fetch.wait.max.ms` is lower.
+/// The minimum time between a request that had no result and its retry, even if `replica.fetch.wait.max.ms` is lower.
 const RETRY_MIN_MS: i32 = 100;
-/// How late a response may be. A connection is often idle, so a firewall may have forgotten it.
+/// How long to wait for a response beyond the fetch's maximum wait. The connections are often idle, so a firewall may have dropped them silently.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
-/// For how long a leader is not asked after it has sent records. It takes the request for an ordinary fetch, as Apache
-/// Kafka does, and would send some records twice.
+/// How long to stop sending requests to a leader that has responded with records. Such a leader treats the request as an ordinary fetch, as Apache Kafka does, so some records would be transferred twice.
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
 
 /// The replicas of one request, each with its position at that time.
 type RequestedPartitions = BTreeMap<Key, (Arc<Partition>, Position)>;
 
-/// How a request has ended.
+/// The outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
     /// The records of at least one partition are committed.
@@ -58,17 +54,18 @@ enum Outcome {
     Unsupported,
 }
 
-/// Serves the partitions that broker `leader` leads. Never returns.
+/// Fetches the high watermarks of the partitions that broker `leader` leads. Never returns.
 pub(super) async fn run(ctx: Arc<Context>, leader: i32) {
     let peers =
         Peers::new(ctx.config.asker(), HIGH_WATERMARK_CLIENT, ctx.settings.clone(), ctx.metadata.clone());
     let peers = Arc::new(peers);
     let mut requests: JoinSet<(RequestedPartitions, Outcome)> = JoinSet::new();
     let mut in_flight: BTreeSet<Key> = BTreeSet::new();
-    // The partitions of requests that have brought nothing. They join another request, so that they do not keep one each.
+    // The partitions whose last request had no result. They are added to another request, so that they do not each occupy a request of their own.
     let mut stuck = Partitions::new();
 
     loop {
+        // Wait until a consumer needs a high watermark, or until a request completes. The partitions of a completed request are requested again only if consumers are still waiting for them.
         let mut candidates = tokio::select! {
             awaited = ctx.awaited_commits.take(leader), if requests.len() < IN_FLIGHT_MAX => awaited,
             Some(Ok((requested, outcome))) = requests.join_next() => {
@@ -89,6 +86,7 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32) {
             }
         };
 
+        // Add the stuck partitions if a request is sent anyway, or if no other request is in flight.
         candidates.retain(|key, _| !in_flight.contains(key));
         if !candidates.is_empty() || requests.is_empty() {
             candidates.append(&mut stuck);
@@ -138,6 +136,7 @@ async fn fetch_high_watermarks(ctx: Arc<Context>, peers: Arc<Peers>, leader: i32
         }
     };
 
+    // An error may return immediately, so wait before the retry.
     if outcome == Outcome::Nothing {
         sleep_until(retry_at).await;
     }
@@ -178,8 +177,7 @@ fn apply(requested: &RequestedPartitions, response: &FetchResponse) -> Outcome {
     }
 }
 
-/// Applies the leader's high watermark, and returns whether it has reached `position`. Errors and diverging logs are left
-/// to the fetcher, which gets them too.
+/// Applies the leader's high watermark, and returns whether it has reached `position`. Errors and diverging logs are ignored here, because the fetcher receives and handles them too.
 fn follow_high_watermark(partition: &Partition, position: &Position, data: &PartitionData) -> bool {
     if data.error_code != 0 || data.diverging_epoch.epoch >= 0 {
         return false;
@@ -189,7 +187,7 @@ fn follow_high_watermark(partition: &Partition, position: &Position, data: &Part
         return false;
     }
 
-    // The leader has compared only the records below the requested offset with its own.
+    // Cap the high watermark at the requested offset. The leader has checked for divergence only below that offset.
     partition.follow_high_watermark(&mut state, data.high_watermark.min(position.offset));
     data.high_watermark >= position.offset
 }

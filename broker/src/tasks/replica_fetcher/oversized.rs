@@ -1,19 +1,18 @@
 //! Finds the partition to pause when a fetch response does not fit in memory.
 //!
-//! A leader exceeds the size that a follower asks for only with the first batch of a response, so that batch is near
-//! the beginning.
+//! A leader exceeds the follower's size limit only for the first batch of a response. So the beginning of the response is enough to identify the partition.
 
 use protocol::wire::{DecodeError, Form, Reader};
 
 use super::Key;
 
-/// The first partition whose records continue beyond `beginning`, which starts with the response header.
+/// Returns the first partition whose records extend beyond `beginning`. `beginning` is a prefix of the response, starting with its header.
 pub(super) fn partition_in(beginning: &[u8], version: i16) -> Option<Key> {
     read(Reader::new(beginning), Form { version, flexible: true }).ok().flatten()
 }
 
 fn read(mut fields: Reader<'_>, form: Form) -> Result<Option<Key>, DecodeError> {
-    // The counts are not checked against the bytes that are left, since most of those are missing.
+    // Do not validate lengths against the remaining bytes, because most of the response is missing.
     let length = |fields: &mut Reader<'_>| Ok::<_, DecodeError>(fields.uvarint()?.saturating_sub(1) as usize);
 
     let _correlation_id = fields.i32()?;

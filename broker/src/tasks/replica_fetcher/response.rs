@@ -154,6 +154,7 @@ pub(super) fn handle_out_of_range(
 ) -> Option<FetcherStep> {
     let log_end = state.hole().unwrap_or(state.log.log_end_offset());
     let truncation = match into_range(log_end, earliest, latest)? {
+        // The log has a hole, so the repair logic decides what to do with the records after it.
         Truncation::FullyAndStartAt(_) if state.hole().is_some() => {
             let leader = LeaderOffsets { high_watermark: earliest, log_start: earliest };
             let chosen = state.choose_repair(ctx.config.node_id, log_end, leader, &[]);
@@ -190,7 +191,7 @@ pub(super) fn is_short_of_space(ctx: &Context, partition: &Partition) -> bool {
     ctx.replicas.reserve_of(partition).blocks(&partition.name.topic)
 }
 
-/// Whether this replica is the copy for a reassignment, and these bytes would leave its disk nearly full.
+/// Whether this replica is being added by a reassignment, and appending `bytes` would leave its disk nearly full.
 fn is_copy_without_space(ctx: &Context, partition: &Partition, state: &PartitionState, bytes: usize) -> bool {
     static WARNINGS: LogPause = LogPause::new();
     if bytes == 0 || !state.is_copy {
@@ -250,6 +251,7 @@ fn append(
     let is_trimmed = state.log.log_start_offset() > partition.log_start_on_disk(&state);
     drop(state);
 
+    // Account for the written bytes, and flush the previous segment if the log has rolled.
     ctx.replicas.reserve_of(partition).record_write(records.len());
     if is_throttled && !records.is_empty() {
         ctx.throttles.follower.record(records.len(), steady_ms());
@@ -289,7 +291,7 @@ fn up_to_epoch(records: &[u8], leader_epoch: i32) -> &[u8] {
     leading_batches(records, |header| header.partition_leader_epoch <= leader_epoch)
 }
 
-/// The complete batches before the first one that is not wanted.
+/// Returns the leading complete batches that satisfy `predicate`.
 fn leading_batches(records: &[u8], predicate: impl Fn(&BatchHeader) -> bool) -> &[u8] {
     let mut end = 0;
     for batch in protocol::batch::batches(records).flatten() {

@@ -26,7 +26,7 @@ pub(super) struct Position {
     /// The epoch of the last batch. -1 if the log is empty.
     pub(super) last_epoch: i32,
     pub(super) log_start: i64,
-    /// Whether the follower would discard the records for lack of space. It then asks for as few as possible.
+    /// Whether the follower would discard the records for lack of disk space. It then requests as few bytes as possible.
     pub(super) is_short_of_space: bool,
 }
 
@@ -85,7 +85,7 @@ impl FetchSettings {
         }
     }
 
-    /// Marks a request as this follower's.
+    /// Sets this follower's replica id in a request, and from version 15 also its broker epoch.
     pub(super) fn identify(&self, request: &mut FetchRequest, version: i16) {
         if version >= 15 {
             request.replica_state = ReplicaState::default()
@@ -118,7 +118,7 @@ impl FollowerSession {
         self.id != 0
     }
 
-    /// The number of requests in progress.
+    /// The number of requests in flight.
     pub(super) fn in_flight(&self) -> usize {
         self.in_flight.len()
     }
@@ -140,7 +140,7 @@ impl FollowerSession {
         }
     }
 
-    /// The position that the oldest request in flight asked for in this partition.
+    /// The partition's position in the oldest request in flight.
     pub(super) fn asked(&self, key: &Key) -> Option<Position> {
         let earlier = self.in_flight.front()?.get(key).copied();
         earlier.unwrap_or_else(|| self.positions.get(key).copied())

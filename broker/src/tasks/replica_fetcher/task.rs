@@ -46,13 +46,13 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut inputs: mpsc::Unboun
     let mut link: Option<(Connection, i16)> = None;
     let mut in_flight = VecDeque::new();
     loop {
-        // Apply all pending orders first, so that one request covers them.
+        // Apply all pending commands first, so that one request covers them.
         let now_ms = steady_ms();
         while let Ok(command) = inputs.try_recv() {
             fetcher.step(command, now_ms, ctx);
         }
 
-        // Carry out the next action. If there is none, wait for a response, an order or a deadline.
+        // Carry out the next action. If there is none, wait for a response, a command or a deadline.
         let input = match (fetcher.poll(now_ms, ctx), &link) {
             (Some(Action::Connect), _) => {
                 connect(ctx, leader).await.map(|opened| Input::Connected(link.insert(opened).1))
@@ -92,6 +92,7 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut inputs: mpsc::Unboun
             },
         };
 
+        // Any error ends the connection. If the response was too large, find the partition that must be paused.
         let input = input.unwrap_or_else(|error| {
             tracing::debug!("leader {leader}: {error}");
             let oversized = link.as_ref().and_then(|(connection, version)| {
@@ -103,7 +104,7 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut inputs: mpsc::Unboun
     }
 }
 
-/// Opens a connection to the leader. Also returns the version of Fetch.
+/// Opens a connection to the leader. Also returns the Fetch version to use.
 async fn connect(ctx: &Context, leader: i32) -> Result<(Connection, i16), ClientError> {
     let image = ctx.metadata.image();
     let listener = &ctx.config.inter_broker_listener;
@@ -126,7 +127,7 @@ async fn connect(ctx: &Context, leader: i32) -> Result<(Connection, i16), Client
     Ok((connection, version.ok_or(ClientError::UnsupportedVersion { key: ApiKey::FETCH })?))
 }
 
-/// Asks the leader for its earliest and latest offsets. `None` if it returns an error.
+/// Requests the leader's earliest and latest offsets. Returns `None` if the leader responds with an error.
 async fn range(
     ctx: &Context,
     connection: &Connection,
