@@ -481,17 +481,17 @@ pub(crate) struct QuorumOptions {
 
 impl Cli {
     /// Parses the command line, or exits with the error.
-    pub(crate) fn read(words: &[std::ffi::OsString]) -> Self {
+    pub(crate) fn read(args: &[std::ffi::OsString]) -> Self {
         use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-        Self::try_parse_from(words).unwrap_or_else(|mut error| {
-            let word = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
-            let is_explore = words.get(1).is_some_and(|command| command == "explore");
-            if is_explore && error.kind() == ErrorKind::UnknownArgument && !word.starts_with('-') {
-                let tip = format!("put -- before the test command: minikafka explore -- {word} ...");
+        Self::try_parse_from(args).unwrap_or_else(|mut error| {
+            let invalid_arg = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+            let is_explore = args.get(1).is_some_and(|command| command == "explore");
+            if is_explore && error.kind() == ErrorKind::UnknownArgument && !invalid_arg.starts_with('-') {
+                let tip = format!("put -- before the test command: minikafka explore -- {invalid_arg} ...");
                 error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
             }
-            if words.get(1).is_some_and(|command| command == "stop") {
+            if args.get(1).is_some_and(|command| command == "stop") {
                 let tip =
                     "stop dev with Ctrl-C or SIGTERM, and other nodes with `minikafka kafka-server-stop`";
                 error.remove(ContextKind::SuggestedSubcommand);

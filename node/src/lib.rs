@@ -52,9 +52,9 @@ pub fn main() -> ExitCode {
     process::panics::end_the_process();
     net::tls::java_options::adopt();
     let cli = match commands::aliases::resolve(std::env::args_os().collect()) {
-        Called::Minikafka(words) => Cli::read(&words),
-        Called::Program(program, words) => return program(words),
-        Called::Daemon(words, files) => return commands::daemon::start(&words, files),
+        Called::Minikafka(args) => Cli::read(&args),
+        Called::Program(program, args) => return program(args),
+        Called::Daemon(args, files) => return commands::daemon::start(&args, files),
     };
     match cli.command {
         None => commands::dev::run(&cli.dev),

@@ -41,9 +41,9 @@ impl OpenDirs {
 
     /// The `directory.id` of `metadata.log.dir`.
     pub(crate) fn metadata_dir_id(&self, config: &NodeConfig) -> Uuid {
-        let is_it = |(dir, _): &&(LogDir, Uuid)| dir.path() == Path::new(&config.metadata_log_dir);
+        let is_metadata_dir = |(dir, _): &&(LogDir, Uuid)| dir.path() == Path::new(&config.metadata_log_dir);
         let mut all = self.separate_metadata_dir.iter().chain(&self.dirs);
-        all.find(is_it).map(|(_, id)| *id).expect("open() fails without the metadata directory")
+        all.find(is_metadata_dir).map(|(_, id)| *id).expect("open() fails without the metadata directory")
     }
 }
 
@@ -127,9 +127,9 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
 /// Only Apache Kafka's controller copies the metadata from ZooKeeper. Ours would start an empty cluster with the same id.
 fn check_migration(config: &NodeConfig) -> Result<(), OpenError> {
     const KEY: &str = "zookeeper.metadata.migration.enable";
-    let is_asked =
+    let is_enabled =
         config.properties.original(KEY).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
-    if !config.is_controller || !is_asked {
+    if !config.is_controller || !is_enabled {
         return Ok(());
     }
 

@@ -66,7 +66,7 @@ struct Line {
     /// The words without their quotes. `--option=value` is two words. The last one is not complete.
     words: Vec<String>,
     /// The bytes of the last word that bash keeps. It only replaces what follows a colon, an equals sign or an open quote.
-    kept: usize,
+    prefix_len: usize,
     /// The quote that is still open.
     quote: Option<char>,
 }
@@ -75,27 +75,27 @@ impl Line {
     fn read(text: &str) -> Self {
         let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
         let (mut after_break, mut after_quote) = (0, 0);
-        let mut letters = text.chars();
-        while let Some(letter) = letters.next() {
-            let ends_word = letter.is_whitespace() || (letter == '=' && word.starts_with("--"));
-            match (quote, letter) {
-                (None | Some('"'), '\\') => word.extend(letters.next()),
-                (None, '"' | '\'') => (quote, after_quote) = (Some(letter), word.len()),
-                (Some(open), _) if open == letter => quote = None,
+        let mut characters = text.chars();
+        while let Some(character) = characters.next() {
+            let ends_word = character.is_whitespace() || (character == '=' && word.starts_with("--"));
+            match (quote, character) {
+                (None | Some('"'), '\\') => word.extend(characters.next()),
+                (None, '"' | '\'') => (quote, after_quote) = (Some(character), word.len()),
+                (Some(open), _) if open == character => quote = None,
                 (None, _) if ends_word => {
                     words.push(std::mem::take(&mut word));
                     after_break = 0;
                 }
                 (None, ':' | '=') => {
-                    word.push(letter);
+                    word.push(character);
                     after_break = word.len();
                 }
-                _ => word.push(letter),
+                _ => word.push(character),
             }
         }
         words.retain(|word| !word.is_empty());
         words.push(word);
-        Self { words, kept: if quote.is_some() { after_quote } else { after_break }, quote }
+        Self { words, prefix_len: if quote.is_some() { after_quote } else { after_break }, quote }
     }
 }
 
@@ -108,7 +108,7 @@ fn text(shell: Shell, line: &Line, candidate: &Candidate) -> Option<String> {
         return None;
     }
     match shell {
-        Shell::Bash => for_bash(word.get(line.kept..)?, line.quote),
+        Shell::Bash => for_bash(word.get(line.prefix_len..)?, line.quote),
         Shell::Zsh if about.is_empty() => Some(word.replace(':', r"\:")),
         Shell::Zsh => Some(format!("{}:{about}", word.replace(':', r"\:"))),
         Shell::Fish => Some(format!("{word}\t{about}")),
@@ -121,12 +121,12 @@ fn for_bash(word: &str, quote: Option<char>) -> Option<String> {
         Some('"') => "\"$`\\!",
         Some(_) => "'",
         None => {
-            let is_plain = |letter: char| letter.is_alphanumeric() || "-_./,:=".contains(letter);
-            let escaped = |letter| (!is_plain(letter)).then_some('\\').into_iter().chain([letter]);
+            let is_plain = |character: char| character.is_alphanumeric() || "-_./,:=".contains(character);
+            let escaped = |character| (!is_plain(character)).then_some('\\').into_iter().chain([character]);
             return Some(word.chars().flat_map(escaped).collect());
         }
     };
-    (!word.contains(|letter: char| special.contains(letter))).then(|| word.to_owned())
+    (!word.contains(|character: char| special.contains(character))).then(|| word.to_owned())
 }
 
 fn candidates(words: &[String]) -> Vec<Candidate> {
@@ -137,11 +137,11 @@ fn candidates(words: &[String]) -> Vec<Candidate> {
         words[0] = names::name_of(words[0].as_ref());
         return tools::complete(&words);
     }
-    own(words)
+    own_candidates(words)
 }
 
 /// What can follow in a command line of `minikafka` itself.
-fn own(words: &[String]) -> Vec<Candidate> {
+fn own_candidates(words: &[String]) -> Vec<Candidate> {
     let [_, before @ .., last] = words else { return Vec::new() };
     let root = Cli::command();
     let mut command: &Command = &root;
@@ -217,7 +217,7 @@ mod tests {
     fn command_line_is_split_into_words_with_shell_quoting_rules() {
         let line = Line::read(r#"tool  --server="a:1" --group my\ 'gr"#);
         assert_eq!(line.words, ["tool", "--server", "a:1", "--group", "my gr"]);
-        assert_eq!((line.kept, line.quote), (3, Some('\'')));
+        assert_eq!((line.prefix_len, line.quote), (3, Some('\'')));
         assert_eq!(Line::read("tool --topic=").words, ["tool", "--topic", ""]);
     }
 

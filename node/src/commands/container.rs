@@ -88,8 +88,8 @@ fn format_if_new(
         container::format::arguments(config, variables, &users, format::id_on_disk(&directories)?);
     let parsed = Cli::try_parse_from(command.into_iter().chain(arguments))?;
     if let Some(Command::Storage { command: StorageCommand::Format(options), .. }) = parsed.command {
-        let say = |line: &str| tracing::info!(target: "minikafka", "{line}");
-        format::by_options(config, &options, say)?;
+        let print_line = |line: &str| tracing::info!(target: "minikafka", "{line}");
+        format::by_options(config, &options, print_line)?;
     }
     Ok(())
 }

@@ -31,7 +31,7 @@ fn directory_in(variable: &str) -> Option<PathBuf> {
 }
 
 /// Starts a script again in the background, and returns at once. The first word is its name.
-pub(crate) fn start(words: &[OsString], files: LogFiles) -> ExitCode {
+pub(crate) fn start(command_line: &[OsString], files: LogFiles) -> ExitCode {
     // A link to this program belongs to no layout.
     let home =
         || directory_in("KAFKA_HOME").or_else(|| container::health::is_here().then(|| "/opt/kafka".into()));
@@ -40,7 +40,7 @@ pub(crate) fn start(words: &[OsString], files: LogFiles) -> ExitCode {
 
     let started = match open_log(&path) {
         Ok(output) => {
-            spawn(words, &directory, output).map_err(|error| format!("Cannot start the server: {error}"))
+            spawn(command_line, &directory, output).map_err(|error| format!("Cannot start the server: {error}"))
         }
         Err(error) => {
             Err(format!("Cannot write {}: {error}. Set {LOG_DIR} to another directory", path.display()))
@@ -49,8 +49,8 @@ pub(crate) fn start(words: &[OsString], files: LogFiles) -> ExitCode {
     started.inspect_err(|why| eprintln!("{why}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
-fn spawn(words: &[OsString], log_dir: &Path, output: File) -> io::Result<()> {
-    let (name, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
+fn spawn(command_line: &[OsString], log_dir: &Path, output: File) -> io::Result<()> {
+    let (name, arguments) = command_line.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     output.set_len(0)?;
 
     // In a process group of its own, the server gets no signal from the terminal.

@@ -47,7 +47,7 @@ const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 const PROTOCOLS: &str =
     "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT";
 /// Keys that need a different value on each of several brokers.
-const OWN: [&str; 6] =
+const PER_NODE_PROPERTIES: [&str; 6] =
     ["broker.id", "controller.quorum.voters", "listeners", "log.dirs", "metadata.log.dir", "node.id"];
 
 /// The cluster that the user wants: the options of the command.
@@ -112,7 +112,7 @@ pub(crate) struct DevCluster {
     /// A line that goes before the bootstrap address.
     notice: Option<&'static str>,
     /// Whether the nodes stop in order at the end. Otherwise they are killed, which is faster.
-    stops_in_order: bool,
+    stops_cleanly: bool,
     /// False if the only node is only a controller.
     has_broker: bool,
     runtime: Runtime,
@@ -139,18 +139,18 @@ impl DevCluster {
         }
         let data =
             plan.data.as_deref().or(temporary.as_ref().map(|(dir, _)| dir.path())).unwrap_or(Path::new("."));
-        let place = DataDir { data: data.to_owned(), is_temporary: temporary.is_some() };
-        place.check_mode(plan.zookeeper.as_deref())?;
-        let brokers = place.brokers(plan.brokers)?;
+        let data_dir = DataDir { data: data.to_owned(), is_temporary: temporary.is_some() };
+        data_dir.check_mode(plan.zookeeper.as_deref())?;
+        let brokers = data_dir.brokers(plan.brokers)?;
         if brokers > 1
             && let Some(why) = conflict(brokers, plan.port, &plan.given)
         {
             return Err(StartError::Unsupported(format!("--brokers {brokers}: {why}")));
         }
-        place.check_controllers(&plan, brokers)?;
-        let stored = from.as_ref().map_or_else(|| place.first_id(), Snapshot::first_broker_id);
+        data_dir.check_controllers(&plan, brokers)?;
+        let stored = from.as_ref().map_or_else(|| data_dir.first_id(), Snapshot::first_broker_id);
         let first_id = first_id(&plan, stored, brokers).map_err(StartError::Unsupported)?;
-        let (metadata, zookeeper) = metadata_of(&plan, &place, brokers, first_id)?;
+        let (metadata, zookeeper) = metadata_of(&plan, &data_dir, brokers, first_id)?;
         let first = Member {
             number: 1,
             first_id,
@@ -160,7 +160,7 @@ impl DevCluster {
             racks: plan.racks.clone(),
             metadata,
         };
-        let (setup, config) = setup(&plan, &place, &first, access)?;
+        let (setup, config) = setup(&plan, &data_dir, &first, access)?;
         let thread = |name: &str| {
             Builder::new_multi_thread()
                 .worker_threads(1)
@@ -176,10 +176,10 @@ impl DevCluster {
         Ok(Self {
             steering,
             has_broker: config.is_broker,
-            stops_in_order: place.is_kept(&config) || plan.zookeeper.is_some() && zookeeper.is_none(),
+            stops_cleanly: data_dir.is_durable(&config) || plan.zookeeper.is_some() && zookeeper.is_none(),
             first,
             plan: Arc::new(plan),
-            place: Arc::new(place),
+            place: Arc::new(data_dir),
             from,
             notice,
             runtime,
@@ -210,25 +210,25 @@ impl DevCluster {
                 *port = bound.map_err(|error| error.to_string())?.address().port();
             }
         }
-        let (plan, place) = (self.plan.clone(), self.place.clone());
+        let (plan, data_dir) = (self.plan.clone(), self.place.clone());
         let launch = move |slot: &Arc<Slot>| {
             // A single node may have its id from `node.id`.
             let index = if first.brokers == 1 { 0 } else { slot.id().abs_diff(first.first_id) };
             let port = if plan.port == 0 { 0 } else { plan.port + index as u16 };
-            run_node(&plan, &place, &Member { number: index + 1, port, ..first.clone() }, Some(slot))
+            run_node(&plan, &data_dir, &Member { number: index + 1, port, ..first.clone() }, Some(slot))
                 .map_err(|e| e.to_string())
         };
         self.steering.start_from(self.from.clone(), Arc::new(launch)).await
     }
 
     fn stop_in_order(&mut self) {
-        self.stops_in_order = true;
+        self.stops_cleanly = true;
     }
 }
 
 impl Drop for DevCluster {
     fn drop(&mut self) {
-        self.block_on(self.steering.end(if self.stops_in_order {
+        self.block_on(self.steering.end(if self.stops_cleanly {
             NodeState::Stopped
         } else {
             NodeState::Killed
@@ -239,12 +239,12 @@ impl Drop for DevCluster {
 /// Reads the snapshot of `--from`, which decides the mode and the number of brokers.
 fn read_snapshot(plan: &mut Plan) -> Result<Option<Snapshot>, StartError> {
     let Some(path) = &plan.from else { return Ok(None) };
-    let refuse = |why: &str| StartError::Unsupported(format!("--from {}: {why}", path.display()));
-    let snapshot = Snapshot::read(path).map_err(|why| refuse(&why))?;
+    let reject = |why: &str| StartError::Unsupported(format!("--from {}: {why}", path.display()));
+    let snapshot = Snapshot::read(path).map_err(|why| reject(&why))?;
     if snapshot.has_zookeeper() {
         plan.zookeeper.get_or_insert_default();
     } else if plan.zookeeper.is_some() {
-        return Err(refuse("the snapshot is from a cluster in KRaft mode. Remove --zookeeper"));
+        return Err(reject("the snapshot is from a cluster in KRaft mode. Remove --zookeeper"));
     }
     plan.brokers.get_or_insert(u32::try_from(snapshot.brokers()).unwrap_or(u32::MAX));
     Ok(Some(snapshot))
@@ -270,22 +270,22 @@ fn first_id(plan: &Plan, stored: Option<i32>, brokers: u32) -> Result<i32, Strin
 /// Where the metadata is, and the server if it runs in this process.
 fn metadata_of(
     plan: &Plan,
-    place: &DataDir,
+    data_dir: &DataDir,
     brokers: u32,
     first_id: i32,
 ) -> Result<(Metadata, Option<BuiltInZooKeeper>), StartError> {
     match plan.zookeeper.as_deref() {
         None => {
-            if plan.controllers == 1 && !place.is_temporary && !place.is_of_one_node() {
-                old_quorum::migrate(&place.data, &place.nodes(), first_id)
+            if plan.controllers == 1 && !data_dir.is_temporary && !data_dir.is_single_node_dir() {
+                old_quorum::migrate(&data_dir.data, &data_dir.nodes(), first_id)
                     .map_err(|error| StartError::Unsupported(error.to_string()))?;
             }
-            let dirs = (1..=brokers).map(|number| place.of_node(number)).collect::<Vec<_>>();
+            let dirs = (1..=brokers).map(|number| data_dir.of_node(number)).collect::<Vec<_>>();
             let ports = vec![0; plan.controllers as usize];
             Ok((Metadata::Raft { cluster_id: format::cluster_id(&dirs)?, ports }, None))
         }
         Some("") => {
-            let data = (!place.is_temporary).then(|| place.of_zookeeper());
+            let data = (!data_dir.is_temporary).then(|| data_dir.of_zookeeper());
             let server = BuiltInZooKeeper::start(data.as_deref()).map_err(StartError::Unsupported)?;
             Ok((
                 Metadata::ZooKeeper { connect: server.address().to_owned(), is_built_in: true },
@@ -299,15 +299,15 @@ fn metadata_of(
 /// What steering must know before a node starts, and the configuration of the first node.
 fn setup(
     plan: &Plan,
-    place: &DataDir,
+    data_dir: &DataDir,
     first: &Member,
     access: Access,
 ) -> Result<(Setup, NodeConfig), StartError> {
-    let data = place.of_node(1).display().to_string();
+    let data = data_dir.of_node(1).display().to_string();
     let mut properties = properties_of(first, &data, plan.given.clone());
     let own = start::prepare(&mut properties, plan.metrics.as_deref())?;
     let mut config = NodeConfig::new(StaticConfig::new(properties)?)?;
-    keep_whole(&mut config, &data);
+    keep_data_dir_unsplit(&mut config, &data);
     if !config.is_broker && first.brokers > 1 {
         return Err(StartError::Unsupported(
             "process.roles: with --brokers, every node must be a broker".to_owned(),
@@ -315,7 +315,7 @@ fn setup(
     }
     let id_of = |number| if first.brokers == 1 { config.node_id } else { first.id_of(number) };
     let is_plain = config.broker_listeners().all(|listener| listener.protocol == SecurityProtocol::Plaintext);
-    let is_throw_away = !place.is_kept(&config) && plan.zookeeper.as_deref().is_none_or(str::is_empty);
+    let is_throw_away = !data_dir.is_durable(&config) && plan.zookeeper.as_deref().is_none_or(str::is_empty);
     // Several such brokers would never be ready. Data from before may have ACLs for them.
     if is_plain
         && first.brokers > 1
@@ -326,7 +326,7 @@ fn setup(
         return Err(StartError::Unsupported(format!("authorizer.class.name: {}", security::NOBODY)));
     }
     let setup = Setup {
-        nodes: (1..=first.brokers).map(|number| (id_of(number), place.of_node(number))).collect(),
+        nodes: (1..=first.brokers).map(|number| (id_of(number), data_dir.of_node(number))).collect(),
         host: first.host.clone(),
         steer: plan.steer,
         apis: plan.apis,
@@ -352,13 +352,13 @@ fn setup(
 
 /// The host of the listener for clients. It is empty for all interfaces.
 fn host_of(plan: &Plan, listeners: Option<&str>) -> Result<String, StartError> {
-    let Some(given) = &plan.host else { return Ok(String::new()) };
+    let Some(requested) = &plan.host else { return Ok(String::new()) };
     let host = match listeners {
         // Otherwise the key would win, and the node could listen where the user has ruled it out.
         Some(listeners) => Err(format!("listeners is also set, to {listeners}. Remove one of them")),
-        None => host::checked(given),
+        None => host::checked(requested),
     };
-    host.map_err(|why| StartError::Unsupported(format!("--host {given}: {why}")))
+    host.map_err(|why| StartError::Unsupported(format!("--host {requested}: {why}")))
 }
 
 /// Where the cluster keeps its metadata.
@@ -388,7 +388,7 @@ struct DataDir {
 impl DataDir {
     /// The directory of the node with this [`Member::number`].
     fn of_node(&self, number: u32) -> PathBuf {
-        if number == 1 && self.is_of_one_node() {
+        if number == 1 && self.is_single_node_dir() {
             self.data.clone()
         } else {
             self.data.join(number.to_string())
@@ -420,8 +420,8 @@ impl DataDir {
 
     /// Refuses data from the other mode, or from a cluster with another ZooKeeper. `zookeeper` is the option of the command.
     fn check_mode(&self, zookeeper: Option<&str>) -> Result<(), StartError> {
-        let Some(known) = self.meta_properties(1) else { return Ok(()) };
-        let remedy = match (known.version, zookeeper) {
+        let Some(stored) = self.meta_properties(1) else { return Ok(()) };
+        let remedy = match (stored.version, zookeeper) {
             (0, None | Some("")) if !self.of_zookeeper().exists() => {
                 "is from a cluster with an external ZooKeeper. Pass its address with --zookeeper HOST:PORT/PATH"
             }
@@ -455,45 +455,45 @@ impl DataDir {
     }
 
     /// Whether the directory belongs to a single node, which `start` or Apache Kafka has run.
-    fn is_of_one_node(&self) -> bool {
+    fn is_single_node_dir(&self) -> bool {
         self.data.join("meta.properties").exists()
     }
 
     /// Whether any data of the node must survive the process.
-    fn is_kept(&self, config: &NodeConfig) -> bool {
+    fn is_durable(&self, config: &NodeConfig) -> bool {
         !self.is_temporary
             || format::directories(config).iter().any(|dir| !Path::new(dir).starts_with(&self.data))
     }
 
     /// How many brokers to start: the wanted number, or as many as the directory has.
-    fn brokers(&self, wanted: Option<u32>) -> Result<u32, StartError> {
-        let known = (1..=BROKERS_MAX)
+    fn brokers(&self, requested: Option<u32>) -> Result<u32, StartError> {
+        let existing = (1..=BROKERS_MAX)
             .take_while(|number| self.of_node(*number).join("meta.properties").exists())
             .count();
-        let brokers = wanted.unwrap_or((known as u32).max(1));
-        let refuse = |why: String| Err(StartError::Unsupported(format!("--brokers {brokers}: {why}")));
+        let brokers = requested.unwrap_or((existing as u32).max(1));
+        let reject = |why: String| Err(StartError::Unsupported(format!("--brokers {brokers}: {why}")));
         let data = self.data.display();
         if !(1..=BROKERS_MAX).contains(&brokers) {
-            return refuse(format!("the number must be between 1 and {BROKERS_MAX}"));
+            return reject(format!("the number must be between 1 and {BROKERS_MAX}"));
         }
-        if brokers > 1 && self.is_of_one_node() {
-            return refuse(format!(
+        if brokers > 1 && self.is_single_node_dir() {
+            return reject(format!(
                 "{data} is the log directory of a single node. To use it with several brokers, move its \
                  contents to {data}/1"
             ));
         }
-        if brokers < known as u32 {
+        if brokers < existing as u32 {
             // A broker that stopped in order has left every ISR, so the brokers before it have all committed records.
-            for number in brokers + 1..=known as u32 {
+            for number in brokers + 1..=existing as u32 {
                 if was_killed(&self.of_node(number)).map_err(log_dirs::OpenError::from)? {
-                    return refuse(format!(
-                        "{data} has the data of {known} brokers that were killed. The newest records may be only \
-                         on the brokers that you leave out. Start all of them once, with --brokers {known}"
+                    return reject(format!(
+                        "{data} has the data of {existing} brokers that were killed. The newest records may be only \
+                         on the brokers that you leave out. Start all of them once, with --brokers {existing}"
                     ));
                 }
             }
             tracing::warn!(
-                "{data} has the data of {known} brokers. Partitions without a replica on the first {brokers} \
+                "{data} has the data of {existing} brokers. Partitions without a replica on the first {brokers} \
                  are offline until you start all brokers"
             );
         }
@@ -535,18 +535,18 @@ impl Member {
 /// Runs one node until it is told to stop.
 fn run_node(
     plan: &Plan,
-    place: &DataDir,
+    data_dir: &DataDir,
     member: &Member,
     slot: Option<&Arc<Slot>>,
 ) -> Result<(), StartError> {
-    let data = place.of_node(member.number).display().to_string();
+    let data = data_dir.of_node(member.number).display().to_string();
     let mut properties = properties_of(member, &data, plan.given.clone());
     // Only the first node uses a fixed address for metrics.
     let metrics = plan.metrics.as_deref().filter(|metrics| member.number == 1 || *metrics == "off");
     let own = start::prepare(&mut properties, metrics)?;
     let mut config = configure(properties)?;
-    keep_whole(&mut config, &data);
-    let durable = place.is_kept(&config);
+    keep_data_dir_unsplit(&mut config, &data);
+    let durable = data_dir.is_durable(&config);
     config.accepts_4_1_upgrades = own.accepts_4_1_upgrades.unwrap_or(!durable);
     if let Metadata::Raft { cluster_id, .. } = &member.metadata {
         format::if_new(&config, cluster_id, durable)?;
@@ -558,17 +558,17 @@ fn run_node(
 }
 
 /// Why several brokers cannot start with this first port and these properties. The properties apply to all brokers.
-fn conflict(brokers: u32, port: u16, given: &BTreeMap<String, String>) -> Option<String> {
+fn conflict(brokers: u32, port: u16, user_properties: &BTreeMap<String, String>) -> Option<String> {
     if port != 0 && u32::from(port) + brokers - 1 > u32::from(u16::MAX) {
         return Some(format!("each broker needs a port, and there are not enough after --port {port}"));
     }
-    if let Some(key) = OWN.iter().find(|key| given.contains_key(**key)) {
+    if let Some(key) = PER_NODE_PROPERTIES.iter().find(|key| user_properties.contains_key(**key)) {
         return Some(format!(
             "{key} is set for all brokers, but each needs a different value. Remove it, and use --first-broker-id, \
              --port and --data"
         ));
     }
-    let advertised = given.get("advertised.listeners")?;
+    let advertised = user_properties.get("advertised.listeners")?;
     // With port 0, each broker advertises its own port.
     let is_shared = !advertised.split(',').all(|address| address.trim().ends_with(":0"));
     is_shared.then(|| {
@@ -580,7 +580,7 @@ fn conflict(brokers: u32, port: u16, given: &BTreeMap<String, String>) -> Option
 }
 
 /// Undoes the splitting of `log.dirs` at commas: the data directory is a single one, even if its name has a comma.
-fn keep_whole(config: &mut NodeConfig, data: &str) {
+fn keep_data_dir_unsplit(config: &mut NodeConfig, data: &str) {
     if config.properties.original("log.dirs") == Some(data) {
         config.log_dirs = vec![data.to_owned()];
         if config.properties.original("metadata.log.dir").is_none() {
@@ -590,9 +590,9 @@ fn keep_whole(config: &mut NodeConfig, data: &str) {
 }
 
 /// The properties of a node: those that the user has given, and defaults for the others.
-fn properties_of(member: &Member, data: &str, given: BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let mut properties = defaults(member, data, &given);
-    properties.extend(given);
+fn properties_of(member: &Member, data: &str, user_properties: BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let mut properties = defaults(member, data, &user_properties);
+    properties.extend(user_properties);
     if let Metadata::Raft { ports, .. } = &member.metadata
         && let Some(port) = ports.get(member.number as usize - 1)
     {
@@ -619,50 +619,50 @@ fn add_controller(properties: &mut BTreeMap<String, String>, port: u16) {
 }
 
 /// Defaults for a node that starts and reacts fast. Some of them depend on what the user has given.
-fn defaults(member: &Member, data: &str, given: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let own = str::to_owned;
+fn defaults(member: &Member, data: &str, user_properties: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let owned = str::to_owned;
     let Member { number, brokers, host, port, racks, metadata, .. } = member;
     let listeners = format!("PLAINTEXT://{host}:{port}");
     let replicas = (*brokers).min(REPLICAS).to_string();
     let mut properties = vec![
-        ("advertised.listeners", host::advertised(given.get("listeners").unwrap_or(&listeners))),
+        ("advertised.listeners", host::advertised(user_properties.get("listeners").unwrap_or(&listeners))),
         ("listeners", listeners),
-        ("log.dirs", own(data)),
+        ("log.dirs", owned(data)),
         ("default.replication.factor", replicas.clone()),
         ("offsets.topic.replication.factor", replicas.clone()),
         ("transaction.state.log.replication.factor", replicas.clone()),
         ("share.coordinator.state.topic.replication.factor", replicas),
         // All nodes die together, so a second replica protects nothing. The next start may have fewer brokers.
-        ("transaction.state.log.min.isr", own("1")),
-        ("share.coordinator.state.topic.min.isr", own("1")),
-        ("group.initial.rebalance.delay.ms", own("0")),
-        ("group.streams.initial.rebalance.delay.ms", own("0")),
-        ("metrics.listener", own("http://127.0.0.1:0")),
+        ("transaction.state.log.min.isr", owned("1")),
+        ("share.coordinator.state.topic.min.isr", owned("1")),
+        ("group.initial.rebalance.delay.ms", owned("0")),
+        ("group.streams.initial.rebalance.delay.ms", owned("0")),
+        ("metrics.listener", owned("http://127.0.0.1:0")),
     ];
     // Only a single node can have these properties.
-    let given_id = given.get("node.id").or_else(|| given.get("broker.id"));
-    let id_of = |number| given_id.map_or_else(|| member.id_of(number).to_string(), |id| own(id.trim()));
+    let configured_id = user_properties.get("node.id").or_else(|| user_properties.get("broker.id"));
+    let id_of = |number| configured_id.map_or_else(|| member.id_of(number).to_string(), |id| owned(id.trim()));
     match metadata {
         Metadata::Raft { ports, .. } => properties.extend([
             (
                 "process.roles",
-                own(if *number as usize <= ports.len() { "broker,controller" } else { "broker" }),
+                owned(if *number as usize <= ports.len() { "broker,controller" } else { "broker" }),
             ),
-            ("controller.listener.names", own("CONTROLLER")),
+            ("controller.listener.names", owned("CONTROLLER")),
             ("controller.quorum.voters", voters(ports, id_of)),
-            (PROTOCOL_MAP, own(PROTOCOLS)),
+            (PROTOCOL_MAP, owned(PROTOCOLS)),
             ("node.id", id_of(*number)),
         ]),
         Metadata::ZooKeeper { connect, .. } => {
             properties.extend([("zookeeper.connect", connect.clone()), ("broker.id", id_of(*number))]);
             if member.id_of(*brokers) > RESERVED_ID_MAX {
-                properties.push(("broker.id.generation.enable", own("false")));
+                properties.push(("broker.id.generation.enable", owned("false")));
             }
         }
     }
     if let Some(rack) = racks.iter().cycle().nth(*number as usize - 1) {
         properties
-            .extend([("broker.rack", rack.clone()), ("replica.selector.class", own(RACK_AWARE_SELECTOR))]);
+            .extend([("broker.rack", rack.clone()), ("replica.selector.class", owned(RACK_AWARE_SELECTOR))]);
     }
     if *brokers > 1 {
         // Kafka's 50 partitions are 150 new logs for the first group or transaction. A topic that exists keeps its number.
@@ -670,15 +670,15 @@ fn defaults(member: &Member, data: &str, given: &BTreeMap<String, String>) -> BT
             properties.push((key, brokers.to_string()));
         }
         // If one broker hangs, the others notice it within about a second.
-        properties.push(("replica.lag.time.max.ms", own("1000")));
+        properties.push(("replica.lag.time.max.ms", owned("1000")));
         if let Metadata::ZooKeeper { is_built_in: true, .. } = metadata {
-            properties.extend(built_in_zookeeper::BROKER_DEFAULTS.map(|(key, value)| (key, own(value))));
+            properties.extend(built_in_zookeeper::BROKER_DEFAULTS.map(|(key, value)| (key, owned(value))));
         }
         if let Metadata::Raft { .. } = metadata {
             properties.extend([
-                ("broker.session.timeout.ms", own("1000")),
-                ("broker.heartbeat.interval.ms", own("200")),
-                ("controller.quorum.fetch.timeout.ms", own("700")),
+                ("broker.session.timeout.ms", owned("1000")),
+                ("broker.heartbeat.interval.ms", owned("200")),
+                ("controller.quorum.fetch.timeout.ms", owned("700")),
             ]);
         }
     }
@@ -786,7 +786,7 @@ mod tests {
         };
         assert_eq!(with(65533, "num.partitions", "3"), "");
         assert!(with(65534, "num.partitions", "3").contains("--port 65534"));
-        for key in OWN {
+        for key in PER_NODE_PROPERTIES {
             assert!(with(0, key, "x").starts_with(key));
         }
         assert!(with(0, "advertised.listeners", "A://h:0,B://h:1").starts_with("advertised.listeners"));

@@ -35,7 +35,7 @@ pub(crate) enum FormatError {
     Io(#[from] StorageError),
 }
 
-fn refuse<T>(why: impl Into<String>) -> Result<T, FormatError> {
+fn reject<T>(why: impl Into<String>) -> Result<T, FormatError> {
     Err(FormatError::Refused(why.into()))
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn directories(config: &NodeConfig) -> BTreeSet<&str> {
     config.log_dirs.iter().chain([&config.metadata_log_dir]).map(String::as_str).collect()
 }
 
-/// Runs `storage format`. `say` gets the lines to print.
+/// Runs `storage format`. `print_line` gets the lines to print.
 ///
 /// # Errors
 ///
@@ -52,7 +52,7 @@ pub(crate) fn directories(config: &NodeConfig) -> BTreeSet<&str> {
 pub(crate) fn by_options(
     config: &NodeConfig,
     options: &FormatOptions,
-    say: impl Fn(&str),
+    print_line: impl Fn(&str),
 ) -> Result<(), FormatError> {
     let voters = initial_voters(config, &options.quorum)?;
     let mut levels = parse_levels(&options.feature)?;
@@ -66,25 +66,25 @@ pub(crate) fn by_options(
         credentials.push(scram::parse(text, random_id().as_bytes()).map_err(FormatError::Refused)?);
     }
     if !credentials.is_empty() && !version.is_scram_supported() {
-        return refuse("SCRAM is only supported in metadata.version 3.5-IV2 or later.");
+        return reject("SCRAM is only supported in metadata.version 3.5-IV2 or later.");
     }
     let empty = check_directories(config, &options.cluster_id, options.ignore_formatted)?;
     if empty.is_empty() {
-        say("All of the log directories are already formatted.");
+        print_line("All of the log directories are already formatted.");
         return Ok(());
     }
-    let own = voters.as_ref().and_then(|voters| voters.get(config.node_id));
+    let own_voter = voters.as_ref().and_then(|voters| voters.get(config.node_id));
     for directory in &empty {
-        let kind = match (&voters, own) {
+        let kind = match (&voters, own_voter) {
             _ if **directory != config.metadata_log_dir => "data",
             (None, _) => "metadata",
             (Some(_), Some(_)) => "dynamic metadata voter",
             (Some(_), None) => "dynamic metadata",
         };
         let release = version.name().unwrap_or("unknown");
-        say(&format!("Formatting {kind} directory {directory} with metadata.version {release}."));
+        print_line(&format!("Formatting {kind} directory {directory} with metadata.version {release}."));
     }
-    let metadata_id = own.and_then(|voter| voter.key.directory_id);
+    let metadata_id = own_voter.and_then(|voter| voter.key.directory_id);
     let bootstrap = bootstrap_records(version, &levels, credentials);
     let (cluster_id, voters) = (&*options.cluster_id, voters.as_ref());
     write(config, &empty, &Plan { cluster_id, metadata_id, bootstrap, voters, metadata: None, sync: true })
@@ -174,8 +174,8 @@ pub(crate) fn write(config: &NodeConfig, empty: &[&str], plan: &Plan<'_>) -> Res
     let log_dirs: Vec<(PathBuf, Uuid)> = empty
         .iter()
         .map(|directory| {
-            let given = plan.metadata_id.filter(|_| **directory == config.metadata_log_dir);
-            (PathBuf::from(directory), given.unwrap_or_else(random_id))
+            let chosen_id = plan.metadata_id.filter(|_| **directory == config.metadata_log_dir);
+            (PathBuf::from(directory), chosen_id.unwrap_or_else(random_id))
         })
         .collect();
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -211,30 +211,30 @@ pub(crate) fn initial_voters(
 ) -> Result<Option<VoterSet>, FormatError> {
     let begins_quorum = options.standalone || options.initial_controllers.is_some();
     if begins_quorum && !config.voters.is_empty() {
-        return refuse(
+        return reject(
             "You cannot specify controller.quorum.voters and format the node with --initial-controllers or \
              --standalone. If you want to use dynamic quorum, please remove controller.quorum.voters and specify \
              controller.quorum.bootstrap.servers instead.",
         );
     }
     let Some(name) = config.controller_listener_names.first() else {
-        return refuse("You must specify the name of the initial controller listener.");
+        return reject("You must specify the name of the initial controller listener.");
     };
     if let Some(text) = &options.initial_controllers {
         return parse_voters(text, name).map(Some);
     }
     if options.standalone {
         if !config.is_controller {
-            return refuse("You can only use --standalone on a controller.");
+            return reject("You can only use --standalone on a controller.");
         }
         let Some(endpoint) = config.advertised_controller_listeners.first() else {
-            return refuse("No controller listeners found.");
+            return reject("No controller listeners found.");
         };
         let host = if endpoint.host.is_empty() { "localhost" } else { &endpoint.host };
         return Ok(Some(VoterSet::new([voter(config.node_id, host, endpoint.port, random_id(), name)])));
     }
     if config.is_controller && config.voters.is_empty() && !options.no_initial_controllers {
-        return refuse(
+        return reject(
             "Because controller.quorum.voters is not set on this controller, you must specify one of the following: \
              --standalone, --initial-controllers, or --no-initial-controllers.",
         );
@@ -257,12 +257,12 @@ fn parse_voters(text: &str, listener: &str) -> Result<VoterSet, FormatError> {
     for entry in text.trim().split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
         let parsed = parse_voter(entry, listener).map_err(|why| FormatError::Refused(why.to_owned()))?;
         if voters.iter().any(|other| other.key.id == parsed.key.id) {
-            return refuse(format!("Node id {} was specified more than once.", parsed.key.id));
+            return reject(format!("Node id {} was specified more than once.", parsed.key.id));
         }
         voters.push(parsed);
     }
     if voters.is_empty() {
-        return refuse("No voters given.");
+        return reject("No voters given.");
     }
     Ok(VoterSet::new(voters))
 }
@@ -298,10 +298,10 @@ fn parse_levels(options: &[String]) -> Result<BTreeMap<String, i16>, FormatError
     for text in options {
         let parsed = text.split_once('=').and_then(|(name, level)| Some((name, level.trim().parse().ok()?)));
         let Some((name, level)) = parsed else {
-            return refuse(format!("Can't parse feature=level string {text}: expected feature=level."));
+            return reject(format!("Can't parse feature=level string {text}: expected feature=level."));
         };
         if levels.insert(name.trim().to_owned(), level).is_some() {
-            return refuse(format!("Feature {name} was specified more than once."));
+            return reject(format!("Feature {name} was specified more than once."));
         }
     }
     Ok(levels)
@@ -311,17 +311,17 @@ fn release(named: Option<&str>, levels: &BTreeMap<String, i16>) -> Result<Metada
     let supported = |version: MetadataVersion| match version.name() {
         Some(_) if version.is_supported() => Ok(version),
         Some(name) if version > MetadataVersion::LATEST_PRODUCTION => {
-            refuse(format!("metadata.version {name} is not yet stable."))
+            reject(format!("metadata.version {name} is not yet stable."))
         }
-        name => refuse(format!("metadata.version {} is too old to be supported.", name.unwrap_or("unknown"))),
+        name => reject(format!("metadata.version {} is too old to be supported.", name.unwrap_or("unknown"))),
     };
     match (named, levels.get(METADATA_VERSION)) {
         (Some(_), Some(_)) => {
-            refuse("Use --release-version instead of --feature metadata.version=X to avoid ambiguity.")
+            reject("Use --release-version instead of --feature metadata.version=X to avoid ambiguity.")
         }
         (Some(name), None) => match MetadataVersion::parse(name) {
             Some(version) => supported(version),
-            None => refuse(format!(
+            None => reject(format!(
                 "Unknown release version '{name}'. Supported versions are: 3.3-IV3 to 4.4-IV2"
             )),
         },
@@ -343,24 +343,24 @@ fn check_levels(
             let mut names: Vec<&str> = FEATURES.iter().map(|feature| feature.name).collect();
             names.retain(|name| *name != METADATA_VERSION);
             names.sort_unstable();
-            return refuse(format!(
+            return reject(format!(
                 "Unsupported feature: {name}. Supported features are: {}",
                 names.join(", ")
             ));
         };
         if level < known.min || level > known.max {
-            return refuse(format!("No feature:{name} with feature level {level}"));
+            return reject(format!("No feature:{name} with feature level {level}"));
         }
         let needed = MetadataVersion(known.needs_metadata_version(level));
         if version < needed {
-            return refuse(format!(
+            return reject(format!(
                 "{name} could not be set to {level} because it depends on metadata.version level {}",
                 needed.0
             ));
         }
         if name == KRAFT_VERSION && (level > 0) != dynamic_quorum {
             let condition = if dynamic_quorum { "if" } else { "unless" };
-            return refuse(format!(
+            return reject(format!(
                 "Cannot set kraft.version to {level} {condition} KIP-853 configuration is present. Try removing the \
                  --feature flag for kraft.version."
             ));
@@ -385,18 +385,18 @@ fn check_directories<'a>(
                 empty.push(directory);
                 continue;
             }
-            Err(e) => return refuse(format!("{}: {e}", file.display())),
+            Err(e) => return reject(format!("{}: {e}", file.display())),
         };
         let properties = MetaProperties::parse(&text)
             .map_err(|reason| FormatError::Refused(format!("{}: {reason}", file.display())))?;
         if let Some(read) = properties.cluster_id.filter(|read| read != cluster_id) {
-            return refuse(format!(
+            return reject(format!(
                 "Invalid cluster.id in: {}. Expected {cluster_id}, but read {read}",
                 file.display()
             ));
         }
         if let Some(stored) = properties.node_id.filter(|stored| *stored != config.node_id) {
-            return refuse(format!(
+            return reject(format!(
                 "Stored node id {stored} doesn't match previous node id {} in {}. If you moved your data, make sure \
                  your configured node id matches. If you intend to create a new node, you should remove all data in \
                  your data directories.",
@@ -407,7 +407,7 @@ fn check_directories<'a>(
         formatted = formatted.or(Some(directory));
     }
     match formatted {
-        Some(directory) if !ignore => refuse(format!(
+        Some(directory) if !ignore => reject(format!(
             "Log directory {directory} is already formatted. Use --ignore-formatted to ignore this directory and \
              format the others."
         )),

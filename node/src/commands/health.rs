@@ -40,23 +40,23 @@ pub(crate) fn run(address: Option<&str>) -> ExitCode {
             eprintln!("The server at {address} responds with {}. {ADVICE}", response.status());
             false
         }
-        Ok(response) => judge(&response, is_of_image),
+        Ok(response) => report_response(&response, is_of_image),
         Err(error) => {
             // A socket that refuses is that of a node which has died.
             let has_no_node = is_of_image && error.kind() == io::ErrorKind::NotFound;
-            let excuse = has_no_node.then(|| health::Container::this().without_node()).flatten();
-            match excuse {
+            let healthy_reason = has_no_node.then(|| health::Container::this().without_node()).flatten();
+            match healthy_reason {
                 Some(why) => println!("{why}"),
                 None => eprintln!("No response from a node at {address}: {error}. {ADVICE}"),
             }
-            excuse.is_some()
+            healthy_reason.is_some()
         }
     };
     if is_healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Prints a node's response, and returns whether the node counts as healthy.
-fn judge(response: &Response<Bytes>, is_of_image: bool) -> bool {
+fn report_response(response: &Response<Bytes>, is_of_image: bool) -> bool {
     let body = String::from_utf8_lossy(response.body());
     println!("{}", body.trim_end());
     if response.status().is_success() {

@@ -67,23 +67,23 @@ fn create(options: &LayoutOptions) -> Result<String, String> {
     let program = program.map_err(|error| format!("Cannot find this program: {error}. Use --program"))?;
     let program = program.to_str().ok_or("The path of the program is not UTF-8")?;
 
-    let mut kept = Vec::new();
+    let mut differing = Vec::new();
     for Entry { path, text, mode } in entries(program, options.zookeeper) {
         let target = options.directory.join(&path);
         match write_new(&target, &text, mode) {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && target.is_file() => {
-                kept.extend(fs::read(&target).is_ok_and(|found| found != text.as_bytes()).then_some(path));
+                differing.extend(fs::read(&target).is_ok_and(|found| found != text.as_bytes()).then_some(path));
             }
             Err(error) => return Err(format!("Cannot create {}: {error}", target.display())),
         }
     }
 
     let directory = options.directory.display();
-    Ok(match (kept.is_empty(), options.zookeeper) {
+    Ok(match (differing.is_empty(), options.zookeeper) {
         (false, _) => format!(
             "Created the missing files in {directory}. These differ, and were kept: {}",
-            kept.join(", ")
+            differing.join(", ")
         ),
         (true, true) => {
             format!("Created {directory}. Its config/server.properties uses ZooKeeper, as in Kafka 3")
@@ -130,12 +130,12 @@ fn script(program: &str, name: &str, is_server: bool) -> String {
 /// The path by which this program was started. A package manager keeps that link, but not the file behind it.
 fn own_path() -> io::Result<PathBuf> {
     let file = crate::process::limits::program()?;
-    let word = PathBuf::from(std::env::args_os().next().unwrap_or_default());
-    let candidates: Vec<PathBuf> = match word.components().count() {
+    let program_arg = PathBuf::from(std::env::args_os().next().unwrap_or_default());
+    let candidates: Vec<PathBuf> = match program_arg.components().count() {
         1 => std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default())
-            .map(|dir| dir.join(&word))
+            .map(|dir| dir.join(&program_arg))
             .collect(),
-        _ => vec![word],
+        _ => vec![program_arg],
     };
 
     let found = candidates.iter().find(|path| path.canonicalize().is_ok_and(|target| target == file));

@@ -122,9 +122,9 @@ fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
     };
     ids.sort_unstable();
     runtime.block_on(migration::enrol(&ensemble, config.node_id, &ids))?;
-    tell(&ensemble, &departure);
+    print_summary(&ensemble, &departure);
     if config.is_broker {
-        tell_of_timestamps(&config, &departure.migrated.image);
+        warn_about_timestamps(&config, &departure.migrated.image);
     }
     let has_metadata = config.is_controller && (voters.is_some() || !config.voters.is_empty());
     for path in dirs.paths() {
@@ -135,10 +135,10 @@ fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
             config.node_id
         );
     }
-    let own = voters.as_ref().and_then(|voters| voters.get(config.node_id));
+    let own_voter = voters.as_ref().and_then(|voters| voters.get(config.node_id));
     let plan = Plan {
         cluster_id: &departure.cluster_id,
-        metadata_id: own.and_then(|voter| voter.key.directory_id),
+        metadata_id: own_voter.and_then(|voter| voter.key.directory_id),
         bootstrap: bootstrap_records(LEVEL, &BTreeMap::new(), []),
         voters: voters.as_ref(),
         metadata: has_metadata.then_some(&departure),
@@ -188,7 +188,7 @@ fn check(config: &NodeConfig, dirs: &Dirs<'_>, departure: &Departure) -> Result<
     )))
 }
 
-fn tell(ensemble: &Ensemble, departure: &Departure) {
+fn print_summary(ensemble: &Ensemble, departure: &Departure) {
     let Departure { cluster_id, migrated, .. } = departure;
     let image = &migrated.image;
     let partitions: usize = image.topics.iter().map(|topic| topic.partitions.len()).sum();
@@ -217,7 +217,7 @@ fn tell(ensemble: &Ensemble, departure: &Departure) {
 }
 
 /// KRaft mode refuses records that ZooKeeper mode takes, without a change of any key.
-fn tell_of_timestamps(config: &NodeConfig, image: &MetadataImage) {
+fn warn_about_timestamps(config: &NodeConfig, image: &MetadataImage) {
     const AFTER: &str = "log.message.timestamp.after.max.ms";
     const DIFFERENCE: &str = "log.message.timestamp.difference.max.ms";
     if config.properties.original(DIFFERENCE).is_some() {

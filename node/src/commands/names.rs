@@ -35,26 +35,26 @@ pub(crate) static SCRIPTS: [Script; 4] = [
 ];
 
 /// The name of a program, without its directory and without `.sh`.
-pub(crate) fn name_of(word: &OsStr) -> String {
-    let name = Path::new(word).file_name().unwrap_or_default().to_string_lossy();
+pub(crate) fn name_of(arg: &OsStr) -> String {
+    let name = Path::new(arg).file_name().unwrap_or_default().to_string_lossy();
     name.strip_suffix(".sh").unwrap_or(&name).to_owned()
 }
 
 /// Rewrites a process's command line as `minikafka COMMAND …`. `None` if the process runs another program.
-pub(crate) fn as_minikafka(words: &[OsString]) -> Option<Vec<OsString>> {
+pub(crate) fn as_minikafka(args: &[OsString]) -> Option<Vec<OsString>> {
     let script_at = |at: usize| {
-        SCRIPTS.iter().find(|script| words.get(at).is_some_and(|word| name_of(word) == script.name))
+        SCRIPTS.iter().find(|script| args.get(at).is_some_and(|arg| name_of(arg) == script.name))
     };
     // The binary may have been renamed.
-    let program = name_of(words.first()?);
+    let program = name_of(args.first()?);
     let is_ours = program.starts_with("minikafka")
         || std::env::current_exe().is_ok_and(|own| name_of(own.as_os_str()) == program);
 
     let (command, rest): (&[&str], &[OsString]) = match (script_at(0), script_at(1)) {
-        (Some(script), _) => (script.command, &words[1..]),
-        (None, Some(script)) if is_ours => (script.command, &words[2..]),
-        _ if is_ours => (&[], &words[1..]),
-        _ if program == "zkServer" => (&["zkServer"], &words[1..]),
+        (Some(script), _) => (script.command, &args[1..]),
+        (None, Some(script)) if is_ours => (script.command, &args[2..]),
+        _ if is_ours => (&[], &args[1..]),
+        _ if program == "zkServer" => (&["zkServer"], &args[1..]),
         _ => return None,
     };
     Some(["minikafka"].iter().chain(command).map(OsString::from).chain(rest.iter().cloned()).collect())
@@ -67,8 +67,8 @@ mod tests {
     #[test]
     fn a_server_is_recognized_under_each_of_its_names() {
         let read = |line: &str| {
-            let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-            Some(as_minikafka(&words)?.join(OsStr::new(" ")).into_string().unwrap())
+            let args: Vec<OsString> = line.split(' ').map(OsString::from).collect();
+            Some(as_minikafka(&args)?.join(OsStr::new(" ")).into_string().unwrap())
         };
         for line in ["bin/kafka-server-start.sh a", "/opt/minikafka kafka-server-start a"] {
             assert_eq!(read(line).unwrap(), "minikafka start --sources file a");

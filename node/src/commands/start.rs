@@ -142,9 +142,9 @@ pub(crate) fn prepare(
 /// The properties are invalid, or ask for a feature that does not exist yet. No file was written.
 pub(crate) fn check(properties: BTreeMap<String, String>) -> Result<NodeConfig, StartError> {
     let config = NodeConfig::new(StaticConfig::new(properties)?)?;
-    refuse_unsupported(&config)?;
-    let unheeded = ignored_keys::check(&config).map_err(ConfigError::Invalid)?;
-    for warning in config.warnings.iter().chain(&unheeded).chain(&typos::warnings(&config.properties)) {
+    reject_unsupported(&config)?;
+    let ignored_warnings = ignored_keys::check(&config).map_err(ConfigError::Invalid)?;
+    for warning in config.warnings.iter().chain(&ignored_warnings).chain(&typos::warnings(&config.properties)) {
         tracing::warn!("{warning}");
     }
     if std::env::var_os("MINIKAFKA_KERNEL_TLS").is_some() {
@@ -192,8 +192,8 @@ fn without_effect(properties: &StaticConfig) -> Option<String> {
 }
 
 /// Refuses properties that ask for more safety or more functions than this node has.
-fn refuse_unsupported(config: &NodeConfig) -> Result<(), StartError> {
-    let refuse = |what: String| Err(StartError::Unsupported(format!("{what} not supported yet")));
+fn reject_unsupported(config: &NodeConfig) -> Result<(), StartError> {
+    let reject = |what: String| Err(StartError::Unsupported(format!("{what} not supported yet")));
     if let Some((name, class)) =
         config.properties.originals().find(|(name, class)| is_foreign_class(&config.properties, name, class))
     {
@@ -209,16 +209,16 @@ fn refuse_unsupported(config: &NodeConfig) -> Result<(), StartError> {
         let what = format!(
             "replica.selector.class: {selector} is unknown; a selector other than {RACK_AWARE_SELECTOR} is"
         );
-        return refuse(what);
+        return reject(what);
     }
     let assignors = value("group.consumer.assignors");
     if let Some(name) = assignors.split(',').map(str::trim).find(|name| Assignor::by_name(name).is_none()) {
-        return refuse(format!(
+        return reject(format!(
             "group.consumer.assignors: {name} is unknown; an assignor other than uniform and range is"
         ));
     }
     if value("remote.log.storage.system.enable") == "true" {
-        return refuse("remote.log.storage.system.enable: tiered storage is".to_owned());
+        return reject("remote.log.storage.system.enable: tiered storage is".to_owned());
     }
     Ok(())
 }

@@ -93,8 +93,8 @@ impl Selection {
 }
 
 /// Runs `kafka-server-stop`.
-pub(crate) fn kafka(words: Vec<OsString>) -> ExitCode {
-    run(&words, KAFKA_USAGE, |arguments| {
+pub(crate) fn kafka(command_line: Vec<OsString>) -> ExitCode {
+    run(&command_line, KAFKA_USAGE, |arguments| {
         let selection = Selection::parse(arguments)?;
         if !selection.ignored.is_empty() {
             eprintln!(
@@ -110,13 +110,13 @@ pub(crate) fn kafka(words: Vec<OsString>) -> ExitCode {
         }
 
         let mut has_unknown = false;
-        nodes.retain(|(process, words)| {
+        nodes.retain(|(process, command_line)| {
             let unknown = |why: &String| {
                 eprintln!("WARN Process {} keeps running, because {why}", process.pid);
                 has_unknown = true;
             };
             selection.is_all()
-                || properties_of(process, words)
+                || properties_of(process, command_line)
                     .inspect_err(unknown)
                     .is_ok_and(|node| selection.includes(&node))
         });
@@ -131,8 +131,8 @@ pub(crate) fn kafka(words: Vec<OsString>) -> ExitCode {
 }
 
 /// Runs `zookeeper-server-stop`.
-pub(crate) fn zookeeper(words: Vec<OsString>) -> ExitCode {
-    run(&words, ZOOKEEPER_USAGE, |_| {
+pub(crate) fn zookeeper(command_line: Vec<OsString>) -> ExitCode {
+    run(&command_line, ZOOKEEPER_USAGE, |_| {
         let servers = servers(is_zookeeper);
         if servers.is_empty() {
             println!("No zookeeper server to stop");
@@ -142,10 +142,10 @@ pub(crate) fn zookeeper(words: Vec<OsString>) -> ExitCode {
     })
 }
 
-fn run(words: &[OsString], usage: &str, stop: fn(Vec<String>) -> Result<ExitCode, String>) -> ExitCode {
+fn run(command_line: &[OsString], usage: &str, stop: fn(Vec<String>) -> Result<ExitCode, String>) -> ExitCode {
     let arguments: Vec<String> =
-        words.iter().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
-    if arguments.iter().any(|word| word == "--help" || word == "-h") {
+        command_line.iter().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
+    if arguments.iter().any(|arg| arg == "--help" || arg == "-h") {
         println!("{usage}");
         return ExitCode::SUCCESS;
     }
@@ -156,11 +156,11 @@ fn run(words: &[OsString], usage: &str, stop: fn(Vec<String>) -> Result<ExitCode
 /// A server's process, and its command line in the form `minikafka COMMAND …`.
 type Server = (OtherProcess, Vec<OsString>);
 
-fn servers(is_wanted: fn(&[String]) -> bool) -> Vec<Server> {
+fn servers(is_match: fn(&[String]) -> bool) -> Vec<Server> {
     let server = |process: OtherProcess| {
-        let words = names::as_minikafka(&process.words)?;
-        let texts: Vec<String> = words.iter().skip(1).map(|word| name_of(word)).collect();
-        is_wanted(&texts).then_some((process, words))
+        let command_line = names::as_minikafka(&process.words)?;
+        let texts: Vec<String> = command_line.iter().skip(1).map(|arg| name_of(arg)).collect();
+        is_match(&texts).then_some((process, command_line))
     };
     platform::others::list().into_iter().filter_map(server).collect()
 }
@@ -176,8 +176,8 @@ fn is_zookeeper(command: &[String]) -> bool {
 }
 
 /// Reads a node's properties again, from its command line, working directory and environment.
-fn properties_of(process: &OtherProcess, words: &[OsString]) -> Result<Properties, String> {
-    let (file, sources, overrides) = match Cli::try_parse_from(words).map(|cli| cli.command) {
+fn properties_of(process: &OtherProcess, command_line: &[OsString]) -> Result<Properties, String> {
+    let (file, sources, overrides) = match Cli::try_parse_from(command_line).map(|cli| cli.command) {
         Ok(Some(Command::Start(options))) => {
             (Some(process.resolve(&options.file)), options.sources, options.overrides)
         }

@@ -36,29 +36,29 @@ pub(crate) fn allow_zookeeper_mode(mut options: StartOptions) -> StartOptions {
     let is_packaged = options.sources == Sources::File && files::is_of_image(&options.file);
     // The startup itself reports a file that cannot be read.
     if is_packaged
-        && let Ok(given) = properties::load(Some(&options.file), std::iter::empty(), &options.overrides)
-        && given.get(VOTERS).is_some_and(|voters| is_placeholder(voters))
-        && !may_have_kraft_data(&given)
+        && let Ok(configured) = properties::load(Some(&options.file), std::iter::empty(), &options.overrides)
+        && configured.get(VOTERS).is_some_and(|voters| is_placeholder(voters))
+        && !may_have_kraft_data(&configured)
     {
         eprintln!(
             "WARN The log directories are not formatted for KRaft, so this broker starts in ZooKeeper mode, as with Kafka 3's \
              server.properties. For KRaft, run kafka-storage.sh format first"
         );
-        options.overrides.extend(zookeeper_overrides(&given));
+        options.overrides.extend(zookeeper_overrides(&configured));
     }
     options
 }
 
-fn may_have_kraft_data(given: &Pairs) -> bool {
-    let lists = ["log.dirs", "log.dir", "metadata.log.dir"].into_iter().filter_map(|key| given.get(key));
+fn may_have_kraft_data(configured: &Pairs) -> bool {
+    let lists = ["log.dirs", "log.dir", "metadata.log.dir"].into_iter().filter_map(|key| configured.get(key));
     lists.flat_map(|list| list.split(',')).chain(["/tmp/kafka-logs"]).any(|directory| {
         let has = |name: &str| Path::new(directory.trim()).join(name).try_exists().unwrap_or(true);
         directory.contains("${") || has(BOOTSTRAP_FILE) || has(CLUSTER_METADATA_DIR)
     })
 }
 
-fn zookeeper_overrides(given: &Pairs) -> [String; 6] {
-    let get = |key: &str, default: &'static str| given.get(key).map_or(default, String::as_str);
+fn zookeeper_overrides(configured: &Pairs) -> [String; 6] {
+    let get = |key: &str, default: &'static str| configured.get(key).map_or(default, String::as_str);
     let controller = format!(",CONTROLLER://{PRIVATE_CONTROLLER}");
     [
         "process.roles=".to_owned(),

@@ -25,16 +25,16 @@ impl BuiltInZooKeeper {
     /// Starts the server on a free port of the loopback interface. Its data is in `data`, or else in memory.
     pub(super) fn start(data: Option<&Path>) -> Result<Self, String> {
         let text = |text: &str| text.to_owned();
-        let mut keys = BTreeMap::from([
+        let mut properties = BTreeMap::from([
             (text("clientPortAddress"), text("127.0.0.1")),
             (text("clientPort"), text("0")),
             (text("tickTime"), text("100")),
             (text("maxSessionTimeout"), text(MAX_SESSION_MS)),
             (text("maxClientCnxns"), text("0")),
         ]);
-        keys.extend(data.map(|data| (text("dataDir"), data.display().to_string())));
+        properties.extend(data.map(|data| (text("dataDir"), data.display().to_string())));
         // The server locks its data, and the brokers of its last process have ended together with it.
-        let config = Config::new(keys).map_err(|error| error.to_string())?.without_stored_sessions();
+        let config = Config::new(properties).map_err(|error| error.to_string())?.without_stored_sessions();
         let mut runtime = Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).thread_name("zookeeper-server").enable_all().build();
         let runtime = runtime.map_err(|error| error.to_string())?;

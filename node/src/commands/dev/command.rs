@@ -28,10 +28,10 @@ pub(crate) fn run(options: &DevOptions) -> ExitCode {
 }
 
 fn dev(options: &DevOptions) -> Result<(), StartError> {
-    let is_steered = matches!(options.steer, Some(SteerOption::Loopback | SteerOption::All));
+    let has_control_api = matches!(options.steer, Some(SteerOption::Loopback | SteerOption::All));
     let has_secrets =
         options.security_protocol != SecurityProtocol::Plaintext || options.sasl_mechanism.is_some();
-    if has_secrets && !options.ready_json && !is_steered {
+    if has_secrets && !options.ready_json && !has_control_api {
         let why = "--security-protocol: clients would have no way to get the generated credentials. Add \
              --ready-json or --steer loopback";
         return Err(StartError::Unsupported(why.to_owned()));
@@ -52,7 +52,7 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
     }
     let served = async {
         cluster.start().await.map_err(|why| with_port_hint(why, &cluster.plan))?;
-        announce(&cluster, options.ready_json, is_steered || !has_secrets);
+        announce(&cluster, options.ready_json, has_control_api || !has_secrets);
         Err::<(), _>(cluster.steering().failed().await)
     };
     let is_signalled = cluster.block_on(async {
@@ -111,7 +111,7 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
     })
 }
 
-fn announce(cluster: &DevCluster, as_json: bool, has_page: bool) {
+fn announce(cluster: &DevCluster, as_json: bool, has_dashboard: bool) {
     let view = cluster.steering().view();
     let url = format!("http://{}", view.bootstrap.split(',').next().unwrap_or_default());
     let zookeeper = cluster.steering().zookeeper().ok().map(|server| server.address);
@@ -135,11 +135,11 @@ fn announce(cluster: &DevCluster, as_json: bool, has_page: bool) {
     if let Some(address) = zookeeper {
         tracing::info!(target: "minikafka", "ZooKeeper address: {address}");
     }
-    if has_page {
+    if has_dashboard {
         tracing::info!(target: "minikafka", "Schema Registry: {registry}");
     }
     node::tell_addresses(&view.bootstrap);
-    if has_page {
+    if has_dashboard {
         tracing::info!(target: "minikafka", "Open {url}/ in a browser to see the cluster");
     }
 }

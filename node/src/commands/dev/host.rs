@@ -3,11 +3,11 @@
 use std::net::{IpAddr, TcpListener};
 
 /// The ways to write a listener on every interface, with the text around its host.
-const EVERYWHERE: [&str; 3] = ["://:", "://0.0.0.0:", "://[::]:"];
+const ALL_INTERFACES: [&str; 3] = ["://:", "://0.0.0.0:", "://[::]:"];
 
 /// The host as `listeners` has it, if this machine can listen there. Otherwise what is wrong with it.
-pub(super) fn checked(given: &str) -> Result<String, String> {
-    let host = without_brackets(given).ok_or(
+pub(super) fn checked(requested: &str) -> Result<String, String> {
+    let host = without_brackets(requested).ok_or(
         "expected an IP address or a host name, such as 127.0.0.1, ::1 or localhost. Set the port with --port",
     )?;
     let addresses =
@@ -25,28 +25,28 @@ pub(super) fn checked(given: &str) -> Result<String, String> {
 }
 
 /// The address or name alone. `None` for anything else, such as a URL, a list or a host with a port.
-fn without_brackets(given: &str) -> Option<&str> {
-    let inner = given.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(given);
+fn without_brackets(requested: &str) -> Option<&str> {
+    let inner = requested.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(requested);
     if inner.parse::<IpAddr>().is_ok() {
         return Some(inner);
     }
-    let is_name = !given.is_empty() && given.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
-    is_name.then_some(given)
+    let is_name = !requested.is_empty() && requested.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+    is_name.then_some(requested)
 }
 
 /// The advertised address for these listeners. A listener on every interface is advertised as `localhost`.
 pub(super) fn advertised(listeners: &str) -> String {
-    EVERYWHERE.iter().fold(listeners.to_owned(), |all, host| all.replace(host, "://localhost:"))
+    ALL_INTERFACES.iter().fold(listeners.to_owned(), |all, host| all.replace(host, "://localhost:"))
 }
 
 /// A line for the start, if other machines can connect although the bootstrap address says `localhost`. `listeners` is
 /// the key, if the user has set it.
 pub(super) fn notice(host: &str, listeners: Option<&str>) -> Option<&'static str> {
-    let is_everywhere = |listeners: &str| EVERYWHERE.iter().any(|host| listeners.contains(host));
+    let is_on_all_interfaces = |listeners: &str| ALL_INTERFACES.iter().any(|host| listeners.contains(host));
     match listeners {
-        Some(listeners) => is_everywhere(listeners)
+        Some(listeners) => is_on_all_interfaces(listeners)
             .then_some("Listening on all interfaces. To keep other machines out, set a host in listeners"),
-        None => is_everywhere(&format!("://{host}:"))
+        None => is_on_all_interfaces(&format!("://{host}:"))
             .then_some("Listening on all interfaces. To keep other machines out, use --host 127.0.0.1"),
     }
 }
@@ -57,15 +57,15 @@ mod tests {
 
     #[test]
     fn host_must_be_an_ip_address_or_host_name() {
-        for (given, host) in
+        for (requested, host) in
             [("127.0.0.1", "127.0.0.1"), ("::1", "::1"), ("[::1]", "::1"), ("a-1.b_c", "a-1.b_c")]
         {
-            assert_eq!(without_brackets(given), Some(host));
+            assert_eq!(without_brackets(requested), Some(host));
         }
-        for given in
+        for requested in
             ["", "localhost:9092", "[::1]:9092", "http://localhost", "a,b", "[localhost]", "a b", "[::1"]
         {
-            assert_eq!(without_brackets(given), None, "{given}");
+            assert_eq!(without_brackets(requested), None, "{requested}");
         }
     }
 

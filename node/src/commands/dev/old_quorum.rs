@@ -60,12 +60,12 @@ pub(super) enum MigrationError {
 /// See [`MigrationError`]. No records are lost.
 pub(super) fn migrate(data: &Path, nodes: &[PathBuf], first_id: i32) -> Result<(), MigrationError> {
     let (staged, ready) = (data.join("metadata.tmp"), data.join("metadata.new"));
-    let is_decided = || ready.join(CLUSTER_METADATA_DIR).exists();
-    if !is_decided() && !nodes.iter().take(VOTERS).any(|node| had_several_voters(node)) {
+    let is_log_ready = || ready.join(CLUSTER_METADATA_DIR).exists();
+    if !is_log_ready() && !nodes.iter().take(VOTERS).any(|node| had_several_voters(node)) {
         return Ok(());
     }
     let dirs = nodes.iter().map(|node| LogDir::open(node)).collect::<Result<Vec<_>, _>>()?;
-    if !is_decided() {
+    if !is_log_ready() {
         remove_dir(&staged)?;
         remove_dir(&ready)?;
         if !stage(&dirs, first_id, &staged)? {
@@ -122,9 +122,9 @@ fn had_several_voters(node: &Path) -> bool {
 fn stage(dirs: &[LogDir], first_id: i32, staged: &Path) -> Result<bool, MigrationError> {
     let (mut logs, mut histories) = (Vec::new(), Vec::new());
     for dir in dirs {
-        let folder = dir.path().join(CLUSTER_METADATA_DIR);
-        let log = StoredLog::list(&folder).map_err(StorageError::of("list", &folder))?;
-        histories.push(history(&log, first_id).map_err(StorageError::of("read", &folder))?);
+        let log_path = dir.path().join(CLUSTER_METADATA_DIR);
+        let log = StoredLog::list(&log_path).map_err(StorageError::of("list", &log_path))?;
+        histories.push(history(&log, first_id).map_err(StorageError::of("read", &log_path))?);
         logs.push(log);
     }
     if choice::is_settled(&histories) {
@@ -135,7 +135,7 @@ fn stage(dirs: &[LogDir], first_id: i32, staged: &Path) -> Result<bool, Migratio
         controller::check_readable(dir.path(), false)?;
     }
     let (node, end) = match choice::rival(&histories) {
-        Some(rival) if prevails(&rival, dirs, &logs[0])? => {
+        Some(rival) if rival_wins(&rival, dirs, &logs[0])? => {
             // The first node may have sent it records that do not fit its own.
             (rival.node, replay(&logs[rival.node], rival.end)?.1)
         }
@@ -163,7 +163,7 @@ fn history(log: &StoredLog, first_id: i32) -> io::Result<History> {
 
 /// Whether the log of the rival replaces that of the first node. If the first node has gone on alone, the log wins
 /// under which clients have done something.
-fn prevails(rival: &Rival, dirs: &[LogDir], first: &StoredLog) -> Result<bool, MigrationError> {
+fn rival_wins(rival: &Rival, dirs: &[LogDir], first: &StoredLog) -> Result<bool, MigrationError> {
     let Some(alone) = rival.first_alone else { return Ok(true) };
     let (common, _) = replay(first, rival.common_end)?;
     if !alone.has_changes && !alone.has_followers && !has_newer_records(&dirs[..1], &common)? {
@@ -181,17 +181,17 @@ fn prevails(rival: &Rival, dirs: &[LogDir], first: &StoredLog) -> Result<bool, M
 fn has_newer_records(dirs: &[LogDir], image: &MetadataImage) -> Result<bool, MigrationError> {
     let mut has_newer = false;
     for dir in dirs {
-        for (folder, kind) in dir.partition_dirs()? {
+        for (log_path, kind) in dir.partition_dirs()? {
             let PartitionDir::Current(name) = kind else { continue };
             let known = image.topics.by_name(&name.topic).and_then(|topic| topic.partition(name.partition));
             let Some(known) = known else { continue };
-            let read = StoredLog::list(&folder).and_then(|log| {
+            let read = StoredLog::list(&log_path).and_then(|log| {
                 log.each(0, |batch| {
                     has_newer |= batch.epoch() > known.leader_epoch;
                     if has_newer { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
                 })
             });
-            read.map_err(StorageError::of("read", &folder))?;
+            read.map_err(StorageError::of("read", &log_path))?;
         }
     }
     Ok(has_newer)

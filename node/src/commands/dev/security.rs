@@ -18,7 +18,7 @@ use crate::node::random_id;
 const USER: &str = "test";
 const ADMIN: &str = "admin";
 /// The keys that would undo the option, besides those that it sets.
-const DECIDED: [&str; 2] = ["listeners", "security.inter.broker.protocol"];
+const CONFLICTING_PROPERTIES: [&str; 2] = ["listeners", "security.inter.broker.protocol"];
 
 /// What to say if [`lets_nobody_in`].
 pub(super) const NOBODY: &str = "without SASL the brokers are User:ANONYMOUS, and the authorizer would deny them. \
@@ -44,38 +44,38 @@ pub(super) fn protect(
     protocol: SecurityProtocol,
     scram: Option<ScramMechanism>,
     host: &str,
-    given: &mut BTreeMap<String, String>,
+    properties: &mut BTreeMap<String, String>,
 ) -> Result<Access, String> {
     if protocol == SecurityProtocol::Plaintext {
         return Ok(Access::default());
     }
-    if let Some(key) = DECIDED.iter().find(|key| given.contains_key(**key)) {
+    if let Some(key) = CONFLICTING_PROPERTIES.iter().find(|key| properties.contains_key(**key)) {
         return Err(format!("{key} is also set. Remove one of them"));
     }
-    let asks_for_certificates =
+    let requires_certificates =
         |(key, value): &(&String, &String)| key.ends_with("ssl.client.auth") && value.trim() == "required";
-    if let Some((key, _)) = given.iter().find(asks_for_certificates) {
+    if let Some((key, _)) = properties.iter().find(requires_certificates) {
         return Err(format!(
             "{key} is set to required, but dev does not generate client certificates. Use SASL_SSL"
         ));
     }
-    if protocol == SecurityProtocol::Ssl && lets_nobody_in(given) {
+    if protocol == SecurityProtocol::Ssl && lets_nobody_in(properties) {
         return Err(NOBODY.to_owned());
     }
     let mut access = Access::default();
     // The listener keeps its name, so that snapshots and data directories fit a cluster with any protocol.
-    let mut keys = vec![
+    let mut generated = vec![
         ("listener.security.protocol.map", format!("PLAINTEXT:{},CONTROLLER:PLAINTEXT", protocol.name())),
         ("inter.broker.listener.name", "PLAINTEXT".to_owned()),
     ];
     if protocol != SecurityProtocol::SaslPlaintext {
-        let advertised = given.get("advertised.listeners").into_iter().flat_map(|all| all.split(','));
+        let advertised = properties.get("advertised.listeners").into_iter().flat_map(|all| all.split(','));
         let advertised =
             advertised.filter_map(|address| Some(address.split_once("://")?.1.rsplit_once(':')?.0));
         let hosts = advertised.chain([host]).map(|host| host.trim_matches(['[', ']']));
         let (authority, certificate, key) =
             certificates(hosts.filter(|host| !host.is_empty())).map_err(|error| error.to_string())?;
-        keys.extend([
+        generated.extend([
             ("ssl.keystore.type", "PEM".to_owned()),
             ("ssl.keystore.key", key),
             ("ssl.keystore.certificate.chain", certificate),
@@ -88,23 +88,23 @@ pub(super) fn protect(
         let [user, admin] = [USER, ADMIN]
             .map(|name| Login { username: name.to_owned(), password: random_id().simple().to_string() });
         let users = format!(r#"user_{USER}="{}" user_{ADMIN}="{}";"#, user.password, admin.password);
-        enable_mechanisms(scram, given);
-        keys.extend([
+        enable_mechanisms(scram, properties);
+        generated.extend([
             ("sasl.mechanism.inter.broker.protocol", "PLAIN".to_owned()),
             (
                 "listener.name.plaintext.plain.sasl.jaas.config",
                 admin.jaas().replace(';', &format!(" {users}")),
             ),
         ]);
-        if given.contains_key("authorizer.class.name") {
+        if properties.contains_key("authorizer.class.name") {
             // Only the controller's listener has no login. It is on the loopback interface.
-            let others = given.remove("super.users").map(|users| format!(";{users}")).unwrap_or_default();
-            keys.push(("super.users", format!("User:{ADMIN};User:ANONYMOUS{others}")));
+            let others = properties.remove("super.users").map(|users| format!(";{users}")).unwrap_or_default();
+            generated.push(("super.users", format!("User:{ADMIN};User:ANONYMOUS{others}")));
         }
         access.logins = Some((user, admin));
     }
-    for (key, value) in keys {
-        if given.insert(key.to_owned(), value).is_some() {
+    for (key, value) in generated {
+        if properties.insert(key.to_owned(), value).is_some() {
             return Err(format!("{key} is also set. Remove one of them"));
         }
     }
@@ -112,24 +112,24 @@ pub(super) fn protect(
 }
 
 /// Adds to the mechanisms that the user has enabled. The brokers themselves log in with PLAIN, which needs no key derivation.
-fn enable_mechanisms(scram: Option<ScramMechanism>, given: &mut BTreeMap<String, String>) {
+fn enable_mechanisms(scram: Option<ScramMechanism>, properties: &mut BTreeMap<String, String>) {
     const KEY: &str = "sasl.enabled.mechanisms";
-    let listed = given.remove(KEY).unwrap_or_default();
+    let listed = properties.remove(KEY).unwrap_or_default();
     let listed = listed.split(',').map(str::trim).filter(|name| !name.is_empty());
     let names = BTreeSet::from_iter(listed.chain(["PLAIN"]).chain(scram.map(ScramMechanism::name)));
 
     for name in names.iter().filter(|name| ScramMechanism::from_name(name).is_some()) {
         let key = format!("listener.name.plaintext.{}.sasl.jaas.config", name.to_lowercase());
-        given.entry(key).or_insert_with(|| {
+        properties.entry(key).or_insert_with(|| {
             "org.apache.kafka.common.security.scram.ScramLoginModule required;".to_owned()
         });
     }
-    given.insert(KEY.to_owned(), Vec::from_iter(names).join(","));
+    properties.insert(KEY.to_owned(), Vec::from_iter(names).join(","));
 }
 
 /// Whether an authorizer would deny everything to those without a login, as long as there is no ACL.
-pub(super) fn lets_nobody_in(given: &BTreeMap<String, String>) -> bool {
-    let has = |key: &str| given.get(key).is_some_and(|value| !["", "false"].contains(&value.trim()));
+pub(super) fn lets_nobody_in(properties: &BTreeMap<String, String>) -> bool {
+    let has = |key: &str| properties.get(key).is_some_and(|value| !["", "false"].contains(&value.trim()));
     has("authorizer.class.name") && !has("super.users") && !has("allow.everyone.if.no.acl.found")
 }
 

@@ -12,19 +12,19 @@ use protocol::records::Record;
 ///
 /// The text has another form, or a part is missing. The error quotes nothing that may be a part of the password.
 pub(crate) fn parse(text: &str, random_salt: &[u8]) -> Result<Record, String> {
-    let refuse = |why: String| Err(why);
+    let reject = |why: String| Err(why);
     let text = text.trim();
     let Some((mechanism, rest)) = text.split_once('=') else {
-        return refuse("Failed to find equals sign in SCRAM argument".to_owned());
+        return reject("Failed to find equals sign in SCRAM argument".to_owned());
     };
     let Some(known) = ScramMechanism::from_name(mechanism) else {
-        return refuse(format!("The add-scram mechanism {mechanism} is not supported."));
+        return reject(format!("The add-scram mechanism {mechanism} is not supported."));
     };
     let Some(rest) = rest.strip_prefix('[') else {
-        return refuse("Expected configuration string to start with [".to_owned());
+        return reject("Expected configuration string to start with [".to_owned());
     };
     let Some(rest) = rest.strip_suffix(']') else {
-        return refuse("Expected configuration string to end with ]".to_owned());
+        return reject("Expected configuration string to end with ]".to_owned());
     };
     let parts = Parts::parse(rest)?;
     let salt = parts.salt.unwrap_or_else(|| random_salt.to_vec());
@@ -32,7 +32,7 @@ pub(crate) fn parse(text: &str, random_salt: &[u8]) -> Result<Record, String> {
     if iterations < ITERATIONS.0 || iterations > ITERATIONS.1 {
         let (sign, limit) =
             if iterations < ITERATIONS.0 { (">=", ITERATIONS.0) } else { ("<=", ITERATIONS.1) };
-        return refuse(format!(
+        return reject(format!(
             "The 'iterations' value must be {sign} {limit} for add-scram using {}",
             mechanism.replace('-', "_")
         ));
@@ -58,18 +58,18 @@ struct Parts {
 
 impl Parts {
     fn parse(text: &str) -> Result<Self, String> {
-        let refuse = |why: String| why;
+        let reject = |why: String| why;
         let (mut name, mut salt, mut iterations) = (None, None, None);
         let (mut password, mut salted) = (None, None);
         let mut unknown = Vec::new();
         for part in text.split(',') {
             let (key, value) = part.split_once('=').ok_or_else(|| {
-                refuse("No equals sign found in SCRAM component. A value cannot contain a comma".to_owned())
+                reject("No equals sign found in SCRAM component. A value cannot contain a comma".to_owned())
             })?;
             let value =
                 value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value).to_owned();
             let base64 = |what: &str| {
-                BASE64_STANDARD.decode(&value).map_err(|_| refuse(format!("Failed to decode given {what}")))
+                BASE64_STANDARD.decode(&value).map_err(|_| reject(format!("Failed to decode given {what}")))
             };
             match key {
                 "name" => name = Some(value),
@@ -77,7 +77,7 @@ impl Parts {
                 "iterations" => {
                     let parsed = value.parse::<i32>();
                     iterations = Some(
-                        parsed.map_err(|_| refuse(format!("Failed to parse iterations count: {value}")))?,
+                        parsed.map_err(|_| reject(format!("Failed to parse iterations count: {value}")))?,
                     );
                 }
                 "password" => password = Some(value),
@@ -85,21 +85,21 @@ impl Parts {
                 other => unknown.push(other),
             }
         }
-        let name = name.ok_or_else(|| refuse("You must supply 'name' to add-scram".to_owned()))?;
+        let name = name.ok_or_else(|| reject("You must supply 'name' to add-scram".to_owned()))?;
         let secret = match (password, salted) {
             (Some(password), _) => Secret::Password(password),
             (None, Some(_)) if salt.is_none() => {
-                return Err(refuse("You must supply 'salt' with 'saltedpassword' to add-scram".to_owned()));
+                return Err(reject("You must supply 'salt' with 'saltedpassword' to add-scram".to_owned()));
             }
             (None, Some(salted)) => Secret::Salted(salted),
             (None, None) => {
-                return Err(refuse(
+                return Err(reject(
                     "You must supply one of 'password' or 'saltedpassword' to add-scram".to_owned(),
                 ));
             }
         };
         if !unknown.is_empty() {
-            return Err(refuse(format!("Unknown SCRAM configurations: {}", unknown.join(", "))));
+            return Err(reject(format!("Unknown SCRAM configurations: {}", unknown.join(", "))));
         }
         Ok(Self { name, salt, iterations, secret })
     }

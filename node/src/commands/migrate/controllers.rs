@@ -16,12 +16,12 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) async fn running(config: &NodeConfig) -> Option<String> {
     let others = config.voters.iter().filter(|voter| voter.id != config.node_id);
     let voters = others.map(|voter| (voter.host.clone(), voter.port));
-    let mut asked: JoinSet<Option<String>> = voters
+    let mut probes: JoinSet<Option<String>> = voters
         .chain(config.bootstrap_servers.iter().cloned())
         .map(|(host, port)| is_controller(host, port))
         .collect();
-    while let Some(answer) = asked.join_next().await {
-        if let Ok(Some(address)) = answer {
+    while let Some(result) = probes.join_next().await {
+        if let Ok(Some(address)) = result {
             return Some(address);
         }
     }

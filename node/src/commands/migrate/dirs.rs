@@ -108,11 +108,11 @@ impl<'a> Dirs<'a> {
 
 /// Whether a node has opened the metadata log. Before that, the directory has only the snapshot from ZooKeeper.
 fn has_started(path: &Path) -> Result<bool, StorageError> {
-    let folder = path.join(CLUSTER_METADATA_DIR);
-    if !folder.exists() {
+    let metadata_dir = path.join(CLUSTER_METADATA_DIR);
+    if !metadata_dir.exists() {
         return Ok(false);
     }
-    let entries = fs::read_dir(&folder).map_err(StorageError::of("list", &folder))?;
+    let entries = fs::read_dir(&metadata_dir).map_err(StorageError::of("list", &metadata_dir))?;
     // The Finder of macOS leaves a `.DS_Store` in directories that it has shown.
     let is_of_log = |name: &str| !name.contains(".checkpoint") && !name.starts_with('.');
     Ok(entries.flatten().any(|entry| is_of_log(&entry.file_name().to_string_lossy())))

@@ -37,8 +37,8 @@ enum Action {
 }
 
 /// Runs `zkServer.sh`.
-pub(crate) fn zk_server(words: Vec<OsString>) -> ExitCode {
-    let ZkServer { action, file, log } = ZkServer::parse_from(words);
+pub(crate) fn zk_server(args: Vec<OsString>) -> ExitCode {
+    let ZkServer { action, file, log } = ZkServer::parse_from(args);
     let status = match action {
         Action::StartForeground => return run(&log, file),
         Action::IsWanted => return if is_wanted() { ExitCode::SUCCESS } else { ExitCode::FAILURE },
@@ -58,19 +58,19 @@ pub(crate) fn zk_server(words: Vec<OsString>) -> ExitCode {
 }
 
 /// Runs `zkCli.sh [-server HOST:PORT] [COMMAND]`.
-pub(crate) fn zk_cli(mut words: Vec<OsString>) -> ExitCode {
-    if words.get(1).is_some_and(|word| word == "-server") {
-        words.remove(1);
+pub(crate) fn zk_cli(mut args: Vec<OsString>) -> ExitCode {
+    if args.get(1).is_some_and(|arg| arg == "-server") {
+        args.remove(1);
     } else {
-        words.insert(words.len().min(1), "localhost:2181".into());
+        args.insert(args.len().min(1), "localhost:2181".into());
     }
-    zookeeper_shell(words)
+    zookeeper_shell(args)
 }
 
 /// Runs `zookeeper-shell`. The first word is its name.
-pub(crate) fn zookeeper_shell(words: Vec<OsString>) -> ExitCode {
-    let words: Vec<String> = words.iter().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
-    tools::zookeeper_shell(&words)
+pub(crate) fn zookeeper_shell(args: Vec<OsString>) -> ExitCode {
+    let args: Vec<String> = args.iter().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
+    tools::zookeeper_shell(&args)
 }
 
 /// Runs the server of this container.
@@ -83,9 +83,9 @@ pub(crate) fn run(log: &LogOptions, file: Option<PathBuf>) -> ExitCode {
             tracing::warn!("Variables that have no effect here: {}", without_effect.join(", "));
         }
         for key in ["dataDir", "dataLogDir"] {
-            let Some(folder) = properties.get(key) else { continue };
-            tracing::info!("This container runs ZooKeeper, with {key}={folder}");
-            check_writable(Path::new(folder))?;
+            let Some(dir) = properties.get(key) else { continue };
+            tracing::info!("This container runs ZooKeeper, with {key}={dir}");
+            check_writable(Path::new(dir))?;
         }
         let admin_port = super::admin::port(&properties).map_err(ServerError::Refused)?;
         serve(properties, admin_port)
