@@ -1,4 +1,4 @@
-//! A cluster in the process of its user, such as a test.
+//! A cluster that runs inside the caller's process, such as a test.
 
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -52,7 +52,7 @@ impl Builder {
         self
     }
 
-    /// The racks, which the brokers get in turn.
+    /// The racks to assign to the brokers, round-robin.
     pub fn racks<S: Into<String>>(mut self, racks: impl IntoIterator<Item = S>) -> Self {
         self.0.racks = racks.into_iter().map(Into::into).collect();
         self
@@ -64,7 +64,7 @@ impl Builder {
         self
     }
 
-    /// Keeps the data in this directory. Otherwise it is deleted at the end.
+    /// Keeps the data in this directory. By default, the data is deleted when the cluster is dropped.
     pub fn data(mut self, data: impl Into<PathBuf>) -> Self {
         self.0.data = Some(data.into());
         self
@@ -76,7 +76,8 @@ impl Builder {
         self
     }
 
-    /// Protects the listener with new users and a new certificate. [`steering::Cluster::view`] tells them.
+    /// Secures the listener with generated users and a generated certificate. [`steering::Cluster::view`] returns
+    /// the credentials.
     pub fn security_protocol(mut self, protocol: SecurityProtocol) -> Self {
         self.0.security_protocol = protocol;
         self
@@ -88,7 +89,7 @@ impl Builder {
         self
     }
 
-    /// Offers clients only the versions of the APIs that an older release has.
+    /// Limits clients to the API versions of an older Kafka release.
     pub fn apis(mut self, release: Release) -> Self {
         self.0.apis = Some(release);
         self
@@ -106,32 +107,34 @@ impl Builder {
         self
     }
 
-    /// Says who may steer by HTTP.
+    /// Sets who may use the HTTP control API.
     pub fn steer(mut self, steer: Steer) -> Self {
         self.0.steer = Some(steer);
         self
     }
 
-    /// Sets a key of the broker configuration.
+    /// Sets a configuration property on all brokers.
     pub fn set(mut self, key: &str, value: &str) -> Self {
         self.0.given.insert(key.to_owned(), value.to_owned());
         self
     }
 
-    /// Starts the cluster, and waits until it is ready. Its threads are its own, so any runtime may wait for it.
+    /// Starts the cluster and waits until it is ready. The cluster has its own threads, so any runtime can await this.
     ///
     /// # Errors
     ///
-    /// The description is invalid, or a node has failed.
+    /// The options are invalid, or a node fails to start.
     pub async fn start(mut self) -> Result<Cluster, StartError> {
         if !self.0.given.contains_key("listeners") {
             self.0.host.get_or_insert_with(|| "127.0.0.1".to_owned());
         }
+
+        // The startup blocks on the cluster's own runtime, so it cannot run on a thread of the caller's runtime.
         let (sender, started) = oneshot::channel();
         let start = move || {
             let cluster = DevCluster::new(self.0).map_err(|error| error.to_string());
             let started = cluster.and_then(|cluster| cluster.block_on(cluster.start()).map(|()| cluster));
-            // If nobody waits any more, the cluster ends here.
+            // If the caller has stopped waiting, the send fails and the cluster is dropped here.
             let _ = sender.send(started.map(|cluster| Cluster(Some(cluster))));
         };
         net::process::thread("minikafka-start", start).map_err(|error| StartError(error.to_string()))?;
@@ -142,11 +145,11 @@ impl Builder {
     }
 }
 
-/// A running cluster. It ends when this is dropped. The methods of [`steering::Cluster`] steer it.
+/// A running cluster, which stops when it is dropped. Control it with the methods of [`steering::Cluster`].
 pub struct Cluster(Option<DevCluster>);
 
 impl Cluster {
-    /// Describes a cluster of one broker.
+    /// Returns a builder for a cluster, which has one broker by default.
     pub fn builder() -> Builder {
         Builder(Plan { metrics: Some("off".to_owned()), is_embedded: true, ..Plan::default() })
     }
@@ -162,7 +165,7 @@ impl Deref for Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // The end blocks, which tokio forbids on a thread of the caller's runtime.
+        // Stopping the cluster blocks on its runtime, which tokio forbids on a thread of the caller's runtime.
         let cluster = self.0.take();
         let _ = std::thread::spawn(move || drop(cluster)).join();
     }

@@ -18,7 +18,7 @@
 //! | `cli`, `commands` | the command line, and a module for each command |
 //! | `config` | minikafka's own properties, and warnings about misspelled ones |
 //! | `node` | starts and stops the broker and the controller of a node |
-//! | `log_dirs`, `listener_security` | what a node opens first: its directories, and the security of its listeners |
+//! | `log_dirs`, `listener_security` | opens a node's log directories, and reads its TLS and SASL properties |
 //! | `observe` | metrics and health over HTTP |
 //! | `process` | signals, panics, logging and limits of the process |
 //! | `embedded` | the cluster in the process of a test |
@@ -56,6 +56,7 @@ pub fn main() -> ExitCode {
         Called::Program(program, args) => return program(args),
         Called::Daemon(args, files) => return commands::daemon::start(&args, files),
     };
+
     match cli.command {
         None => commands::dev::run(&cli.dev),
         Some(Command::Dev(options)) => commands::dev::run(&options),
@@ -74,6 +75,7 @@ pub fn main() -> ExitCode {
         Some(Command::Complete { shell, line }) => commands::completions::complete(shell, &line),
         Some(Command::Layout(options)) => commands::layout::run(&options),
         Some(Command::Link { directory, program }) => commands::aliases::run(&directory, program),
+        // The container's environment decides whether `container run` starts ZooKeeper, the registry or a node.
         Some(Command::Container { log, command: ContainerCommand::Run })
             if container::zookeeper::is_wanted() =>
         {

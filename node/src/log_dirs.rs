@@ -1,9 +1,9 @@
 //! Opens a node's log directories: locks them, then checks them against each other and against the configuration
-//! (`MetaPropertiesEnsemble`). Those of a broker in ZooKeeper mode are in `zookeeper`.
+//! (`MetaPropertiesEnsemble`). The `zookeeper` module does this for a broker in ZooKeeper mode.
 //!
-//! If a directory cannot be read, the node starts without it and logs an error, like Kafka. The metadata log directory
-//! must be readable, and at least one directory in total. A directory that is not formatted fails at startup: it may be
-//! the empty mount point of a disk that is not mounted, and a start without that disk would lose its data.
+//! If a directory cannot be read, the node logs an error and starts without it, like Kafka. At least the metadata
+//! log directory must be readable. An unformatted directory fails the startup, because it may be the mount point of
+//! an unmounted disk, and starting without that disk would lose its data.
 
 pub(crate) mod zookeeper;
 
@@ -53,7 +53,7 @@ pub(crate) enum OpenError {
     /// The directory is in use, or it cannot be read although it must be.
     #[error(transparent)]
     Dir(#[from] DirError),
-    /// Another release has written the metadata.
+    /// The metadata was written by an incompatible release.
     #[error(transparent)]
     Unreadable(#[from] controller::Unreadable),
     /// A directory is not formatted, or it is formatted for another node.
@@ -61,8 +61,8 @@ pub(crate) enum OpenError {
     Mismatch(String),
 }
 
-/// Opens and checks the directories of `config`. If a `directory.id` is missing, takes one from `random_id` and writes
-/// it. This is the only write.
+/// Opens and checks the directories of `config`. The only data that it writes is a missing `directory.id`, which
+/// it takes from `random_id`.
 ///
 /// # Errors
 ///
@@ -72,7 +72,9 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
     if !paths.contains(&&config.metadata_log_dir) {
         paths.push(&config.metadata_log_dir);
     }
-    // A missing directory is not formatted. This check does not create it.
+
+    // If no directory is formatted, the node is probably new, so explain how to format it. This check does not
+    // create missing directories.
     let is_formatted = |path: &&String| {
         let _wait = DiskWait::at(path);
         Path::new(path).join("meta.properties").exists()
@@ -86,13 +88,16 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
              A tutorial that starts ZooKeeper needs the files of `minikafka layout --zookeeper DIR`."
         ));
     }
+
+    // Run the read-only checks before locking, which creates files, so that a rejected directory stays untouched.
     for path in &paths {
         check_formatted(path, config)?;
         check_versions(Path::new(path))?;
     }
-    // This comes before the locks, which are files too.
     controller::check_readable(Path::new(&config.metadata_log_dir), config.is_controller)?;
     check_migration(config)?;
+
+    // Lock the directories. An IO error is fatal only for the metadata log directory.
     let mut opened: Vec<(&String, LogDir, MetaProperties)> = Vec::new();
     for path in paths {
         match open_formatted(path) {
@@ -103,6 +108,8 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
             Err(e) => return Err(e),
         }
     }
+
+    // Assign missing directory ids only after verifying that all directories belong to this node.
     let cluster_id = verify(config, &opened)?;
     let mut all = OpenDirs { cluster_id, dirs: Vec::new(), separate_metadata_dir: None, durable: true };
     for (path, dir, mut properties) in opened {
@@ -124,7 +131,8 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
     Ok(all)
 }
 
-/// Only Apache Kafka's controller copies the metadata from ZooKeeper. Ours would start an empty cluster with the same id.
+/// Rejects a controller that is configured for a live migration from ZooKeeper and has no metadata yet. Only Apache
+/// Kafka's controller can copy the metadata. minikafka's would start an empty cluster with the same id.
 fn check_migration(config: &NodeConfig) -> Result<(), OpenError> {
     const KEY: &str = "zookeeper.metadata.migration.enable";
     let is_enabled =
@@ -146,8 +154,8 @@ fn check_migration(config: &NodeConfig) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// Refuses a directory without `meta.properties` before anything is written there. If the directory cannot be read, the
-/// error comes when it is opened.
+/// Rejects a directory without `meta.properties` before anything is written to it. An unreadable directory passes,
+/// and fails later when it is opened.
 fn check_formatted(path: &str, config: &NodeConfig) -> Result<(), OpenError> {
     let _wait = DiskWait::at(path);
     match Path::new(path).join("meta.properties").try_exists() {
@@ -202,6 +210,7 @@ pub(crate) fn verify_ids(
             "Invalid cluster.id in: {file}. Expected {expected}, but read {read}. {advice}"
         ));
     }
+
     if let Some(stored) = properties.node_id
         && stored != node_id
     {
@@ -219,7 +228,8 @@ fn verify(config: &NodeConfig, opened: &[(&String, LogDir, MetaProperties)]) -> 
     let mut cluster_id: Option<&String> = None;
     let mut ids: Vec<Uuid> = Vec::new();
     for (path, _, properties) in opened {
-        // Apache Kafka's migration adds a directory id, and keeps the version so that the broker can go back to ZooKeeper.
+        // Version 0 means ZooKeeper mode, unless there is a directory id. Apache Kafka's migration adds that id but
+        // keeps the version, so that the broker can roll back to ZooKeeper.
         if properties.version == 0 && properties.directory_id.is_none() {
             return refuse(format!(
                 "Found unexpected version in {path}/meta.properties. This node runs in KRaft mode, but the \
@@ -227,6 +237,8 @@ fn verify(config: &NodeConfig, opened: &[(&String, LogDir, MetaProperties)]) -> 
                  cluster to KRaft mode."
             ));
         }
+
+        // All directories must have the same cluster id and node id, and distinct directory ids.
         let file = Path::new(path).join("meta.properties");
         verify_ids(&file, properties, cluster_id.map(String::as_str), config.node_id)?;
         cluster_id = cluster_id.or(properties.cluster_id.as_ref());
@@ -237,6 +249,8 @@ fn verify(config: &NodeConfig, opened: &[(&String, LogDir, MetaProperties)]) -> 
             }
             ids.push(id);
         }
+
+        // A metadata log in another directory suggests that `metadata.log.dir` was changed without moving the log.
         if **path != config.metadata_log_dir && Path::new(path).join(CLUSTER_METADATA_DIR).exists() {
             return refuse(format!(
                 "Found unexpected metadata location in data directory `{path}/{CLUSTER_METADATA_DIR}` (the \
@@ -245,6 +259,7 @@ fn verify(config: &NodeConfig, opened: &[(&String, LogDir, MetaProperties)]) -> 
             ));
         }
     }
+
     match cluster_id {
         Some(id) => Ok(id.clone()),
         None => refuse("No readable meta.properties files found.".to_owned()),

@@ -26,7 +26,7 @@ pub(crate) fn overview() -> String {
     )
 }
 
-/// The text for `start --help`: the keys of a server.properties, each with its default and its effect.
+/// The text for `start --help`: the properties of `server.properties`, with their defaults and descriptions.
 pub(crate) fn help() -> String {
     let mut text = String::from("Properties in server.properties, with their defaults:\n");
     let mut add = |name: &str, default: &str, documentation: &str| {
@@ -44,12 +44,12 @@ pub(crate) fn help() -> String {
     text
 }
 
-/// The text for `zookeeper --help`: the keys of a zoo.cfg, each with its default and its effect.
+/// The text for `zookeeper --help`: the properties of `zoo.cfg`, with their defaults and descriptions.
 pub(crate) fn zookeeper_help() -> String {
     listed("Properties in zoo.cfg, with their defaults:\n", zookeeper::KEYS)
 }
 
-/// The same for `schema-registry --help`.
+/// The text for `schema-registry --help`: its properties, with their defaults and descriptions.
 pub(crate) fn schema_registry_help() -> String {
     listed("Properties, with their defaults:\n", registry::KEYS)
 }
@@ -61,7 +61,7 @@ fn listed(title: &str, keys: &[(&str, &str, &str)]) -> String {
     keys.iter().map(line).fold(title.to_owned(), |text, line| text + &line)
 }
 
-/// The keys that have an effect, sorted by name.
+/// Returns the non-internal properties that have an effect, sorted by name.
 pub(crate) fn honoured(keys: impl Iterator<Item = &'static ConfigDef>) -> Vec<&'static ConfigDef> {
     let mut keys: Vec<_> = keys.filter(|key| key.is_honoured() && !key.internal).collect();
     keys.sort_by_key(|key| key.name);

@@ -1,5 +1,5 @@
-//! The other names of this program. Like busybox, it looks at the name by which it is called: a link `kafka-topics` or
-//! `kafka-topics.sh` to the binary is Kafka's command of this name. `minikafka kafka-topics` is the same.
+//! Dispatches on the name that this program is called by, like busybox. A symlink named `kafka-topics` or
+//! `kafka-topics.sh` runs the Kafka tool of that name, and so does `minikafka kafka-topics`.
 
 use std::ffi::OsString;
 use std::io;
@@ -15,10 +15,10 @@ use crate::commands::names::{SCRIPTS, Script, name_of};
 use crate::commands::zookeeper::image;
 use crate::commands::{daemon, stop};
 
-/// A program with a command line of its own. It gets all words, its own name first.
+/// A program that parses its own command line. The first argument is the program's name.
 type Program = fn(Vec<OsString>) -> ExitCode;
 
-/// What a name stands for.
+/// The script or program that a name refers to.
 #[derive(Clone, Copy)]
 enum Target {
     Script(&'static Script),
@@ -36,7 +36,7 @@ static KAFKA_PROGRAMS: &[(&str, Program)] = &[
 static HELPERS: &[(&str, Program)] =
     &[("cub", wait::cub), ("dub", wait::cub), ("nc", wait::nc), ("ub", wait::cub)];
 
-/// Names that get their links from the files of the image. On another machine they would hide the real programs.
+/// Programs that only the container image links to. Elsewhere, the links would shadow the real programs.
 static ONLY_IN_IMAGE: &[(&str, Program)] = &[
     ("curl", wait::curl),
     ("getent", wait::getent),
@@ -50,7 +50,7 @@ const MIRROR_MAKER: &str = "MirrorMaker needs a JVM. Run connect-mirror-maker.sh
                             works with this cluster";
 const FROM_KAFKA: &str = "Run this script from Apache Kafka's download, which works with this cluster";
 
-/// Kafka's scripts that minikafka lacks, and what to do instead.
+/// Kafka's scripts that minikafka lacks, each with advice on an alternative.
 static MISSING_SCRIPTS: &[(&str, &str)] = &[
     ("connect-distributed", CONNECT),
     ("connect-mirror-maker", MIRROR_MAKER),
@@ -64,7 +64,7 @@ static MISSING_SCRIPTS: &[(&str, &str)] = &[
     ("zookeeper-security-migration", "Run this script from the download of Apache Kafka 3.9"),
 ];
 
-/// What this process has to do.
+/// The action that the command line selects.
 pub(crate) enum Called {
     /// Run the command line of `minikafka`.
     Minikafka(Vec<OsString>),
@@ -81,8 +81,9 @@ pub(crate) fn scripts() -> impl Iterator<Item = (&'static str, bool)> {
     SCRIPTS.iter().map(|script| (script.name, script.log_files.is_some())).chain(others)
 }
 
-/// Looks up the name in the first word, or else in the second.
+/// Resolves a command line by the program's name, or else by its first argument.
 pub(crate) fn resolve(mut args: Vec<OsString>) -> Called {
+    // Rewrite `minikafka help NAME` as `minikafka NAME --help`, because clap does not know these names.
     if let [program, help, name, ..] = args.as_slice()
         && help == "help"
         && target_of(&name_of(program)).is_none()
@@ -94,6 +95,8 @@ pub(crate) fn resolve(mut args: Vec<OsString>) -> Called {
             return Called::Program(help_of_tool, args.split_off(1));
         }
     }
+
+    // Drop `minikafka` from `minikafka NAME ...`, so that the target sees the same arguments as through a symlink.
     let target_at = |at: usize| args.get(at).and_then(|arg| target_of(&name_of(arg)));
     let (link, command) = (target_at(0), target_at(1));
     if link.is_none() && command.is_some() {
@@ -109,7 +112,7 @@ pub(crate) fn resolve(mut args: Vec<OsString>) -> Called {
     }
 }
 
-/// Translates the command line of a script, or exits with its usage.
+/// Translates a script's command line into a `minikafka` command, or exits with the script's usage.
 fn call(script: &Script, mut args: Vec<OsString>) -> Called {
     let daemon = script.log_files.filter(|_| args.iter().any(|arg| arg == "-daemon"));
     if daemon.is_some() {
@@ -134,7 +137,7 @@ fn call(script: &Script, mut args: Vec<OsString>) -> Called {
     Called::Minikafka(args)
 }
 
-/// Says what to do instead of a script that minikafka lacks.
+/// Reports that minikafka lacks a script, and suggests an alternative.
 fn report_missing_script(args: Vec<OsString>) -> ExitCode {
     let name = args.first().map(|arg| name_of(arg)).unwrap_or_default();
     let advice = MISSING_SCRIPTS.iter().find(|(known, _)| *known == name).map_or(FROM_KAFKA, |(_, advice)| advice);
@@ -142,7 +145,7 @@ fn report_missing_script(args: Vec<OsString>) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Says that there is no such tool.
+/// Reports an unknown tool, and suggests a similar name.
 fn report_unknown_tool(args: Vec<OsString>) -> ExitCode {
     let name = args.get(1).map(|arg| name_of(arg)).unwrap_or_default();
     let near = tools::nearest_tool(&name).map(|near| format!(" Did you mean {near}?"));
@@ -186,7 +189,7 @@ pub(crate) fn run(directory: &Path, program: Option<PathBuf>) -> ExitCode {
     }
 }
 
-/// Makes a link to the program for each name, with and without `.sh`. Files that exist stay.
+/// Creates a symlink to the program for each name, with and without `.sh`. Existing files are kept.
 fn link(directory: &Path, program: &Path) -> io::Result<()> {
     let programs = KAFKA_PROGRAMS.iter().chain(HELPERS).map(|(name, _)| *name);
     for name in SCRIPTS.iter().map(|script| script.name).chain(programs).chain(tools::NAMES.iter().copied()) {

@@ -1,7 +1,7 @@
 //! Shell completion.
 //!
-//! `minikafka completions bash` prints a script for the shell. The script asks this program (`minikafka complete`) what can
-//! come next. So it knows all options of `minikafka` and of Kafka's tools, and the topics and groups of the cluster.
+//! `minikafka completions bash` prints a script for the shell. The script calls `minikafka complete` to get the
+//! candidates, so it can complete all options of `minikafka` and Kafka's tools, and the cluster's topics and groups.
 
 use std::process::ExitCode;
 
@@ -52,7 +52,7 @@ pub(crate) fn print_script(shell: Shell) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Prints what can come next in a command line.
+/// Prints the completions for a partial command line.
 pub(crate) fn complete(shell: Shell, line: &str) -> ExitCode {
     let line = Line::read(line);
     for text in candidates(&line.words).iter().filter_map(|candidate| text(shell, &line, candidate)) {
@@ -63,15 +63,17 @@ pub(crate) fn complete(shell: Shell, line: &str) -> ExitCode {
 
 /// A command line up to the cursor.
 struct Line {
-    /// The words without their quotes. `--option=value` is two words. The last one is not complete.
+    /// The words without their quotes. `--option=value` is two words. The last word is the one to complete.
     words: Vec<String>,
-    /// The bytes of the last word that bash keeps. It only replaces what follows a colon, an equals sign or an open quote.
+    /// The length in bytes of the last word's prefix that bash keeps. Bash replaces only the text after a colon, an
+    /// equals sign or an open quote.
     prefix_len: usize,
     /// The quote that is still open.
     quote: Option<char>,
 }
 
 impl Line {
+    /// Splits a command line into words, following the shell's rules for quotes and backslashes.
     fn read(text: &str) -> Self {
         let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
         let (mut after_break, mut after_quote) = (0, 0);
@@ -93,15 +95,17 @@ impl Line {
                 _ => word.push(character),
             }
         }
+
+        // Keep the last word even if it is empty, because the cursor is in it.
         words.retain(|word| !word.is_empty());
         words.push(word);
         Self { words, prefix_len: if quote.is_some() { after_quote } else { after_break }, quote }
     }
 }
 
-/// A candidate in the form that the shell expects. `None`: it cannot be typed there.
+/// Formats a candidate for the shell. Returns `None` if it cannot be inserted safely.
 ///
-/// Every client of a cluster can give any name to a group, so a name must never become a command.
+/// Any client can choose a group's name, so the shell must never interpret a candidate as a command.
 fn text(shell: Shell, line: &Line, candidate: &Candidate) -> Option<String> {
     let Candidate { word, about } = candidate;
     if word.contains(char::is_control) {
@@ -115,7 +119,8 @@ fn text(shell: Shell, line: &Line, candidate: &Candidate) -> Option<String> {
     }
 }
 
-/// The other shells quote what they insert. Bash inserts it as it is.
+/// Escapes a candidate for bash, which unlike zsh and fish inserts it verbatim. Inside quotes, a candidate with
+/// a special character is dropped instead.
 fn for_bash(word: &str, quote: Option<char>) -> Option<String> {
     let special = match quote {
         Some('"') => "\"$`\\!",
@@ -140,14 +145,18 @@ fn candidates(words: &[String]) -> Vec<Candidate> {
     own_candidates(words)
 }
 
-/// What can follow in a command line of `minikafka` itself.
+/// Returns the candidates for a command line of `minikafka` itself, rather than of a Kafka tool.
 fn own_candidates(words: &[String]) -> Vec<Candidate> {
     let [_, before @ .., last] = words else { return Vec::new() };
+
+    // Descend to the innermost subcommand that has been typed.
     let root = Cli::command();
     let mut command: &Command = &root;
     for word in before {
         command = command.find_subcommand(word).unwrap_or(command);
     }
+
+    // After an option that takes a value, offer its values. Otherwise, offer the subcommands and options.
     let candidate =
         |word: String, about: Option<String>| Candidate { word, about: about.unwrap_or_default() };
     let option = |word: &String| {
@@ -176,6 +185,7 @@ fn own_candidates(words: &[String]) -> Vec<Candidate> {
             commands.chain(tools).chain(shells).chain(options).collect()
         }
     };
+
     all.retain(|candidate| candidate.word.starts_with(last.as_str()));
     all
 }

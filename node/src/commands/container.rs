@@ -22,7 +22,7 @@ use crate::commands::start::{self, StartError};
 use crate::listener_security;
 use crate::process::logging::{self, LogOptions};
 
-/// Runs a step.
+/// Runs one step of the container's startup.
 pub(crate) fn run(log: &LogOptions, command: &ContainerCommand) -> ExitCode {
     crate::process::heap::manage();
     logging::init(log);
@@ -66,7 +66,8 @@ fn run_node(environment: Environment) -> Result<ExitCode, Box<dyn Error>> {
     Ok(start::run_translated(properties))
 }
 
-/// Formats the log directories that are new. In ZooKeeper mode, the startup does that. `file` is only for messages.
+/// Formats any new log directories. In ZooKeeper mode, the broker does that at startup. `file` is used only in
+/// messages.
 fn format_if_new(
     file: &Path,
     config: &NodeConfig,
@@ -75,6 +76,8 @@ fn format_if_new(
 ) -> Result<(), Box<dyn Error>> {
     let directories: Vec<PathBuf> = format::directories(config).into_iter().map(PathBuf::from).collect();
     let users = container::format::prepare(config, &directories, variables, container_files)?;
+
+    // ZooKeeper mode has no bootstrap records, so any initial SCRAM users are written to ZooKeeper instead.
     if config.mode != Mode::KRaft {
         return Ok(zookeeper_users::add(variables, &users, |credentials| {
             set_passwords(config, variables, credentials)
@@ -83,6 +86,8 @@ fn format_if_new(
     if container::format::is_skipped(&directories, variables) {
         return Ok(());
     }
+
+    // Build a `storage format` command line, so that its arguments are parsed and validated as usual.
     let command = ["minikafka", "storage", "format", "--config", &file.to_string_lossy()].map(str::to_owned);
     let arguments =
         container::format::arguments(config, variables, &users, format::id_on_disk(&directories)?);
@@ -102,8 +107,9 @@ fn set_passwords(config: &NodeConfig, variables: &Pairs, credentials: &[[&str; 3
     tools::set_scram_passwords(address, security, credentials)
 }
 
-/// The options of a `storage format` that a start script runs on a file of the image. Such scripts often make a new id at each
-/// start, because Apache Kafka 3.3 did not look at the id of a directory that `--ignore-formatted` skips.
+/// Replaces the cluster id in `options` with the id on disk, for `storage format --ignore-formatted` with a
+/// properties file that the image wrote. Startup scripts often generate a new id on each run, because Apache
+/// Kafka 3.3 did not check the id of a directory that it skipped.
 pub(crate) fn with_id_on_disk(config: &NodeConfig, options: &FormatOptions) -> FormatOptions {
     let mut options = options.clone();
     if options.ignore_formatted && files::is_of_image(&options.config) {

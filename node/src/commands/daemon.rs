@@ -1,4 +1,4 @@
-//! What Kafka's start scripts add to a server: the option `-daemon`, and the files in `LOG_DIR`.
+//! Implements the `-daemon` option of Kafka's start scripts, and their log files in `LOG_DIR`.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -15,7 +15,7 @@ const LOG_DIR: &str = "LOG_DIR";
 /// The names of a server's files in `LOG_DIR`.
 #[derive(Clone, Copy)]
 pub(crate) struct LogFiles {
-    /// The log, which every run adds to.
+    /// The log file, which every run appends to.
     pub(crate) log: &'static str,
     /// The standard output and error of the last start with `-daemon`.
     pub(crate) output: &'static str,
@@ -30,9 +30,9 @@ fn directory_in(variable: &str) -> Option<PathBuf> {
     std::env::var_os(variable).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
-/// Starts a script again in the background, and returns at once. The first word is its name.
+/// Reruns a script in the background, and returns immediately. `command_line` starts with the script's name.
 pub(crate) fn start(command_line: &[OsString], files: LogFiles) -> ExitCode {
-    // A link to this program belongs to no layout.
+    // The scripts of `minikafka layout` set `LOG_DIR`, but a symlink to this program does not, so it needs a default.
     let home =
         || directory_in("KAFKA_HOME").or_else(|| container::health::is_here().then(|| "/opt/kafka".into()));
     let directory = log_dir().unwrap_or_else(|| home().unwrap_or_default().join("logs"));

@@ -40,7 +40,7 @@ pub(crate) fn run(options: DashboardOptions) -> ExitCode {
     }
 }
 
-/// The options override the variables of the image.
+/// Reads the settings from the image's environment variables, and overrides them with the options.
 fn read(options: DashboardOptions) -> Outcome<Settings> {
     let mut settings = Settings::of_image()?;
     settings.warnings.iter().for_each(|warning| tracing::warn!(target: "minikafka", "{warning}"));
@@ -81,7 +81,7 @@ fn read_password(path: &Path) -> Outcome<String> {
 }
 
 fn connect(mut properties: Pairs) -> Outcome<Remote> {
-    // The keystore for Kafka is not meant for the registry.
+    // Hide the unprefixed `ssl.*` properties from the registry client, because they are meant for Kafka.
     let of_registry = |key: &str| properties.get(key).filter(|_| !key.starts_with("ssl.")).cloned();
     let registry =
         properties.contains_key(REGISTRY_URL).then(|| registry::Remote::new(&of_registry)).transpose()?;
@@ -96,6 +96,7 @@ async fn serve(settings: Settings, mut hosts: Vec<String>) -> Outcome<Stop> {
     let tls = settings.https.map(|pairs| registry::http::tls(&|key| pairs.get(key).cloned())).transpose();
     let tls = tls.map_err(|why| format!("HTTPS: {why}"))?;
 
+    // Default to loopback, except in a container, where a published port needs all interfaces.
     let host = settings
         .host
         .unwrap_or_else(|| if container::health::is_here() { "" } else { "127.0.0.1" }.to_owned());

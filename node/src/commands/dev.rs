@@ -1,13 +1,14 @@
 //! `minikafka dev`: a cluster for development, which is formatted and started with one command.
 //!
-//! The cluster listens on every interface and tells clients the host `localhost`, like Kafka's own
-//! example configuration. With `--host`, it listens there and tells clients that host. Its controller
-//! always takes a free port of the loopback interface. The exit code is 0 after a signal to stop.
+//! By default, the cluster listens on all interfaces and advertises `localhost`, like Kafka's example
+//! configuration. With `--host`, it listens on that host and advertises it. Controller listeners always use
+//! free ports on the loopback interface. After a shutdown signal, the exit code is 0.
 //!
-//! With several brokers, the process runs one node for each. Each node has its own runtimes, directory and ports, and
-//! the nodes talk over the network. The Nth node keeps its data in `DIR/N`, whatever its id is. The first node is
-//! the controller, or the first three are. So the number of brokers can change from start to start. The crate `steering` has
-//! the ports and the threads of the nodes; this module says how each is configured.
+//! The process runs one node for each broker. Each node has its own runtimes, directory and ports, and the
+//! nodes communicate over the network. The Nth node stores its data in `DIR/N`, regardless of its id. Only the
+//! first node, or the first three, are controllers, so the number of brokers can change between runs.
+//!
+//! This module builds each node's configuration. The `steering` crate owns the nodes' ports and threads.
 
 mod built_in_zookeeper;
 mod command;
@@ -36,21 +37,21 @@ use crate::commands::start::{self, StartError, configure};
 use crate::log_dirs;
 use crate::node::{self, NodeError};
 
-/// Replicas of a partition, if there are enough brokers.
+/// The default replication factor, if there are enough brokers.
 const REPLICAS: u32 = 3;
 /// The most nodes that one process can run well.
 const BROKERS_MAX: u32 = 100;
 /// The default of `reserved.broker.max.id`. In ZooKeeper mode, higher ids are reserved for generated ones.
 const RESERVED_ID_MAX: i32 = 1000;
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
-/// Kafka's default for [`PROTOCOL_MAP`], and the controller's listener.
+/// Kafka's default for [`PROTOCOL_MAP`], plus an entry for the controller listener.
 const PROTOCOLS: &str =
     "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT";
-/// Keys that need a different value on each of several brokers.
+/// Properties that need a different value on each broker.
 const PER_NODE_PROPERTIES: [&str; 6] =
     ["broker.id", "controller.quorum.voters", "listeners", "log.dirs", "metadata.log.dir", "node.id"];
 
-/// The cluster that the user wants: the options of the command.
+/// The requested cluster, from the command's options or from an embedded cluster's builder.
 #[derive(Clone)]
 pub(crate) struct Plan {
     pub(crate) host: Option<String>,
@@ -68,9 +69,9 @@ pub(crate) struct Plan {
     pub(crate) steer: Option<Steer>,
     pub(crate) security_protocol: SecurityProtocol,
     pub(crate) sasl_mechanism: Option<String>,
-    /// Whether the process is a test, whose signals this program does not handle.
+    /// Whether the cluster runs inside another program, such as a test, which handles its own signals.
     pub(crate) is_embedded: bool,
-    /// The properties for all nodes.
+    /// The properties that the user has set. They apply to all nodes.
     pub(crate) given: BTreeMap<String, String>,
 }
 
@@ -100,20 +101,21 @@ impl Default for Plan {
     }
 }
 
-/// A cluster with all that its nodes need. When it is dropped they end, and then the fields in their order.
+/// A cluster and the resources that its nodes use. Dropping it stops the nodes first, and then releases the
+/// resources in field order.
 pub(crate) struct DevCluster {
     steering: Arc<steering::Cluster>,
-    /// The first node, without the ports of the controllers.
+    /// The first node. Its controller ports are still 0, because [`DevCluster::start`] binds them.
     first: Member,
     plan: Arc<Plan>,
     place: Arc<DataDir>,
     /// The snapshot of `--from`.
     from: Option<Snapshot>,
-    /// A line that goes before the bootstrap address.
+    /// A notice to log before the bootstrap address.
     notice: Option<&'static str>,
-    /// Whether the nodes stop in order at the end. Otherwise they are killed, which is faster.
+    /// Whether the nodes shut down cleanly on drop. Otherwise they are killed, which is faster.
     stops_cleanly: bool,
-    /// False if the only node is only a controller.
+    /// False if the cluster is a single node with only the controller role.
     has_broker: bool,
     runtime: Runtime,
     _ports: Runtime,
@@ -122,8 +124,9 @@ pub(crate) struct DevCluster {
 }
 
 impl DevCluster {
-    /// Checks the plan, and prepares the directory. No node runs yet.
+    /// Validates the plan and prepares the data directory, without starting any node.
     pub(crate) fn new(mut plan: Plan) -> Result<Self, StartError> {
+        // The snapshot and the security options modify the plan, so they come before the checks that read it.
         let from = read_snapshot(&mut plan)?;
         let listeners = plan.given.get("listeners").map(String::as_str);
         let host = host_of(&plan, listeners)?;
@@ -132,6 +135,9 @@ impl DevCluster {
             .map_err(|why| StartError::Unsupported(format!("--sasl-mechanism: {why}")))?;
         let access = security::protect(protocol, scram, &host, &mut plan.given)
             .map_err(|why| StartError::Unsupported(format!("--security-protocol: {why}")))?;
+
+        // Without `--data`, use a temporary directory. An embedded cluster has no signal handler that could
+        // delete the directory, so a helper process deletes it if the test is killed.
         let temporary = plan.data.is_none().then(|| TemporaryDir::create(node::random_id));
         let mut temporary = temporary.transpose().map_err(log_dirs::OpenError::from)?;
         if let Some((dir, _)) = temporary.as_mut().filter(|_| plan.is_embedded) {
@@ -140,6 +146,8 @@ impl DevCluster {
         let data =
             plan.data.as_deref().or(temporary.as_ref().map(|(dir, _)| dir.path())).unwrap_or(Path::new("."));
         let data_dir = DataDir { data: data.to_owned(), is_temporary: temporary.is_some() };
+
+        // Reject options that contradict each other or the data of an earlier run.
         data_dir.check_mode(plan.zookeeper.as_deref())?;
         let brokers = data_dir.brokers(plan.brokers)?;
         if brokers > 1
@@ -150,6 +158,8 @@ impl DevCluster {
         data_dir.check_controllers(&plan, brokers)?;
         let stored = from.as_ref().map_or_else(|| data_dir.first_id(), Snapshot::first_broker_id);
         let first_id = first_id(&plan, stored, brokers).map_err(StartError::Unsupported)?;
+
+        // Build the first node's configuration now, so that an invalid property fails before any node starts.
         let (metadata, zookeeper) = metadata_of(&plan, &data_dir, brokers, first_id)?;
         let first = Member {
             number: 1,
@@ -161,6 +171,8 @@ impl DevCluster {
             metadata,
         };
         let (setup, config) = setup(&plan, &data_dir, &first, access)?;
+
+        // These runtimes belong to no node, so the control API stays reachable while a node is frozen or down.
         let thread = |name: &str| {
             Builder::new_multi_thread()
                 .worker_threads(1)
@@ -173,6 +185,8 @@ impl DevCluster {
         let steering = steering::cluster_with_runtimes(setup, ports.handle(), runtime.handle());
         steering.set_client_mechanism(scram);
         zookeeper.iter().for_each(|server| server.join(&steering));
+
+        // Shut down cleanly only if some state outlives the process, on disk or in an external ZooKeeper.
         Ok(Self {
             steering,
             has_broker: config.is_broker,
@@ -197,11 +211,12 @@ impl DevCluster {
         self.runtime.block_on(work)
     }
 
-    /// Starts the nodes, and waits until all are ready. The text says why one has failed.
+    /// Starts the nodes and waits until all are ready. Returns a node's error message if it fails to start.
     pub(crate) async fn start(&self) -> Result<(), String> {
         if !self.has_broker {
             return Err("process.roles: the control API requires a node with the broker role".to_owned());
         }
+
         let (mut first, slots) = (self.first.clone(), self.steering.slots());
         // Each node must know the ports of the controllers before any of them starts.
         if let (2.., Metadata::Raft { ports, .. }) = (first.brokers, &mut first.metadata) {
@@ -210,9 +225,11 @@ impl DevCluster {
                 *port = bound.map_err(|error| error.to_string())?.address().port();
             }
         }
+
+        // The control API keeps this closure, and also calls it to restart a node.
         let (plan, data_dir) = (self.plan.clone(), self.place.clone());
         let launch = move |slot: &Arc<Slot>| {
-            // A single node may have its id from `node.id`.
+            // A single node may take its id from `node.id`, so the id does not give its position.
             let index = if first.brokers == 1 { 0 } else { slot.id().abs_diff(first.first_id) };
             let port = if plan.port == 0 { 0 } else { plan.port + index as u16 };
             run_node(&plan, &data_dir, &Member { number: index + 1, port, ..first.clone() }, Some(slot))
@@ -236,7 +253,7 @@ impl Drop for DevCluster {
     }
 }
 
-/// Reads the snapshot of `--from`, which decides the mode and the number of brokers.
+/// Reads the snapshot of `--from`, and takes the plan's mode and default number of brokers from it.
 fn read_snapshot(plan: &mut Plan) -> Result<Option<Snapshot>, StartError> {
     let Some(path) = &plan.from else { return Ok(None) };
     let reject = |why: &str| StartError::Unsupported(format!("--from {}: {why}", path.display()));
@@ -250,7 +267,7 @@ fn read_snapshot(plan: &mut Plan) -> Result<Option<Snapshot>, StartError> {
     Ok(Some(snapshot))
 }
 
-/// The id of the first broker. `stored` is the one in the snapshot or the data directory.
+/// Returns the id of the first broker. `stored` is its id in the snapshot or the data directory.
 fn first_id(plan: &Plan, stored: Option<i32>, brokers: u32) -> Result<i32, String> {
     let id = plan.first_broker_id.or(stored).unwrap_or(1);
     let highest = i32::MAX - (brokers - 1).cast_signed();
@@ -267,7 +284,8 @@ fn first_id(plan: &Plan, stored: Option<i32>, brokers: u32) -> Result<i32, Strin
     Err(format!("--first-broker-id {id}: {why}"))
 }
 
-/// Where the metadata is, and the server if it runs in this process.
+/// Determines where the metadata is stored. For `--zookeeper` without an address, also starts and returns
+/// the built-in server.
 fn metadata_of(
     plan: &Plan,
     data_dir: &DataDir,
@@ -276,10 +294,12 @@ fn metadata_of(
 ) -> Result<(Metadata, Option<BuiltInZooKeeper>), StartError> {
     match plan.zookeeper.as_deref() {
         None => {
+            // The directory may be from a cluster with three voters, whose first node can lack committed records.
             if plan.controllers == 1 && !data_dir.is_temporary && !data_dir.is_single_node_dir() {
                 old_quorum::migrate(&data_dir.data, &data_dir.nodes(), first_id)
                     .map_err(|error| StartError::Unsupported(error.to_string()))?;
             }
+
             let dirs = (1..=brokers).map(|number| data_dir.of_node(number)).collect::<Vec<_>>();
             let ports = vec![0; plan.controllers as usize];
             Ok((Metadata::Raft { cluster_id: format::cluster_id(&dirs)?, ports }, None))
@@ -296,7 +316,7 @@ fn metadata_of(
     }
 }
 
-/// What steering must know before a node starts, and the configuration of the first node.
+/// Returns the cluster's description for the control API, and the first node's configuration.
 fn setup(
     plan: &Plan,
     data_dir: &DataDir,
@@ -308,15 +328,19 @@ fn setup(
     let own = start::prepare(&mut properties, plan.metrics.as_deref())?;
     let mut config = NodeConfig::new(StaticConfig::new(properties)?)?;
     keep_data_dir_unsplit(&mut config, &data);
+
     if !config.is_broker && first.brokers > 1 {
         return Err(StartError::Unsupported(
             "process.roles: with --brokers, every node must be a broker".to_owned(),
         ));
     }
+
     let id_of = |number| if first.brokers == 1 { config.node_id } else { first.id_of(number) };
     let is_plain = config.broker_listeners().all(|listener| listener.protocol == SecurityProtocol::Plaintext);
     let is_throw_away = !data_dir.is_durable(&config) && plan.zookeeper.as_deref().is_none_or(str::is_empty);
-    // Several such brokers would never be ready. Data from before may have ACLs for them.
+
+    // If the authorizer denies the brokers' requests to each other, the cluster never becomes ready. Reject
+    // this only for a new cluster, because existing data may contain ACLs that allow the brokers.
     if is_plain
         && first.brokers > 1
         && is_throw_away
@@ -325,6 +349,7 @@ fn setup(
     {
         return Err(StartError::Unsupported(format!("authorizer.class.name: {}", security::NOBODY)));
     }
+
     let setup = Setup {
         nodes: (1..=first.brokers).map(|number| (id_of(number), data_dir.of_node(number))).collect(),
         host: first.host.clone(),
@@ -350,11 +375,11 @@ fn setup(
     Ok((setup, config))
 }
 
-/// The host of the listener for clients. It is empty for all interfaces.
+/// Returns the host of the client listener, which is empty for all interfaces.
 fn host_of(plan: &Plan, listeners: Option<&str>) -> Result<String, StartError> {
     let Some(requested) = &plan.host else { return Ok(String::new()) };
     let host = match listeners {
-        // Otherwise the key would win, and the node could listen where the user has ruled it out.
+        // `listeners` would override `--host`, so the node could listen on an interface that the user excluded.
         Some(listeners) => Err(format!("listeners is also set, to {listeners}. Remove one of them")),
         None => host::checked(requested),
     };
@@ -370,7 +395,7 @@ enum Metadata {
         /// The port of each controller; 0 lets the system choose.
         ports: Vec<u16>,
     },
-    /// In ZooKeeper. All nodes are candidates for the controller.
+    /// In ZooKeeper. Any node can become the controller.
     ZooKeeper {
         /// `zookeeper.connect`.
         connect: String,
@@ -378,10 +403,10 @@ enum Metadata {
     },
 }
 
-/// Where the data is, if neither the environment nor an override sets another directory.
+/// The cluster's data directory. A node uses it unless the environment or an override sets another one.
 struct DataDir {
     data: PathBuf,
-    /// True if the directory is deleted at the end.
+    /// Whether the directory is deleted on exit.
     is_temporary: bool,
 }
 
@@ -400,7 +425,8 @@ impl DataDir {
         MetaProperties::parse(&std::fs::read(self.of_node(number).join("meta.properties")).ok()?).ok()
     }
 
-    /// The id that the first node had in earlier runs. If its directory was deleted, the other nodes' ids tell.
+    /// Returns the first node's id in earlier runs. If that node's directory was deleted, the id is derived from
+    /// another node's id.
     fn first_id(&self) -> Option<i32> {
         let implied_by = |index: u32| self.meta_properties(index + 1)?.node_id?.checked_sub_unsigned(index);
         if self.is_temporary { None } else { (0..BROKERS_MAX).find_map(implied_by) }
@@ -418,9 +444,12 @@ impl DataDir {
         self.data.join("zookeeper")
     }
 
-    /// Refuses data from the other mode, or from a cluster with another ZooKeeper. `zookeeper` is the option of the command.
+    /// Rejects data that was written in the other mode, or that needs an external ZooKeeper whose address is
+    /// missing. `zookeeper` is the value of `--zookeeper`.
     fn check_mode(&self, zookeeper: Option<&str>) -> Result<(), StartError> {
         let Some(stored) = self.meta_properties(1) else { return Ok(()) };
+
+        // `meta.properties` has version 0 in ZooKeeper mode, and version 1 in KRaft mode.
         let remedy = match (stored.version, zookeeper) {
             (0, None | Some("")) if !self.of_zookeeper().exists() => {
                 "is from a cluster with an external ZooKeeper. Pass its address with --zookeeper HOST:PORT/PATH"
@@ -432,7 +461,7 @@ impl DataDir {
         Err(StartError::Unsupported(format!("The data in {} {remedy}", self.data.display())))
     }
 
-    /// Refuses a number of controllers that the cluster or its data cannot have.
+    /// Rejects a number of controllers that is incompatible with the other options or the existing data.
     fn check_controllers(&self, plan: &Plan, brokers: u32) -> Result<(), StartError> {
         let first = self.of_node(1);
         let has_metadata = || first.join(storage::dirs::CLUSTER_METADATA_DIR).join("quorum-state").exists();
@@ -444,7 +473,7 @@ impl DataDir {
             3 if brokers < 3 => {
                 "every controller is also a broker, so three brokers are required. Add --brokers 3".to_owned()
             }
-            // The new voters would be a majority without the log.
+            // The two new voters have no metadata log, but could elect a leader without the first node.
             3 if has_metadata() && old_quorum::is_only_voter(&first) => {
                 format!("the data in {} is from a cluster with one controller", self.data.display())
             }
@@ -454,7 +483,7 @@ impl DataDir {
         Err(StartError::Unsupported(format!("--controllers {}: {why}", plan.controllers)))
     }
 
-    /// Whether the directory belongs to a single node, which `start` or Apache Kafka has run.
+    /// Whether the data directory is itself the log directory of one node, as used by `start` or Apache Kafka.
     fn is_single_node_dir(&self) -> bool {
         self.data.join("meta.properties").exists()
     }
@@ -465,12 +494,13 @@ impl DataDir {
             || format::directories(config).iter().any(|dir| !Path::new(dir).starts_with(&self.data))
     }
 
-    /// How many brokers to start: the wanted number, or as many as the directory has.
+    /// Returns the number of brokers to start: `requested`, or else the number found in the data directory.
     fn brokers(&self, requested: Option<u32>) -> Result<u32, StartError> {
         let existing = (1..=BROKERS_MAX)
             .take_while(|number| self.of_node(*number).join("meta.properties").exists())
             .count();
         let brokers = requested.unwrap_or((existing as u32).max(1));
+
         let reject = |why: String| Err(StartError::Unsupported(format!("--brokers {brokers}: {why}")));
         let data = self.data.display();
         if !(1..=BROKERS_MAX).contains(&brokers) {
@@ -482,8 +512,10 @@ impl DataDir {
                  contents to {data}/1"
             ));
         }
+
         if brokers < existing as u32 {
-            // A broker that stopped in order has left every ISR, so the brokers before it have all committed records.
+            // Leaving out a broker is safe only if it shut down cleanly. It has then left every ISR, so the
+            // remaining brokers have all committed records.
             for number in brokers + 1..=existing as u32 {
                 if was_killed(&self.of_node(number)).map_err(log_dirs::OpenError::from)? {
                     return reject(format!(
@@ -501,7 +533,7 @@ impl DataDir {
     }
 }
 
-/// Whether the directory has replicas and its broker did not stop in order.
+/// Whether the directory contains replicas and its broker did not shut down cleanly.
 fn was_killed(dir: &Path) -> Result<bool, DirError> {
     let dir = LogDir::open(dir)?;
     Ok(dir.clean_shutdown()?.is_none() && !dir.partition_dirs()?.is_empty())
@@ -510,15 +542,15 @@ fn was_killed(dir: &Path) -> Result<bool, DirError> {
 /// One of the nodes, and the values that differ between them.
 #[derive(Clone)]
 struct Member {
-    /// Its position among the nodes, from 1.
+    /// The node's position in the cluster, starting at 1.
     number: u32,
     /// The id of the first node.
     first_id: i32,
     /// Number of brokers in the cluster.
     brokers: u32,
-    /// Host of the listener for clients, as `listeners` has it.
+    /// Host of the client listener, in the format of `listeners`.
     host: String,
-    /// Port of the listener for clients.
+    /// Port of the client listener.
     port: u16,
     /// The racks of all brokers.
     racks: Vec<String>,
@@ -532,7 +564,7 @@ impl Member {
     }
 }
 
-/// Runs one node until it is told to stop.
+/// Configures one node, formats its directories if they are new, and runs it until it is stopped.
 fn run_node(
     plan: &Plan,
     data_dir: &DataDir,
@@ -541,23 +573,26 @@ fn run_node(
 ) -> Result<(), StartError> {
     let data = data_dir.of_node(member.number).display().to_string();
     let mut properties = properties_of(member, &data, plan.given.clone());
-    // Only the first node uses a fixed address for metrics.
+    // Only one node can bind the address of `--metrics`, so the others keep their default. `off` applies to all.
     let metrics = plan.metrics.as_deref().filter(|metrics| member.number == 1 || *metrics == "off");
     let own = start::prepare(&mut properties, metrics)?;
     let mut config = configure(properties)?;
     keep_data_dir_unsplit(&mut config, &data);
     let durable = data_dir.is_durable(&config);
     config.accepts_4_1_upgrades = own.accepts_4_1_upgrades.unwrap_or(!durable);
+
+    // ZooKeeper mode needs no formatting, because the broker writes `meta.properties` when it joins.
     if let Metadata::Raft { cluster_id, .. } = &member.metadata {
         format::if_new(&config, cluster_id, durable)?;
     }
+
     let (mut dirs, cluster) = start::join(&mut config)?;
     dirs.durable = durable;
     node::run(config, dirs, cluster, &own, slot, slot.map(|slot| slot.stop_signal()))?;
     Ok(())
 }
 
-/// Why several brokers cannot start with this first port and these properties. The properties apply to all brokers.
+/// Returns the reason why several brokers cannot start from this first port and share these properties, if any.
 fn conflict(brokers: u32, port: u16, user_properties: &BTreeMap<String, String>) -> Option<String> {
     if port != 0 && u32::from(port) + brokers - 1 > u32::from(u16::MAX) {
         return Some(format!("each broker needs a port, and there are not enough after --port {port}"));
@@ -568,6 +603,7 @@ fn conflict(brokers: u32, port: u16, user_properties: &BTreeMap<String, String>)
              --port and --data"
         ));
     }
+
     let advertised = user_properties.get("advertised.listeners")?;
     // With port 0, each broker advertises its own port.
     let is_shared = !advertised.split(',').all(|address| address.trim().ends_with(":0"));
@@ -589,7 +625,7 @@ fn keep_data_dir_unsplit(config: &mut NodeConfig, data: &str) {
     }
 }
 
-/// The properties of a node: those that the user has given, and defaults for the others.
+/// Returns a node's properties: the user's values, and defaults for the rest.
 fn properties_of(member: &Member, data: &str, user_properties: BTreeMap<String, String>) -> BTreeMap<String, String> {
     let mut properties = defaults(member, data, &user_properties);
     properties.extend(user_properties);
@@ -601,7 +637,8 @@ fn properties_of(member: &Member, data: &str, user_properties: BTreeMap<String, 
     properties
 }
 
-/// Adds a listener for the controller unless there is one. It is plaintext unless the protocol map says otherwise.
+/// Adds a controller listener unless `listeners` has one. It uses PLAINTEXT unless the protocol map has an
+/// entry for it.
 fn add_controller(properties: &mut BTreeMap<String, String>, port: u16) {
     let names = |key: &str| -> Vec<String> {
         let items = properties.get(key).map_or("", String::as_str).split(',');
@@ -618,7 +655,7 @@ fn add_controller(properties: &mut BTreeMap<String, String>, port: u16) {
     }
 }
 
-/// Defaults for a node that starts and reacts fast. Some of them depend on what the user has given.
+/// Returns defaults that make a node start and fail over quickly. Some depend on the user's properties.
 fn defaults(member: &Member, data: &str, user_properties: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let owned = str::to_owned;
     let Member { number, brokers, host, port, racks, metadata, .. } = member;
@@ -632,14 +669,17 @@ fn defaults(member: &Member, data: &str, user_properties: &BTreeMap<String, Stri
         ("offsets.topic.replication.factor", replicas.clone()),
         ("transaction.state.log.replication.factor", replicas.clone()),
         ("share.coordinator.state.topic.replication.factor", replicas),
-        // All nodes die together, so a second replica protects nothing. The next start may have fewer brokers.
+        // All nodes share one process, so requiring a second replica adds no safety. Also, the next run may have
+        // fewer brokers.
         ("transaction.state.log.min.isr", owned("1")),
         ("share.coordinator.state.topic.min.isr", owned("1")),
         ("group.initial.rebalance.delay.ms", owned("0")),
         ("group.streams.initial.rebalance.delay.ms", owned("0")),
         ("metrics.listener", owned("http://127.0.0.1:0")),
     ];
-    // Only a single node can have these properties.
+
+    // Set the node's id, and how it finds the cluster. The user can set the id only for a single node, because
+    // `conflict` rejects these properties otherwise.
     let configured_id = user_properties.get("node.id").or_else(|| user_properties.get("broker.id"));
     let id_of = |number| configured_id.map_or_else(|| member.id_of(number).to_string(), |id| owned(id.trim()));
     match metadata {
@@ -655,21 +695,27 @@ fn defaults(member: &Member, data: &str, user_properties: &BTreeMap<String, Stri
         ]),
         Metadata::ZooKeeper { connect, .. } => {
             properties.extend([("zookeeper.connect", connect.clone()), ("broker.id", id_of(*number))]);
+            // With id generation enabled, ids above this limit are reserved.
             if member.id_of(*brokers) > RESERVED_ID_MAX {
                 properties.push(("broker.id.generation.enable", owned("false")));
             }
         }
     }
+
+    // Assign the racks round-robin. The selector lets consumers fetch from a replica in their own rack.
     if let Some(rack) = racks.iter().cycle().nth(*number as usize - 1) {
         properties
             .extend([("broker.rack", rack.clone()), ("replica.selector.class", owned(RACK_AWARE_SELECTOR))]);
     }
+
     if *brokers > 1 {
-        // Kafka's 50 partitions are 150 new logs for the first group or transaction. A topic that exists keeps its number.
+        // With Kafka's default of 50 partitions, the first group or transaction would create 150 logs. An
+        // existing topic keeps its partition count.
         for key in ["offsets.topic.num.partitions", "transaction.state.log.num.partitions"] {
             properties.push((key, brokers.to_string()));
         }
-        // If one broker hangs, the others notice it within about a second.
+
+        // Shorten the timeouts, so that the other brokers quickly detect a broker that hangs.
         properties.push(("replica.lag.time.max.ms", owned("1000")));
         if let Metadata::ZooKeeper { is_built_in: true, .. } = metadata {
             properties.extend(built_in_zookeeper::BROKER_DEFAULTS.map(|(key, value)| (key, owned(value))));
@@ -682,6 +728,7 @@ fn defaults(member: &Member, data: &str, user_properties: &BTreeMap<String, Stri
             ]);
         }
     }
+
     properties.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
@@ -698,7 +745,7 @@ pub(crate) fn defaults_of(brokers: u32, has_zookeeper: bool) -> BTreeMap<String,
     defaults(&member, "", &BTreeMap::new())
 }
 
-/// The controllers are the first nodes.
+/// Returns the value of `controller.quorum.voters`. The controllers are the first nodes.
 fn voters(ports: &[u16], id: impl Fn(u32) -> String) -> String {
     (1..)
         .zip(ports)

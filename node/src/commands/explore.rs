@@ -1,4 +1,4 @@
-//! The command `minikafka explore`. A signal makes it clean up and report what it has found so far.
+//! `minikafka explore`. On a signal, the command cleans up and reports its findings so far.
 
 use std::io;
 use std::process::ExitCode;

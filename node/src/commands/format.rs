@@ -44,16 +44,17 @@ pub(crate) fn directories(config: &NodeConfig) -> BTreeSet<&str> {
     config.log_dirs.iter().chain([&config.metadata_log_dir]).map(String::as_str).collect()
 }
 
-/// Runs `storage format`. `print_line` gets the lines to print.
+/// Runs `storage format`, and passes each line of its output to `print_line`.
 ///
 /// # Errors
 ///
-/// After an error no file was written, unless the writing itself failed.
+/// The options or directories are invalid, in which case nothing was written, or a write fails.
 pub(crate) fn by_options(
     config: &NodeConfig,
     options: &FormatOptions,
     print_line: impl Fn(&str),
 ) -> Result<(), FormatError> {
+    // Validate all options and directories before writing, so that a rejected command changes nothing.
     let voters = initial_voters(config, &options.quorum)?;
     let mut levels = parse_levels(&options.feature)?;
     let version = release(options.release_version.as_deref(), &levels)?;
@@ -61,6 +62,7 @@ pub(crate) fn by_options(
         levels = newest_levels().into_iter().chain(levels).collect();
     }
     check_levels(version, &levels, voters.is_some())?;
+
     let mut credentials = Vec::new();
     for text in &options.add_scram {
         credentials.push(scram::parse(text, random_id().as_bytes()).map_err(FormatError::Refused)?);
@@ -68,11 +70,14 @@ pub(crate) fn by_options(
     if !credentials.is_empty() && !version.is_scram_supported() {
         return reject("SCRAM is only supported in metadata.version 3.5-IV2 or later.");
     }
+
     let empty = check_directories(config, &options.cluster_id, options.ignore_formatted)?;
     if empty.is_empty() {
         print_line("All of the log directories are already formatted.");
         return Ok(());
     }
+
+    // Report each directory with the same wording as Kafka's tool.
     let own_voter = voters.as_ref().and_then(|voters| voters.get(config.node_id));
     for directory in &empty {
         let kind = match (&voters, own_voter) {
@@ -84,13 +89,15 @@ pub(crate) fn by_options(
         let release = version.name().unwrap_or("unknown");
         print_line(&format!("Formatting {kind} directory {directory} with metadata.version {release}."));
     }
+
+    // Voters are identified by node id and directory id, so the metadata directory gets the id in the voter set.
     let metadata_id = own_voter.and_then(|voter| voter.key.directory_id);
     let bootstrap = bootstrap_records(version, &levels, credentials);
     let (cluster_id, voters) = (&*options.cluster_id, voters.as_ref());
     write(config, &empty, &Plan { cluster_id, metadata_id, bootstrap, voters, metadata: None, sync: true })
 }
 
-/// The cluster id of the first formatted directory. If none is formatted, a new id.
+/// Returns the cluster id of the first formatted directory, or a new id if none is formatted.
 ///
 /// # Errors
 ///
@@ -122,8 +129,10 @@ pub(crate) fn id_on_disk(directories: &[PathBuf]) -> Result<Option<String>, Form
     Ok(None)
 }
 
-/// Formats a node that has no formatted directory, or whose formatting was interrupted. `sync` is false for a temporary directory:
-/// its files need not be durable, and no older release will open them, so it gets the newest level of every feature.
+/// Formats a node that has no formatted directory, or whose formatting was interrupted.
+///
+/// `sync` is false for a temporary directory. Its files need not be durable, and no older release will open
+/// them, so it gets the newest level of every feature.
 ///
 /// # Errors
 ///
@@ -139,6 +148,7 @@ pub(crate) fn if_new(config: &NodeConfig, cluster_id: &str, sync: bool) -> Resul
     if formatted > 0 && !was_interrupted {
         return Ok(());
     }
+
     let bootstrap = match sync {
         true => bootstrap_records(MetadataVersion::DEFAULT, &newest_levels(), []),
         false => bootstrap_records(MetadataVersion::LATEST_PRODUCTION, &BTreeMap::new(), []),
@@ -147,8 +157,8 @@ pub(crate) fn if_new(config: &NodeConfig, cluster_id: &str, sync: bool) -> Resul
     write(config, &all.into_iter().collect::<Vec<_>>(), &plan)
 }
 
-/// What a cluster has beyond the defaults of its metadata version, unless somebody asks for a release. Clients expect share
-/// groups since Apache Kafka 4.2, and brokers of 4.1 can serve them.
+/// The feature levels that are enabled beyond the metadata version's defaults, unless the user names a release.
+/// Clients expect share groups since Apache Kafka 4.2, and 4.1 brokers can serve them.
 fn newest_levels() -> BTreeMap<String, i16> {
     BTreeMap::from([(SHARE_VERSION.to_owned(), 1)])
 }
@@ -160,12 +170,12 @@ pub(crate) struct Plan<'a> {
     pub(crate) metadata_id: Option<Uuid>,
     pub(crate) bootstrap: Vec<Record>,
     pub(crate) voters: Option<&'a VoterSet>,
-    /// The metadata that the log begins with, if it comes from ZooKeeper.
+    /// The metadata migrated from ZooKeeper, which becomes the log's initial snapshot.
     pub(crate) metadata: Option<&'a Departure>,
     pub(crate) sync: bool,
 }
 
-/// Writes the files into the directories `empty`.
+/// Formats the directories in `empty`.
 ///
 /// # Errors
 ///
@@ -178,8 +188,9 @@ pub(crate) fn write(config: &NodeConfig, empty: &[&str], plan: &Plan<'_>) -> Res
             (PathBuf::from(directory), chosen_id.unwrap_or_else(random_id))
         })
         .collect();
+
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    // If the metadata directory is formatted already, its snapshot stays.
+    // If the metadata directory is already formatted, omit the voters so that its snapshot is not replaced.
     let has_metadata_dir = empty.contains(&config.metadata_log_dir.as_str());
     let args = FormatArgs {
         cluster_id: plan.cluster_id,
@@ -193,6 +204,7 @@ pub(crate) fn write(config: &NodeConfig, empty: &[&str], plan: &Plan<'_>) -> Res
             .map_or(i64::try_from(now.as_millis()).unwrap_or(0), |departure| departure.since_ms),
         sync: plan.sync,
     };
+
     match plan.metadata {
         Some(departure) => format_with_metadata(&args, &departure.migrated.records(), migration::LEVEL)?,
         None => controller::kraft::format::format(&args)?,
@@ -200,7 +212,7 @@ pub(crate) fn write(config: &NodeConfig, empty: &[&str], plan: &Plan<'_>) -> Res
     Ok(())
 }
 
-/// The voters of a dynamic quorum, as the options name them; `None` if there are none.
+/// Returns the initial voters of a dynamic quorum, or `None` if the options specify none.
 ///
 /// # Errors
 ///
@@ -217,6 +229,8 @@ pub(crate) fn initial_voters(
              controller.quorum.bootstrap.servers instead.",
         );
     }
+
+    // The voters' endpoints are named after the first controller listener.
     let Some(name) = config.controller_listener_names.first() else {
         return reject("You must specify the name of the initial controller listener.");
     };
@@ -233,6 +247,8 @@ pub(crate) fn initial_voters(
         let host = if endpoint.host.is_empty() { "localhost" } else { &endpoint.host };
         return Ok(Some(VoterSet::new([voter(config.node_id, host, endpoint.port, random_id(), name)])));
     }
+
+    // A controller without any voters cannot form a quorum, so the user must confirm that it joins an existing one.
     if config.is_controller && config.voters.is_empty() && !options.no_initial_controllers {
         return reject(
             "Because controller.quorum.voters is not set on this controller, you must specify one of the following: \
@@ -273,6 +289,8 @@ fn parse_voter(entry: &str, listener: &str) -> Result<Voter, &'static str> {
     if id < 0 {
         return Err("Invalid negative node id in dynamic voter string.");
     }
+
+    // An IPv6 host is in brackets, because it contains colons.
     let (host, rest) = match rest.strip_prefix('[') {
         Some(rest) => {
             let (host, rest) = rest
@@ -285,6 +303,7 @@ fn parse_voter(entry: &str, listener: &str) -> Result<Voter, &'static str> {
     if host.is_empty() {
         return Err("No hostname found after node id.");
     }
+
     let (port, directory) = rest.split_once(':').ok_or("No colon following port could be found.")?;
     let port: u16 = port.parse().map_err(|_| "Failed to parse port in dynamic voter string.")?;
     let directory = protocol::parse_base64_id(directory)
@@ -307,6 +326,7 @@ fn parse_levels(options: &[String]) -> Result<BTreeMap<String, i16>, FormatError
     Ok(levels)
 }
 
+/// Returns the metadata version selected by `--release-version` or `--feature`, or else the default.
 fn release(named: Option<&str>, levels: &BTreeMap<String, i16>) -> Result<MetadataVersion, FormatError> {
     let supported = |version: MetadataVersion| match version.name() {
         Some(_) if version.is_supported() => Ok(version),
@@ -330,6 +350,7 @@ fn release(named: Option<&str>, levels: &BTreeMap<String, i16>) -> Result<Metada
     }
 }
 
+/// Checks that each feature level exists, and is compatible with the metadata version and the kind of quorum.
 fn check_levels(
     version: MetadataVersion,
     levels: &BTreeMap<String, i16>,
@@ -348,6 +369,7 @@ fn check_levels(
                 names.join(", ")
             ));
         };
+
         if level < known.min || level > known.max {
             return reject(format!("No feature:{name} with feature level {level}"));
         }
@@ -358,6 +380,8 @@ fn check_levels(
                 needed.0
             ));
         }
+
+        // A dynamic quorum requires `kraft.version` 1, and a static quorum requires 0.
         if name == KRAFT_VERSION && (level > 0) != dynamic_quorum {
             let condition = if dynamic_quorum { "if" } else { "unless" };
             return reject(format!(
@@ -369,8 +393,8 @@ fn check_levels(
     Ok(())
 }
 
-/// The directories that are not formatted. If some are formatted, they must belong to this node,
-/// and `ignore` must be true.
+/// Returns the unformatted directories. Fails if a formatted directory belongs to another node or cluster, or
+/// if any directory is formatted and `ignore` is false.
 fn check_directories<'a>(
     config: &'a NodeConfig,
     cluster_id: &str,
@@ -387,6 +411,8 @@ fn check_directories<'a>(
             }
             Err(e) => return reject(format!("{}: {e}", file.display())),
         };
+
+        // Check the ids even with `ignore`, so that one node's directories never belong to different clusters.
         let properties = MetaProperties::parse(&text)
             .map_err(|reason| FormatError::Refused(format!("{}: {reason}", file.display())))?;
         if let Some(read) = properties.cluster_id.filter(|read| read != cluster_id) {
@@ -406,6 +432,7 @@ fn check_directories<'a>(
         }
         formatted = formatted.or(Some(directory));
     }
+
     match formatted {
         Some(directory) if !ignore => reject(format!(
             "Log directory {directory} is already formatted. Use --ignore-formatted to ignore this directory and \

@@ -1,4 +1,4 @@
-//! `minikafka health`: asks a node whether clients can use it. It is the health check of the container image.
+//! `minikafka health`: checks whether a node is ready for clients. It is the container image's health check.
 
 use std::io;
 use std::path::Path;
@@ -42,7 +42,8 @@ pub(crate) fn run(address: Option<&str>) -> ExitCode {
         }
         Ok(response) => report_response(&response, is_of_image),
         Err(error) => {
-            // A socket that refuses is that of a node which has died.
+            // The container may be healthy without a health socket, for example if it runs ZooKeeper. A socket that
+            // exists but refuses connections belongs to a node that has died.
             let has_no_node = is_of_image && error.kind() == io::ErrorKind::NotFound;
             let healthy_reason = has_no_node.then(|| health::Container::this().without_node()).flatten();
             match healthy_reason {
@@ -55,7 +56,7 @@ pub(crate) fn run(address: Option<&str>) -> ExitCode {
     if is_healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Prints a node's response, and returns whether the node counts as healthy.
+/// Prints a node's response, and returns whether to report the node as healthy.
 fn report_response(response: &Response<Bytes>, is_of_image: bool) -> bool {
     let body = String::from_utf8_lossy(response.body());
     println!("{}", body.trim_end());

@@ -24,8 +24,8 @@ const CONTROLLER: &str = node_file!("layout/controller.properties", "layout/shar
 const ZOOKEEPER_BROKER: &str = node_file!("layout/zookeeper-broker.properties");
 const LOG4J: &str = "# This file has no effect. MINIKAFKA_LOG sets the log levels.\n";
 
-/// The files in `config/`, except for `server.properties`. Kafka 3 has those for KRaft in `kraft/`, and Kafka 4 one
-/// level up.
+/// The files in `config/`, except for `server.properties`. Kafka 3 keeps the KRaft files in `config/kraft/` and
+/// Kafka 4 in `config/`, so both sets are created.
 const CONFIG: [(&str, &str); 11] = [
     ("broker.properties", BROKER),
     ("consumer.properties", "bootstrap.servers=localhost:9092\ngroup.id=test-consumer-group\n"),
@@ -61,12 +61,13 @@ pub(crate) fn run(options: &LayoutOptions) -> ExitCode {
     }
 }
 
-/// Creates the missing files, and says what it has done.
+/// Creates the missing files, and returns a summary for the user.
 fn create(options: &LayoutOptions) -> Result<String, String> {
     let program = options.program.clone().map_or_else(own_path, Ok);
     let program = program.map_err(|error| format!("Cannot find this program: {error}. Use --program"))?;
     let program = program.to_str().ok_or("The path of the program is not UTF-8")?;
 
+    // Never overwrite a file, because the user may have edited it. Only report that it differs.
     let mut differing = Vec::new();
     for Entry { path, text, mode } in entries(program, options.zookeeper) {
         let target = options.directory.join(&path);
@@ -110,7 +111,8 @@ fn entries(program: &str, uses_zookeeper: bool) -> Vec<Entry> {
     scripts.chain(config).collect()
 }
 
-/// A script rather than a link, because people run these with `sh`, and edit them. Their edits use `base_dir`.
+/// Returns the text of a script in `bin/`. A symlink would not do, because users run these scripts with `sh` and
+/// edit them. Such edits often use `base_dir`.
 fn script(program: &str, name: &str, is_server: bool) -> String {
     let is_relative = Path::new(program).is_relative();
     let mut text = String::from("#!/bin/sh\n");
@@ -127,7 +129,8 @@ fn script(program: &str, name: &str, is_server: bool) -> String {
     text + &format!("exec {home}'{}' {name} \"$@\"\n", program.replace('\'', r"'\''"))
 }
 
-/// The path by which this program was started. A package manager keeps that link, but not the file behind it.
+/// Returns the path that this program was started by, without resolving symlinks. An upgrade by a package
+/// manager keeps the symlink, but removes its target.
 fn own_path() -> io::Result<PathBuf> {
     let file = crate::process::limits::program()?;
     let program_arg = PathBuf::from(std::env::args_os().next().unwrap_or_default());
@@ -146,7 +149,7 @@ fn write_new(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
     let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
 
-    // The next run would keep an incomplete file.
+    // Remove an incomplete file, because the next run would not overwrite it.
     file.write_all(text.as_bytes()).inspect_err(|_| drop(fs::remove_file(path)))
 }
 

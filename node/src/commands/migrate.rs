@@ -1,10 +1,12 @@
-//! `minikafka migrate`: converts a node from ZooKeeper mode to KRaft mode, and back until the first start there.
+//! `minikafka migrate`: converts a node from ZooKeeper mode to KRaft mode. The conversion can be undone until the
+//! node first starts in KRaft mode.
 //!
 //! ```text
 //!   ZooKeeper ──metadata──▶ snapshot that the metadata log begins with     (controllers only)
 //!   meta.properties 0 ────▶ meta.properties 1                              (last)
 //! ```
-//! The logs of partitions do not change. Among them are the committed offsets. Only a missing `partition.metadata` is written.
+//! Partition logs do not change, including those with committed offsets. Only a missing `partition.metadata` file
+//! is added.
 //!
 //! Nodes are converted one at a time, and every controller gets an identical snapshot. A controller without the
 //! snapshot has a shorter log, so it cannot win an election against the others. Topics created before Kafka 2.8 have no
@@ -106,9 +108,13 @@ fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
     let voters =
         initial_voters(&config, &options.quorum).map_err(|e| MigrateError::Refused(e.to_string()))?;
     let dirs = Dirs::open(&config)?;
+
     let (ensemble, runtime) = ensemble(options, &config)?;
-    // Before anything changes: the path may be that of another cluster.
+    // Verify the cluster id before changing anything, because the chroot may belong to another cluster.
     dirs.verify(&runtime.block_on(migration::cluster_id(&ensemble))?, Some(config.node_id))?;
+
+    // Freeze and read the metadata. If this node cannot be converted, unfreeze the metadata again, unless an
+    // earlier conversion depends on it.
     let departure = runtime.block_on(migration::begin(&ensemble, config.node_id))?;
     if let Err(e) = check(&config, &dirs, &departure) {
         if departure.is_first {
@@ -116,16 +122,21 @@ fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
         }
         return Err(e);
     }
+
+    // Record this node in ZooKeeper. This fails if another node was converted with different voters.
     let mut ids: Vec<i32> = match &voters {
         Some(voters) => voters.ids().collect(),
         None => config.voters.iter().map(|voter| voter.id).collect(),
     };
     ids.sort_unstable();
     runtime.block_on(migration::enrol(&ensemble, config.node_id, &ids))?;
+
     print_summary(&ensemble, &departure);
     if config.is_broker {
         warn_about_timestamps(&config, &departure.migrated.image);
     }
+
+    // Only the initial controllers get the metadata snapshot. Other nodes fetch the metadata from the quorum.
     let has_metadata = config.is_controller && (voters.is_some() || !config.voters.is_empty());
     for path in dirs.paths() {
         let kind = if has_metadata && *path == config.metadata_log_dir { "metadata" } else { "log" };
@@ -135,6 +146,7 @@ fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
             config.node_id
         );
     }
+
     let own_voter = voters.as_ref().and_then(|voters| voters.get(config.node_id));
     let plan = Plan {
         cluster_id: &departure.cluster_id,
@@ -144,6 +156,8 @@ fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
         metadata: has_metadata.then_some(&departure),
         sync: true,
     };
+
+    // Format last, because rewriting `meta.properties` switches the directories to KRaft mode.
     let prepared = replicas::write_missing_ids(&departure.migrated.image, dirs.logs(&config));
     let prepared = prepared.and_then(|()| Ok(dirs.remove_metadata()?));
     prepared.map_err(MigrateError::Prepare)?;
@@ -156,12 +170,14 @@ fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
     Ok(())
 }
 
-/// Refuses a configuration with which data would be lost.
+/// Rejects a configuration that would lose data.
 fn check(config: &NodeConfig, dirs: &Dirs<'_>, departure: &Departure) -> Result<(), MigrateError> {
     let mut partitions = departure.migrated.image.topics.iter().flat_map(|topic| topic.partitions.values());
     if !partitions.any(|partition| partition.replicas.contains(&config.node_id)) {
         return Ok(());
     }
+
+    // Replicas are assigned to this node id, so the node must be a broker that still has their logs.
     let id = config.node_id;
     if !config.is_broker {
         let why = format!(
@@ -175,6 +191,7 @@ fn check(config: &NodeConfig, dirs: &Dirs<'_>, departure: &Departure) -> Result<
              mounted, mount it. If the directory is new, add it after the migration."
         )));
     }
+
     let missing =
         replicas::missing(&departure.migrated.image, id, dirs.logs(config)).map_err(OpenError::from)?;
     if missing.is_empty() {
@@ -188,6 +205,7 @@ fn check(config: &NodeConfig, dirs: &Dirs<'_>, departure: &Departure) -> Result<
     )))
 }
 
+/// Prints what is migrated, and what is dropped or changed.
 fn print_summary(ensemble: &Ensemble, departure: &Departure) {
     let Departure { cluster_id, migrated, .. } = departure;
     let image = &migrated.image;
@@ -201,6 +219,7 @@ fn print_summary(ensemble: &Ensemble, departure: &Departure) {
         image.quotas.len(),
         image.acls.len(),
     );
+
     for topic in &migrated.deleted {
         println!("Topic {topic} is not migrated, because it is marked for deletion.");
     }
@@ -216,7 +235,7 @@ fn print_summary(ensemble: &Ensemble, departure: &Departure) {
     }
 }
 
-/// KRaft mode refuses records that ZooKeeper mode takes, without a change of any key.
+/// Warns that, with the same properties, KRaft mode rejects some timestamps that ZooKeeper mode accepts.
 fn warn_about_timestamps(config: &NodeConfig, image: &MetadataImage) {
     const AFTER: &str = "log.message.timestamp.after.max.ms";
     const DIFFERENCE: &str = "log.message.timestamp.difference.max.ms";
@@ -237,7 +256,7 @@ fn warn_about_timestamps(config: &NodeConfig, image: &MetadataImage) {
     }
 }
 
-/// What to change in a `server.properties` for ZooKeeper mode.
+/// Returns an error message that explains how to adapt a `server.properties` from ZooKeeper mode to KRaft mode.
 fn needs_kraft(config: &NodeConfig) -> String {
     let id =
         if config.node_id < 0 { "(broker.id of this broker)".to_owned() } else { config.node_id.to_string() };
@@ -256,6 +275,8 @@ fn undo(options: &MigrateOptions) -> Result<(), MigrateError> {
              controllers: a rollback is possible only if none of them is running.";
         return Err(MigrateError::Refused(why.to_owned()));
     }
+
+    // Before changing anything, check that this is the right cluster and that it has not started in KRaft mode.
     let dirs = Dirs::open(&config)?;
     let (ensemble, runtime) = ensemble(options, &config)?;
     dirs.verify(&runtime.block_on(migration::cluster_id(&ensemble))?, None)?;
@@ -266,6 +287,8 @@ fn undo(options: &MigrateOptions) -> Result<(), MigrateError> {
              mode too."
         )));
     }
+
+    // Convert the directories first, so that ZooKeeper is not unfrozen while this node is still in KRaft mode.
     replicas::remove_derived_ids(dirs.logs(&config)).map_err(MigrateError::WriteBack)?;
     for path in dirs.convert_back().map_err(MigrateError::WriteBack)? {
         println!("{path} is in ZooKeeper mode again.");

@@ -1,17 +1,17 @@
-//! Reads the command lines by which this program can be started as a server.
+//! Recognizes the names and command lines that start this program as a server.
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use crate::commands::daemon::LogFiles;
 
-/// A script of Apache Kafka that stands for a command of `minikafka`.
+/// An Apache Kafka script that maps to a `minikafka` command.
 pub(crate) struct Script {
     /// Its name, without `.sh`.
     pub(crate) name: &'static str,
-    /// The first words of the command.
+    /// The subcommand and options that precede the script's arguments.
     pub(crate) command: &'static [&'static str],
-    /// Present if it starts a server.
+    /// Present if the script starts a server.
     pub(crate) log_files: Option<LogFiles>,
 }
 

@@ -44,7 +44,7 @@ pub(crate) fn run(options: &SchemaRegistryOptions) -> ExitCode {
 fn read(options: &SchemaRegistryOptions) -> Outcome<Properties> {
     let file = options.file.clone().or_else(container::mounted_registry_file);
 
-    // These variables become properties by the same rules as a broker's.
+    // Replace the prefix with `KAFKA_`, so that the variables map to properties by the same rules as a broker's.
     let variables = properties::process_environment()
         .filter_map(|(name, value)| Some((format!("KAFKA_{}", name.strip_prefix(VARIABLE_PREFIX)?), value)));
     let mut properties = properties::load(file.as_deref(), variables, &options.overrides)?;
@@ -75,7 +75,7 @@ async fn serve(mut properties: Properties) -> Outcome<()> {
         tracing::warn!(target: "minikafka", "{warning}");
     }
 
-    // An open port tells health checks that the registry is ready, so it opens last.
+    // Health checks treat an open port as readiness, so load the schemas before binding.
     wait_for_kafka(async || server.registry.load().await).await?;
 
     let (server, mut servers) = (Arc::new(server), JoinSet::new());
@@ -87,13 +87,14 @@ async fn serve(mut properties: Properties) -> Outcome<()> {
         servers.spawn(registry::http::serve(server.clone(), listener, tls));
     }
 
-    // Testcontainers and scripts wait for this line of Confluent's server.
+    // Testcontainers and scripts wait for this line, which Confluent's server logs.
     tracing::info!(target: "minikafka", "Server started, listening for requests...");
     servers.join_next().await;
     Ok(())
 }
 
-/// Before version 7, Confluent's server could look up the brokers in ZooKeeper.
+/// Looks up the brokers in ZooKeeper if only `kafkastore.connection.url` is set, as Confluent's server did before
+/// version 7.
 async fn find_brokers(properties: &mut Properties) -> Outcome<()> {
     let key = "kafkastore.bootstrap.servers";
     if let Some(zookeeper) =
@@ -110,7 +111,8 @@ async fn find_brokers(properties: &mut Properties) -> Outcome<()> {
     Ok(())
 }
 
-/// Waits for Kafka, which a compose file starts at the same time. An error says whether another attempt may succeed.
+/// Retries `attempt` until Kafka is available, since a Compose file starts both at the same time. The flag in an
+/// error is true if the error is retriable.
 async fn wait_for_kafka<T>(attempt: impl AsyncFn() -> Result<T, (String, bool)>) -> Outcome<T> {
     let mut next_warning = Instant::now();
     loop {

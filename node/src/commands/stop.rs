@@ -33,7 +33,7 @@ const SIGNALS: [(&str, Signal); 9] = [
 
 type Properties = BTreeMap<String, String>;
 
-/// Which nodes to stop.
+/// The nodes to stop.
 #[derive(Debug, Default, PartialEq)]
 struct Selection {
     node_id: Option<String>,
@@ -109,6 +109,7 @@ pub(crate) fn kafka(command_line: Vec<OsString>) -> ExitCode {
             return Ok(ExitCode::FAILURE);
         }
 
+        // If a node's properties cannot be read, leave it running, because it may not be one of the selected nodes.
         let mut has_unknown = false;
         nodes.retain(|(process, command_line)| {
             let unknown = |why: &String| {

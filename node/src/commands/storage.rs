@@ -1,4 +1,4 @@
-//! `minikafka storage`: has the commands, options and messages of Kafka's storage tool.
+//! `minikafka storage`: implements the commands, options and messages of Kafka's storage tool.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -57,6 +57,8 @@ fn info(config: &NodeConfig) -> ExitCode {
     let mut problems: Vec<String> = Vec::new();
     let mut found: Vec<&str> = Vec::new();
     let mut first: Option<MetaProperties> = None;
+
+    // Collect all problems instead of stopping at the first. Ids are compared with the first formatted directory.
     for directory in directories(config) {
         let path = Path::new(directory);
         if !path.is_dir() {
@@ -82,6 +84,8 @@ fn info(config: &NodeConfig) -> ExitCode {
             },
         }
     }
+
+    // `meta.properties` has version 0 in ZooKeeper mode only, so this detects directories from the other mode.
     let is_kraft = config.mode == Mode::KRaft;
     if first.as_ref().is_some_and(|first| (first.version == 0) == is_kraft) {
         let (file, dirs) = if is_kraft {
@@ -93,6 +97,7 @@ fn info(config: &NodeConfig) -> ExitCode {
             "The kafka configuration file appears to be for a {file}, but the directories are formatted for {dirs}."
         ));
     }
+
     print_list("Found log director", ["y", "ies"], &found);
     if let Some(first) = &first {
         println!("Found metadata: {}\n", shown(first));
@@ -112,7 +117,7 @@ fn print_list<T: AsRef<str>>(title: &str, [one, many]: [&str; 2], lines: &[T]) {
     println!();
 }
 
-/// The properties in the format in which Java prints a sorted map.
+/// Formats the properties as Java prints a sorted map.
 fn shown(properties: &MetaProperties) -> String {
     let text = properties.to_text();
     let pairs: BTreeMap<&str, &str> = text.lines().filter_map(|line| line.split_once('=')).collect();

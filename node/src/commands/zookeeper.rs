@@ -35,7 +35,7 @@ enum ServerError {
     /// The user has to change something outside of the container.
     #[error("{0}")]
     Refused(String),
-    /// The system refuses a runtime or a signal handler.
+    /// The runtime or a signal handler cannot be created.
     #[error(transparent)]
     System(#[from] std::io::Error),
 }

@@ -1,8 +1,8 @@
-//! The log directories of a broker in ZooKeeper mode. Nobody formats them: the broker writes `meta.properties`
-//! (version 0) at each start.
+//! The log directories of a broker in ZooKeeper mode. They need no formatting, because the broker writes
+//! `meta.properties` (version 0) at startup.
 //!
-//! The order of a start: the directories are locked and read, ZooKeeper tells the id of the cluster, and perhaps gives the
-//! broker an id. Then the broker claims the directories. Nothing is written before.
+//! The broker gets the cluster id from ZooKeeper, and locks and reads the directories. If it has no broker id yet,
+//! it generates one in ZooKeeper. Only then does it claim the directories by writing both ids to them.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +19,7 @@ pub(crate) struct UnclaimedDirs(Vec<(LogDir, Option<MetaProperties>)>);
 ///
 /// # Errors
 ///
-/// A directory is in use by another process, or it is one of KRaft mode. Or no directory can be read.
+/// A directory is in use by another process or is formatted for KRaft mode, or no directory can be read.
 pub(crate) fn open(config: &NodeConfig) -> Result<UnclaimedDirs, OpenError> {
     let mut opened = Vec::new();
     let mut failure = None;
@@ -56,17 +56,17 @@ fn open_one(path: &str) -> Result<(LogDir, Option<MetaProperties>), OpenError> {
 }
 
 impl UnclaimedDirs {
-    /// The id that the broker had at an earlier start.
+    /// The broker id that an earlier run stored in the directories.
     pub(crate) fn broker_id(&self) -> Option<i32> {
         self.0.iter().find_map(|(_, properties)| properties.as_ref()?.node_id)
     }
 
-    /// Takes the directories for a broker of a cluster, and writes that into them. Directories have no ids in ZooKeeper
-    /// mode. They get some from `random_id` for the life of the process.
+    /// Writes the cluster id and the broker id to the directories. ZooKeeper mode stores no directory ids, so
+    /// `random_id` provides ids that last until the process exits.
     ///
     /// # Errors
     ///
-    /// A directory belongs to another broker or cluster, and nothing was written. Or a file cannot be written.
+    /// A directory belongs to another broker or cluster, in which case nothing was written, or a write fails.
     pub(crate) fn claim(
         self,
         cluster_id: &str,
@@ -74,10 +74,13 @@ impl UnclaimedDirs {
         random_id: impl Fn() -> Uuid,
     ) -> Result<OpenDirs, OpenError> {
         let path = |dir: &LogDir| -> PathBuf { dir.path().join("meta.properties") };
+
+        // Check all directories before writing to any of them.
         for (dir, properties) in &self.0 {
             let Some(properties) = properties else { continue };
             verify_ids(&path(dir), properties, Some(cluster_id), broker_id)?;
         }
+
         let mut dirs = Vec::new();
         for (dir, stored) in self.0 {
             let properties = MetaProperties {

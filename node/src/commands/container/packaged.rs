@@ -1,7 +1,8 @@
 //! Lets the image's `server.properties` work with the quick starts of both Kafka 3 and Kafka 4.
 //!
-//! Kafka 3 ships that file for ZooKeeper mode, and Kafka 4 for a dynamic quorum. The image's file has a static quorum of one node,
-//! so that `storage format` needs no option. A copy of it works alike. A file that the user has mounted, or given other voters, is used as it is.
+//! Kafka 3 ships that file for ZooKeeper mode, and Kafka 4 for a dynamic quorum. The image's file has a static
+//! quorum with one placeholder voter, so that `storage format` needs no quorum option. A copy of the file is
+//! treated the same way. A file that the user has mounted, or that lists other voters, is used unchanged.
 
 use std::path::Path;
 
@@ -21,7 +22,8 @@ fn is_placeholder(voters: &str) -> bool {
     voters.split_once('@').is_some_and(|(_, address)| address == PRIVATE_CONTROLLER)
 }
 
-/// Drops the placeholder voter if `storage format` is asked for a dynamic quorum, whose voters take precedence at startup.
+/// Drops the placeholder voter if the options of `storage format` request a dynamic quorum. The voters of that
+/// quorum take precedence at startup.
 pub(crate) fn allow_dynamic_quorum(config: &mut NodeConfig, options: &FormatOptions) {
     if (options.quorum.standalone || options.quorum.initial_controllers.is_some())
         && config.properties.original(VOTERS).is_some_and(is_placeholder)
@@ -49,6 +51,7 @@ pub(crate) fn allow_zookeeper_mode(mut options: StartOptions) -> StartOptions {
     options
 }
 
+/// Whether a log directory may be formatted for KRaft. A path that cannot be checked is assumed to be.
 fn may_have_kraft_data(configured: &Pairs) -> bool {
     let lists = ["log.dirs", "log.dir", "metadata.log.dir"].into_iter().filter_map(|key| configured.get(key));
     lists.flat_map(|list| list.split(',')).chain(["/tmp/kafka-logs"]).any(|directory| {

@@ -1,4 +1,4 @@
-//! The ZooKeeper server inside `minikafka dev --zookeeper`. It begins before the nodes, and ends after them.
+//! The ZooKeeper server inside `minikafka dev --zookeeper`. It starts before the nodes, and stops after them.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,17 +6,17 @@ use std::path::Path;
 use tokio::runtime::{Builder, Runtime};
 use zookeeper::{Config, Service};
 
-/// The longest session. It is longer than that of any broker with Kafka's defaults.
+/// The maximum session timeout. It exceeds the timeout that a broker requests with Kafka's defaults.
 const MAX_SESSION_MS: &str = "60000";
 
-/// Defaults for the brokers. One that hangs or is cut off loses its roles after its session. The server gives all sessions
-/// more time if the whole process has stood still. The wait for a first session stays Kafka's.
+/// Defaults for the brokers. A short session timeout makes a hung or disconnected broker lose its roles quickly.
+/// If the whole process was paused, the server extends all sessions. The connection timeout keeps Kafka's default.
 pub(super) const BROKER_DEFAULTS: [(&str, &str); 2] =
     [("zookeeper.session.timeout.ms", "3000"), ("zookeeper.connection.timeout.ms", "18000")];
 
 /// A running server.
 pub(super) struct BuiltInZooKeeper {
-    /// `None` only at the end.
+    /// `None` only during drop.
     running: Option<(Runtime, Service)>,
     address: String,
 }
@@ -33,8 +33,11 @@ impl BuiltInZooKeeper {
             (text("maxClientCnxns"), text("0")),
         ]);
         properties.extend(data.map(|data| (text("dataDir"), data.display().to_string())));
-        // The server locks its data, and the brokers of its last process have ended together with it.
+
+        // Discard the stored sessions. Their brokers ran in the same process as the previous server, and the lock
+        // on the data proves that this process has ended.
         let config = Config::new(properties).map_err(|error| error.to_string())?.without_stored_sessions();
+
         let mut runtime = Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).thread_name("zookeeper-server").enable_all().build();
         let runtime = runtime.map_err(|error| error.to_string())?;
@@ -43,7 +46,7 @@ impl BuiltInZooKeeper {
         Ok(Self { running: Some((runtime, service)), address })
     }
 
-    /// Lets tests steer the server.
+    /// Registers the server with the control API, so that tests can inject faults into it.
     pub(super) fn join(&self, cluster: &steering::Cluster) {
         self.running.iter().for_each(|(_, service)| cluster.adopt_zookeeper(service));
     }

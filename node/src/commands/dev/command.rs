@@ -28,6 +28,7 @@ pub(crate) fn run(options: &DevOptions) -> ExitCode {
 }
 
 fn dev(options: &DevOptions) -> Result<(), StartError> {
+    // Clients can get generated credentials only from the JSON line or the control API.
     let has_control_api = matches!(options.steer, Some(SteerOption::Loopback | SteerOption::All));
     let has_secrets =
         options.security_protocol != SecurityProtocol::Plaintext || options.sasl_mechanism.is_some();
@@ -36,20 +37,25 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
              --ready-json or --steer loopback";
         return Err(StartError::Unsupported(why.to_owned()));
     }
+
     let mut cluster = DevCluster::new(plan(options)?)?;
     if !cluster.has_broker && !options.ready_json && !options.until_stdin_closes {
-        // It has no port for steering, so it runs as under `start`.
+        // The control API is served on broker ports, so a controller-only node runs as under `start`.
         return super::run_node(&cluster.plan, &cluster.place, &cluster.first, None);
     }
     if cluster.first.brokers > 1 {
         logging::name_nodes();
     }
+
+    // Reading blocks, so it gets its own thread. The guard cancels the token when the input ends.
     let stdin_closed = CancellationToken::new();
     if options.until_stdin_closes {
         let closed = stdin_closed.clone().drop_guard();
         let read = move || drop((io::copy(&mut io::stdin(), &mut io::sink()), closed));
         net::process::thread("minikafka-stdin", read).map_err(NodeError::from)?;
     }
+
+    // Run until a node fails, a signal arrives or standard input closes.
     let served = async {
         cluster.start().await.map_err(|why| with_port_hint(why, &cluster.plan))?;
         announce(&cluster, options.ready_json, has_control_api || !has_secrets);
@@ -66,14 +72,17 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
             () = stdin_closed.cancelled() => Ok(false),
         }
     })?;
-    // With several controllers, the last ones would wait in vain for a quorum.
+
+    // Dropping the cluster stops it. After a signal, request a clean shutdown, except with several controllers:
+    // the last ones to stop would wait for a quorum that no longer exists.
     if is_signalled && options.controllers == 1 {
         cluster.stop_in_order();
     }
     Ok(())
 }
 
-/// Adds the remedy if a port that `--port` has chosen is in use. Nodes report their failures only as text.
+/// Appends a hint if a port chosen by `--port` is in use. It matches on the message, because nodes report
+/// their failures only as text.
 fn with_port_hint(why: String, plan: &Plan) -> String {
     let is_in_use = why.contains("Socket server failed to bind") && why.contains("in use");
     if is_in_use && !plan.given.contains_key("listeners") {
@@ -111,26 +120,30 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
     })
 }
 
+/// Reports that the cluster is ready, and how to connect to it.
 fn announce(cluster: &DevCluster, as_json: bool, has_dashboard: bool) {
     let view = cluster.steering().view();
     let url = format!("http://{}", view.bootstrap.split(',').next().unwrap_or_default());
     let zookeeper = cluster.steering().zookeeper().ok().map(|server| server.address);
     let registry = cluster.steering().schema_registry_url();
+
     if as_json {
         let line = json!({
             "bootstrap": view.bootstrap, "url": url, "brokers": view.nodes,
             "version": view.version, "client": view.client, "admin": view.admin, "zookeeper": zookeeper,
             "schemaRegistryUrl": registry, "release": protocol::RELEASE,
         });
-        // A parent that has gone does not read it.
+        // Ignore a write error: the parent process may have exited.
         let _ = writeln!(io::stdout(), "{line}");
     }
+
     if let Some(notice) = cluster.notice {
         tracing::info!(target: "minikafka", "{notice}");
     }
     if cluster.place.is_temporary && !cluster.plan.given.contains_key("log.dirs") {
         tracing::info!(target: "minikafka", "The data is temporary and is deleted on exit. Use --data DIR to keep it");
     }
+
     // Scripts wait for the bootstrap address, so this line has to be in the log before it.
     if let Some(address) = zookeeper {
         tracing::info!(target: "minikafka", "ZooKeeper address: {address}");

@@ -1,12 +1,13 @@
-//! The temporary data directory of `minikafka dev`, which is deleted at the end.
+//! The temporary data directory of `minikafka dev`, which is deleted on exit.
 //!
-//! A killed process leaves its temporary directory behind. The next process that starts deletes it. The lock in a
-//! directory shows whether a process still uses it, so no process deletes the directory of another:
+//! A killed process leaves its directory behind, and the next process to start deletes it. A directory is locked
+//! while it is in use, so the directory of a running process is never deleted. Three more rules make this safe:
 //!
-//! - Only a directory with a generated name and a marker file is deleted. Users may give their own similar names.
-//! - A process locks its new directory before it writes anything there. If another process deleted the directory in
-//!   between, it makes a new one.
-//! - A directory is renamed before it is deleted. If the deletion is interrupted, the name shows what the rest is.
+//! - A directory is deleted only if it has a generated name and a marker file, because users may choose similar
+//!   names for their own directories.
+//! - A process locks its new directory before writing to it. If another process deletes the directory before it
+//!   is locked, the process creates a new one.
+//! - A directory is renamed before it is deleted, so the remains of an interrupted deletion are recognizable.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
@@ -22,16 +23,16 @@ use storage::durable::ThrowAway;
 use uuid::Uuid;
 
 const PREFIX: &str = "minikafka-dev-";
-/// An empty file that shows that `dev` made the directory.
+/// An empty file that marks a directory as created by `dev`.
 const MARKER: &str = ".temporary";
-/// End of the name of a directory that is being deleted.
+/// The name suffix of a directory that is being deleted.
 const REMOVED: &str = ".removed";
 
-/// A directory that is deleted at the end of the process. Nothing in it is synced.
+/// A directory that is deleted on drop. Its files are never synced to disk.
 pub(crate) struct TemporaryDir {
     path: PathBuf,
     _unsynced: ThrowAway,
-    /// systemd-tmpfiles deletes old files in `/tmp`, except below a directory that is itself locked.
+    /// A lock on the directory itself, which stops systemd-tmpfiles from deleting old files in it.
     _in_use: Option<File>,
     /// The thread that deletes the leftovers of killed processes.
     sweeper: Option<JoinHandle<()>>,
@@ -40,31 +41,32 @@ pub(crate) struct TemporaryDir {
 }
 
 impl TemporaryDir {
-    /// Makes a directory in the system's temporary directory, and returns it with its lock. Leftovers of killed processes
-    /// are deleted meanwhile, because a start must not wait for that.
+    /// Creates a directory in the system's temporary directory, and returns it with its lock. The leftovers of killed
+    /// processes are deleted in the background, so that they do not delay the startup.
     ///
     /// # Errors
     ///
-    /// The directory cannot be made.
+    /// The directory cannot be created.
     pub(crate) fn create(random_id: impl Fn() -> Uuid) -> Result<(Self, LogDir), DirError> {
         let parent = std::env::temp_dir();
         loop {
             let path = parent.join(format!("{PREFIX}{}", random_id().simple()));
-            // `LogDir::open` would make the directory too, but durably, which takes milliseconds.
+            // `LogDir::open` would also create the directory, but with an fsync that takes milliseconds.
             let made = DirBuilder::new().mode(0o700).create(&path);
             made.map_err(|source| {
                 DirError::Io(StorageError { operation: "create", path: path.clone(), source })
             })?;
+
             match LogDir::open(&path) {
                 Ok(lock) if path.join(".lock").exists() => {
                     let marker = path.join(MARKER);
                     let mut dir = Self::at(path);
                     fs::write(&marker, "").map_err(StorageError::of("create", &marker))?;
-                    // Without a thread, they are left to the next start.
+                    // If the thread cannot be spawned, the next run deletes the leftovers.
                     dir.sweeper = thread::Builder::new().spawn(move || remove_leftovers(&parent)).ok();
                     return Ok((dir, lock));
                 }
-                // Another process took the new directory for a leftover.
+                // Another process mistook the new directory for a leftover. Retry with a new name.
                 Ok(_) | Err(DirError::Locked(_)) => {}
                 Err(e) => return Err(e),
             }
@@ -76,8 +78,9 @@ impl TemporaryDir {
         Self { _unsynced: ThrowAway::at(&path), _in_use: in_use, path, sweeper: None, remover: None }
     }
 
-    /// Starts a shell that deletes the directory if this process ends without doing so, as a test does at Ctrl-C. The shell
-    /// waits for the end of a pipe, in a process group of its own. Without a shell, the directory is left to the next start.
+    /// Starts a shell that deletes the directory if this process exits without doing so, as a test does on Ctrl-C.
+    /// The shell runs in its own process group, and waits for a pipe from this process to close. If no shell is
+    /// available, the next run deletes the directory.
     pub(crate) fn remove_after_a_kill(&mut self) {
         let mut shell = Command::new("sh");
         shell.args(["-c", r#"read -r line; rm -rf -- "$0""#]).arg(&self.path).process_group(0);
@@ -99,13 +102,13 @@ impl Drop for TemporaryDir {
             tracing::warn!("The temporary directory {} could not be removed: {e}", self.path.display());
         }
         if let Some(mut remover) = self.remover.take() {
-            // Both fail only if the shell has ended already.
+            // These calls fail only if the shell has already exited.
             let _ = remover.kill().and_then(|()| remover.wait());
         }
     }
 }
 
-/// Deletes a directory that no process uses. After an interruption another start can finish the deletion.
+/// Deletes an unused directory. Renaming it first lets a later run finish an interrupted deletion.
 fn remove(path: &Path) -> io::Result<()> {
     let mut removed = path.as_os_str().to_owned();
     removed.push(REMOVED);
@@ -125,7 +128,7 @@ fn remove_leftovers(parent: &Path) {
     for entry in entries.flatten() {
         let (name, path) = (entry.file_name(), entry.path());
         let Some(name) = name.to_str().filter(|name| is_generated(name)) else { continue };
-        // Some directories cannot be deleted now, such as those of another user. A later start tries again.
+        // Ignore errors, such as for another user's directory. A later run tries again.
         if name.ends_with(REMOVED) {
             drop(fs::remove_dir_all(path));
         } else if path.join(MARKER).is_file()

@@ -2,20 +2,23 @@
 
 use std::net::{IpAddr, TcpListener};
 
-/// The ways to write a listener on every interface, with the text around its host.
+/// The hosts that mean all interfaces, each with the delimiters that surround it in `listeners`.
 const ALL_INTERFACES: [&str; 3] = ["://:", "://0.0.0.0:", "://[::]:"];
 
-/// The host as `listeners` has it, if this machine can listen there. Otherwise what is wrong with it.
+/// Checks that this machine can listen on the host, and returns the host in the format of `listeners`.
 pub(super) fn checked(requested: &str) -> Result<String, String> {
     let host = without_brackets(requested).ok_or(
         "expected an IP address or a host name, such as 127.0.0.1, ::1 or localhost. Set the port with --port",
     )?;
     let addresses =
         net::addresses_to_bind(host, 0).map_err(|e| format!("cannot resolve the host name ({e})"))?;
-    // A trial tells a foreign address from a port that is in use, and does so before a directory is formatted.
+
+    // A trial bind on port 0 distinguishes an address of another machine from a port that is in use, before
+    // any directory is formatted.
     let bound = net::bind_first(&addresses, TcpListener::bind).and_then(|socket| socket.local_addr());
     let bound = bound.map_err(|e| format!("cannot listen on this address ({e})"))?.ip();
-    // Addresses get their usual spelling, so that one for all interfaces is recognized later.
+
+    // Normalize IP addresses, so that any spelling of a wildcard address matches `ALL_INTERFACES`.
     let is_name = host.parse::<IpAddr>().is_err() && !bound.is_unspecified();
     Ok(match bound {
         _ if is_name => host.to_owned(),
@@ -24,7 +27,7 @@ pub(super) fn checked(requested: &str) -> Result<String, String> {
     })
 }
 
-/// The address or name alone. `None` for anything else, such as a URL, a list or a host with a port.
+/// Returns the bare IP address or host name, or `None` for anything else, such as a URL, a list or `host:port`.
 fn without_brackets(requested: &str) -> Option<&str> {
     let inner = requested.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(requested);
     if inner.parse::<IpAddr>().is_ok() {
@@ -39,8 +42,8 @@ pub(super) fn advertised(listeners: &str) -> String {
     ALL_INTERFACES.iter().fold(listeners.to_owned(), |all, host| all.replace(host, "://localhost:"))
 }
 
-/// A line for the start, if other machines can connect although the bootstrap address says `localhost`. `listeners` is
-/// the key, if the user has set it.
+/// Returns a startup notice if other machines can connect, although the bootstrap address is `localhost`.
+/// `listeners` is the value of that property, if the user has set it.
 pub(super) fn notice(host: &str, listeners: Option<&str>) -> Option<&'static str> {
     let is_on_all_interfaces = |listeners: &str| ALL_INTERFACES.iter().any(|host| listeners.contains(host));
     match listeners {

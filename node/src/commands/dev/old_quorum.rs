@@ -1,15 +1,15 @@
-//! Converts a `dev` data directory with three voters, as earlier releases created, to one in which the first node is the only
-//! voter.
+//! Converts a `dev` data directory with three voters, as earlier releases created, so that the first node is
+//! the only voter.
 //!
-//! Any of the three may lack committed records. So the first node gets the best metadata log of all ([`choice`]), and the
-//! other nodes fetch it from there. Their old logs are kept in `metadata.old`.
+//! Any of the three voters may lack committed records. The first node therefore gets the most complete metadata
+//! log ([`choice`]), and the other nodes fetch it from the first. The old logs are kept in `metadata.old`.
 //!
-//! The process may end at any moment:
+//! The steps are ordered so that the process can be killed at any point:
 //!
-//! 1. The new log is written to `metadata.tmp`. The next start removes that.
-//! 2. The directory is renamed to `metadata.new`. From now on, the next start goes on with step 3.
-//! 3. The logs of all nodes move to `metadata.old`.
-//! 4. The new log moves to the first node.
+//! 1. Write the new log to `metadata.tmp`. After an interruption, the next run deletes it and starts over.
+//! 2. Rename that directory to `metadata.new`. After an interruption from here on, the next run resumes at step 3.
+//! 3. Move the logs of all nodes to `metadata.old`.
+//! 4. Move the new log to the first node.
 
 mod choice;
 
@@ -27,7 +27,7 @@ use storage::names::PartitionDir;
 
 use self::choice::{Entry, History, Rival};
 
-/// How many of the first nodes were voters.
+/// The number of voters in the old quorum. They were the first nodes.
 const VOTERS: usize = 3;
 
 /// Why the directory cannot be used with one voter.
@@ -39,10 +39,10 @@ pub(super) enum MigrationError {
     /// A file cannot be read, written or moved.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// Another release has written the metadata.
+    /// The metadata was written by an incompatible release.
     #[error(transparent)]
     Unreadable(#[from] controller::Unreadable),
-    /// Whichever log is chosen, changes of clients are lost.
+    /// The logs have diverged, and choosing either would lose changes made by clients.
     #[error(
         "The metadata in {first} and {other} has diverged, and both contain changes made by clients. An \
          earlier release ran the first node as the only controller although it was missing committed \
@@ -53,7 +53,7 @@ pub(super) enum MigrationError {
     Conflict { first: PathBuf, other: PathBuf },
 }
 
-/// Migrates `data` if it needs that. `nodes` are the directories of its nodes, beginning with node `first_id`.
+/// Migrates `data` if necessary. `nodes` are the directories of its nodes, starting with node `first_id`.
 ///
 /// # Errors
 ///
@@ -64,7 +64,11 @@ pub(super) fn migrate(data: &Path, nodes: &[PathBuf], first_id: i32) -> Result<(
     if !is_log_ready() && !nodes.iter().take(VOTERS).any(|node| had_several_voters(node)) {
         return Ok(());
     }
+
+    // Lock the directories, so that no running node has its log moved.
     let dirs = nodes.iter().map(|node| LogDir::open(node)).collect::<Result<Vec<_>, _>>()?;
+
+    // Steps 1 and 2: stage the new log. The rename commits the migration.
     if !is_log_ready() {
         remove_dir(&staged)?;
         remove_dir(&ready)?;
@@ -73,6 +77,8 @@ pub(super) fn migrate(data: &Path, nodes: &[PathBuf], first_id: i32) -> Result<(
         }
         rename(&staged, &ready)?;
     }
+
+    // Step 3: move the old logs away, without overwriting those of an earlier migration.
     let old = data.join("metadata.old");
     fs::create_dir_all(&old).map_err(StorageError::of("create", &old))?;
     storage::durable::sync_dir(data)?;
@@ -83,6 +89,8 @@ pub(super) fn migrate(data: &Path, nodes: &[PathBuf], first_id: i32) -> Result<(
         }
         rename(&node.join(CLUSTER_METADATA_DIR), &to)?;
     }
+
+    // Step 4: give the first node the new log.
     rename(&ready.join(CLUSTER_METADATA_DIR), &nodes[0].join(CLUSTER_METADATA_DIR))?;
     remove_dir(&ready)?;
     tracing::info!(
@@ -98,15 +106,16 @@ fn rename(from: &Path, to: &Path) -> Result<(), StorageError> {
     [to, from].into_iter().filter_map(Path::parent).try_for_each(storage::durable::sync_dir)
 }
 
-/// Whether a node has last run as the only voter. After a migration, its log still begins with several.
+/// Whether a node last ran as the only voter. The quorum state takes precedence, because a migrated log still
+/// starts with several voters.
 pub(super) fn is_only_voter(node: &Path) -> bool {
     let log = StoredLog::list(&node.join(CLUSTER_METADATA_DIR)).ok();
     let voters = log.and_then(|log| log.quorum_state().ok()??.current_voters);
     voters.is_some_and(|voters| voters.len() == 1) || !had_several_voters(node)
 }
 
-/// Whether the election state or the first epoch in the log of a node has several voters. This is all that other directories
-/// pay. What cannot be read here is reported by the node.
+/// Whether a node's quorum state, or the first epoch in its log, has several voters. This is the only cost
+/// for a directory that needs no migration. Read errors are ignored, because the node reports them at startup.
 fn had_several_voters(node: &Path) -> bool {
     let Ok(log) = StoredLog::list(&node.join(CLUSTER_METADATA_DIR)) else { return false };
     let mut voters = None;
@@ -118,7 +127,7 @@ fn had_several_voters(node: &Path) -> bool {
         || log.quorum_state().is_ok_and(|state| choice::has_several(state.as_ref()))
 }
 
-/// Writes the log that the first node must have into `staged`. Returns false if all logs can stay as they are.
+/// Writes the first node's new log to `staged`. Returns false if no log has to change.
 fn stage(dirs: &[LogDir], first_id: i32, staged: &Path) -> Result<bool, MigrationError> {
     let (mut logs, mut histories) = (Vec::new(), Vec::new());
     for dir in dirs {
@@ -130,13 +139,17 @@ fn stage(dirs: &[LogDir], first_id: i32, staged: &Path) -> Result<bool, Migratio
     if choice::is_settled(&histories) {
         return Ok(false);
     }
+
+    // Do not rewrite files whose format this release may misread.
     for dir in dirs {
         storage::dirs::check_versions(dir.path())?;
         controller::check_readable(dir.path(), false)?;
     }
+
+    // Choose the log to keep, and the offset to copy it up to.
     let (node, end) = match choice::rival(&histories) {
         Some(rival) if rival_wins(&rival, dirs, &logs[0])? => {
-            // The first node may have sent it records that do not fit its own.
+            // Stop before any records that the rival fetched from the first node and that contradict its own.
             (rival.node, replay(&logs[rival.node], rival.end)?.1)
         }
         _ => (0, histories[0].end()),
@@ -146,6 +159,8 @@ fn stage(dirs: &[LogDir], first_id: i32, staged: &Path) -> Result<bool, Migratio
         "This cluster had several controllers. Continuing with the metadata in {}",
         from.display()
     );
+
+    // Use the highest epoch of any node, so that the next election's epoch is new to all of them.
     let leader_epoch = histories.iter().map(History::epoch).max().unwrap_or(0);
     let state = QuorumState { leader_epoch, current_voters: Some(vec![first_id]), ..QuorumState::default() };
     logs[node].copy(end, &state, staged).map_err(StorageError::of("copy", from))?;
@@ -161,15 +176,17 @@ fn history(log: &StoredLog, first_id: i32) -> io::Result<History> {
     Ok(History::new(entries, log.snapshot_before(i64::MAX), log.quorum_state()?))
 }
 
-/// Whether the log of the rival replaces that of the first node. If the first node has gone on alone, the log wins
-/// under which clients have done something.
+/// Whether the rival's log replaces the first node's. If the first node has already run as the only voter, the
+/// logs have diverged, and the log with client activity wins. Fails if both have client activity.
 fn rival_wins(rival: &Rival, dirs: &[LogDir], first: &StoredLog) -> Result<bool, MigrationError> {
     let Some(alone) = rival.first_alone else { return Ok(true) };
     let (common, _) = replay(first, rival.common_end)?;
     if !alone.has_changes && !alone.has_followers && !has_newer_records(&dirs[..1], &common)? {
         return Ok(true);
     }
-    // Brokers that have followed the first node have its newer records.
+
+    // The first node's log has client activity, so check the rival's. Newer records on other brokers count only
+    // if those brokers never followed the first node, because they could have fetched the records from it.
     if rival.has_changes || !alone.has_followers && has_newer_records(&dirs[1..], &common)? {
         let (first, other) = (dirs[0].path().to_owned(), dirs[rival.node].path().to_owned());
         return Err(MigrationError::Conflict { first, other });
@@ -177,7 +194,7 @@ fn rival_wins(rival: &Rival, dirs: &[LogDir], first: &StoredLog) -> Result<bool,
     Ok(false)
 }
 
-/// Whether a replica in these directories has records of a later leader epoch than `image` knows.
+/// Whether a replica in these directories has records from a later leader epoch than the one in `image`.
 fn has_newer_records(dirs: &[LogDir], image: &MetadataImage) -> Result<bool, MigrationError> {
     let mut has_newer = false;
     for dir in dirs {

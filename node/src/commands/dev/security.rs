@@ -14,17 +14,17 @@ use steering::{Access, Login};
 
 use crate::node::random_id;
 
-/// The user of clients, and that of the brokers themselves.
+/// The user for clients. The brokers authenticate as [`ADMIN`].
 const USER: &str = "test";
 const ADMIN: &str = "admin";
-/// The keys that would undo the option, besides those that it sets.
+/// Properties that `--security-protocol` does not set, but that would override its effect.
 const CONFLICTING_PROPERTIES: [&str; 2] = ["listeners", "security.inter.broker.protocol"];
 
-/// What to say if [`lets_nobody_in`].
+/// The error message for a configuration that [`lets_nobody_in`] detects.
 pub(super) const NOBODY: &str = "without SASL the brokers are User:ANONYMOUS, and the authorizer would deny them. \
     Use --security-protocol SASL_SSL or SASL_PLAINTEXT, or set super.users";
 
-/// The protocol and the SCRAM mechanism that the two options select together.
+/// Returns the protocol and SCRAM mechanism selected by `--security-protocol` and `--sasl-mechanism`.
 pub(super) fn choose(
     protocol: SecurityProtocol,
     mechanism: Option<&str>,
@@ -39,7 +39,8 @@ pub(super) fn choose(
     }
 }
 
-/// Adds the keys for `protocol` to those of the user. `host` is where the cluster listens. The text says why that cannot be.
+/// Adds the properties for `protocol` to the user's properties, and returns the generated credentials. `host`
+/// is the host that the cluster listens on. Fails if the user's properties conflict with the protocol.
 pub(super) fn protect(
     protocol: SecurityProtocol,
     scram: Option<ScramMechanism>,
@@ -49,6 +50,8 @@ pub(super) fn protect(
     if protocol == SecurityProtocol::Plaintext {
         return Ok(Access::default());
     }
+
+    // Reject properties that would override the protocol, or lock out the clients or the brokers.
     if let Some(key) = CONFLICTING_PROPERTIES.iter().find(|key| properties.contains_key(**key)) {
         return Err(format!("{key} is also set. Remove one of them"));
     }
@@ -62,12 +65,15 @@ pub(super) fn protect(
     if protocol == SecurityProtocol::Ssl && lets_nobody_in(properties) {
         return Err(NOBODY.to_owned());
     }
+
     let mut access = Access::default();
-    // The listener keeps its name, so that snapshots and data directories fit a cluster with any protocol.
+    // The listener is always named PLAINTEXT, so that snapshots and data directories work with any protocol.
     let mut generated = vec![
         ("listener.security.protocol.map", format!("PLAINTEXT:{},CONTROLLER:PLAINTEXT", protocol.name())),
         ("inter.broker.listener.name", "PLAINTEXT".to_owned()),
     ];
+
+    // For TLS, generate a certificate that is valid for every host name that clients may connect to.
     if protocol != SecurityProtocol::SaslPlaintext {
         let advertised = properties.get("advertised.listeners").into_iter().flat_map(|all| all.split(','));
         let advertised =
@@ -84,6 +90,8 @@ pub(super) fn protect(
         ]);
         access.authority = Some(authority);
     }
+
+    // For SASL, generate two users. One JAAS entry holds both the brokers' own login and the accepted passwords.
     if protocol != SecurityProtocol::Ssl {
         let [user, admin] = [USER, ADMIN]
             .map(|name| Login { username: name.to_owned(), password: random_id().simple().to_string() });
@@ -97,12 +105,15 @@ pub(super) fn protect(
             ),
         ]);
         if properties.contains_key("authorizer.class.name") {
-            // Only the controller's listener has no login. It is on the loopback interface.
+            // Nodes are anonymous on the controller listener. It is the only listener without authentication, and
+            // is bound to the loopback interface.
             let others = properties.remove("super.users").map(|users| format!(";{users}")).unwrap_or_default();
             generated.push(("super.users", format!("User:{ADMIN};User:ANONYMOUS{others}")));
         }
         access.logins = Some((user, admin));
     }
+
+    // Fail instead of silently replacing a value that the user has set.
     for (key, value) in generated {
         if properties.insert(key.to_owned(), value).is_some() {
             return Err(format!("{key} is also set. Remove one of them"));
@@ -111,7 +122,8 @@ pub(super) fn protect(
     Ok(access)
 }
 
-/// Adds to the mechanisms that the user has enabled. The brokers themselves log in with PLAIN, which needs no key derivation.
+/// Adds PLAIN and `scram` to the mechanisms that the user has enabled. The brokers authenticate with PLAIN,
+/// which needs no key derivation.
 fn enable_mechanisms(scram: Option<ScramMechanism>, properties: &mut BTreeMap<String, String>) {
     const KEY: &str = "sasl.enabled.mechanisms";
     let listed = properties.remove(KEY).unwrap_or_default();
@@ -127,25 +139,26 @@ fn enable_mechanisms(scram: Option<ScramMechanism>, properties: &mut BTreeMap<St
     properties.insert(KEY.to_owned(), Vec::from_iter(names).join(","));
 }
 
-/// Whether an authorizer would deny everything to those without a login, as long as there is no ACL.
+/// Whether an authorizer would deny all requests of unauthenticated clients until an ACL is added.
 pub(super) fn lets_nobody_in(properties: &BTreeMap<String, String>) -> bool {
     let has = |key: &str| properties.get(key).is_some_and(|value| !["", "false"].contains(&value.trim()));
     has("authorizer.class.name") && !has("super.users") && !has("allow.everyone.if.no.acl.found")
 }
 
-/// A new authority, the certificate that it gives the brokers, and their key, as PEM.
+/// Generates a CA, and returns its certificate, the brokers' certificate and the brokers' private key, as PEM.
 fn certificates<'a>(hosts: impl Iterator<Item = &'a str>) -> Result<(String, String, String), rcgen::Error> {
     let mut authority = CertificateParams::default();
     authority.distinguished_name.push(DnType::CommonName, "minikafka dev authority");
     authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
+
     let names: Vec<String> =
         ["localhost", "127.0.0.1", "::1"].into_iter().chain(hosts).map(Into::into).collect();
     let mut brokers = CertificateParams::new(names)?;
     brokers.distinguished_name.push(DnType::CommonName, "minikafka dev");
     brokers.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    // Python asks for it since 3.13.
+    // Python 3.13 and later require this extension.
     brokers.use_authority_key_identifier_extension = true;
     let key = KeyPair::generate()?;
     Ok((authority.pem(), brokers.signed_by(&key, &authority)?.pem(), key.serialize_pem()))

@@ -1,4 +1,4 @@
-//! Parses the SCRAM credentials of `storage format --add-scram` (RFC 5802) and makes their records.
+//! Parses the SCRAM credentials (RFC 5802) of `storage format --add-scram` into metadata records.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -10,7 +10,7 @@ use protocol::records::Record;
 ///
 /// # Errors
 ///
-/// The text has another form, or a part is missing. The error quotes nothing that may be a part of the password.
+/// The text is malformed or incomplete. The message never quotes text that may be part of the password.
 pub(crate) fn parse(text: &str, random_salt: &[u8]) -> Result<Record, String> {
     let reject = |why: String| Err(why);
     let text = text.trim();
@@ -26,6 +26,7 @@ pub(crate) fn parse(text: &str, random_salt: &[u8]) -> Result<Record, String> {
     let Some(rest) = rest.strip_suffix(']') else {
         return reject("Expected configuration string to end with ]".to_owned());
     };
+
     let parts = Parts::parse(rest)?;
     let salt = parts.salt.unwrap_or_else(|| random_salt.to_vec());
     let iterations = parts.iterations.unwrap_or(ITERATIONS.0);
@@ -37,6 +38,8 @@ pub(crate) fn parse(text: &str, random_salt: &[u8]) -> Result<Record, String> {
             mechanism.replace('-', "_")
         ));
     }
+
+    // Only keys derived from the salted password are stored, never the password itself.
     let salted = match parts.secret {
         Secret::Salted(salted) => salted,
         Secret::Password(password) => known.salted_password(password.as_bytes(), &salt, iterations),
@@ -85,6 +88,8 @@ impl Parts {
                 other => unknown.push(other),
             }
         }
+
+        // A salted password is usable only with the salt that produced it. A plain password takes precedence.
         let name = name.ok_or_else(|| reject("You must supply 'name' to add-scram".to_owned()))?;
         let secret = match (password, salted) {
             (Some(password), _) => Secret::Password(password),
@@ -98,6 +103,7 @@ impl Parts {
                 ));
             }
         };
+
         if !unknown.is_empty() {
             return Err(reject(format!("Unknown SCRAM configurations: {}", unknown.join(", "))));
         }

@@ -9,10 +9,10 @@ use protocol::versions::ApiKey;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-/// How long a controller may take to answer.
+/// How long a controller may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The address of a controller that runs, if any. The node of `config` does not run.
+/// Returns the address of a running controller, if any. The node of `config` is known to be stopped.
 pub(super) async fn running(config: &NodeConfig) -> Option<String> {
     let others = config.voters.iter().filter(|voter| voter.id != config.node_id);
     let voters = others.map(|voter| (voter.host.clone(), voter.port));
@@ -28,11 +28,14 @@ pub(super) async fn running(config: &NodeConfig) -> Option<String> {
     None
 }
 
-/// The address, if a controller of KRaft mode listens there. A broker in ZooKeeper mode may have the same port.
+/// Returns the address if a KRaft controller may be listening on it. An open port is not enough, because a broker
+/// in ZooKeeper mode may use the same port.
 async fn is_controller(host: String, port: u16) -> Option<String> {
     let limits = ClientLimits { connect_timeout: RESPONSE_TIMEOUT, ..ClientLimits::default() };
     timeout(RESPONSE_TIMEOUT, net::tcp::connect(&host, port)).await.ok()?.ok()?;
-    // A listener with TLS gives no answer, so it may be a controller.
+
+    // A TLS listener does not respond to a plaintext request, so assume a controller unless the peer responds
+    // and lacks the Vote API.
     let opened = Connection::open(&host, port, Arc::new(limits)).await;
     let is_broker = opened.is_ok_and(|peer| peer.versions().best(ApiKey::VOTE, 0..=i16::MAX).is_none());
     (!is_broker).then(|| format!("{host}:{port}"))

@@ -1,7 +1,8 @@
-//! The directories of a node between ZooKeeper mode and KRaft mode.
+//! A node's directories during the conversion between ZooKeeper mode and KRaft mode.
 //!
-//! The version of `meta.properties` is the mode: 0 or 1. A node starts only if all its directories have the same one. So
-//! when a conversion was interrupted, the node starts in neither mode, and the command completes the conversion later.
+//! The version of `meta.properties` determines the mode: 0 for ZooKeeper and 1 for KRaft. A node starts only if all
+//! its directories have the same version. After an interrupted conversion, it therefore starts in neither mode
+//! until the command is run again.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +14,7 @@ use storage::dirs::{CLUSTER_METADATA_DIR, DirError, LogDir, MetaProperties, remo
 use crate::commands::format::directories;
 use crate::log_dirs::{OpenError, refuse, verify_ids};
 
-/// The directories of a node that does not run. Those that exist are locked.
+/// The directories of a stopped node. Those that have a `meta.properties` are locked.
 pub(super) struct Dirs<'a>(Vec<(&'a str, Option<(LogDir, MetaProperties)>)>);
 
 impl<'a> Dirs<'a> {
@@ -68,7 +69,7 @@ impl<'a> Dirs<'a> {
         self.0.iter().any(|(known, found)| *known == path && found.is_some())
     }
 
-    /// The known directories of `log.dirs`.
+    /// The directories in `log.dirs` that a broker has used.
     pub(super) fn logs<'b>(&'b self, config: &'b NodeConfig) -> impl Iterator<Item = &'b LogDir> {
         let is_of_logs = |path: &str| config.log_dirs.iter().any(|of_logs| of_logs == path);
         self.0
@@ -77,7 +78,7 @@ impl<'a> Dirs<'a> {
             .filter_map(|(_, found)| Some(&found.as_ref()?.0))
     }
 
-    /// Removes what an interrupted conversion has left for the metadata log.
+    /// Removes the metadata log directory that an earlier or interrupted conversion has left.
     ///
     /// # Errors
     ///

@@ -1,5 +1,5 @@
-//! The directories of a broker's replicas. Before the broker leaves ZooKeeper, they must be complete, and each must have the id of
-//! its topic: Apache Kafka takes a log without an id for a stray one.
+//! A broker's replica directories. Before the migration, none may be missing, and each needs its topic id, because
+//! Apache Kafka treats a log without a topic id as a stray log.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -11,16 +11,16 @@ use storage::dirs::{
 };
 use storage::names::{PartitionDir, TopicPartition};
 
-/// How many partitions a message names.
+/// The maximum number of partitions listed in a message.
 const MAX_PARTITIONS_IN_MESSAGE: usize = 5;
 
-/// The partitions that `broker` has all committed records of according to ZooKeeper, and that have no directory in `dirs`.
+/// Returns the partitions that have `broker` in their ISR according to ZooKeeper, but no directory in `dirs`.
 ///
-/// A replica outside of the in-sync set may still be without a directory. Others have its records.
+/// A replica outside the ISR may lack a directory, because other replicas have its records.
 ///
 /// # Errors
 ///
-/// A directory cannot be read, or has a directory that is none of Kafka's.
+/// A log directory cannot be read, or contains a subdirectory that is not Kafka's.
 pub(super) fn missing<'a>(
     image: &MetadataImage,
     broker: i32,
@@ -33,10 +33,11 @@ pub(super) fn missing<'a>(
             _ => None,
         }));
     }
+
     let mut missing = Vec::new();
     for topic in image.topics.iter() {
         for (id, partition) in &topic.partitions {
-            // Only a partition that no controller has seen has this epoch. It never had a leader.
+            // Epoch 0 means that no controller has initialized the partition, so it never had a leader.
             let has_begun = partition.partition_epoch > 0;
             let name = TopicPartition::new(&topic.name, *id);
             if has_begun && partition.isr.contains(&broker) && !found.contains(&name) {
@@ -48,7 +49,7 @@ pub(super) fn missing<'a>(
     Ok(missing)
 }
 
-/// Writes the missing ids of topics.
+/// Writes the topic id into each replica directory that lacks one.
 ///
 /// # Errors
 ///
@@ -68,7 +69,8 @@ pub(super) fn write_missing_ids<'a>(
     Ok(())
 }
 
-/// Removes the ids that topics have only in KRaft mode. In ZooKeeper mode, such a topic may get another id later.
+/// Removes the topic ids that the migration derived from topic names, because ZooKeeper mode may later assign
+/// different ids to those topics.
 ///
 /// # Errors
 ///
@@ -84,7 +86,7 @@ pub(super) fn remove_derived_ids<'a>(dirs: impl IntoIterator<Item = &'a LogDir>)
     Ok(())
 }
 
-/// The directories of replicas, and of copies that move to another directory.
+/// Returns the directories of current replicas, and of future replicas that are moving between log directories.
 fn replicas(dir: &LogDir) -> Result<Vec<(PathBuf, TopicPartition)>, DirError> {
     let dirs = dir.partition_dirs()?.into_iter();
     let replicas = dirs.filter_map(|(path, kind)| match kind {
@@ -94,7 +96,7 @@ fn replicas(dir: &LogDir) -> Result<Vec<(PathBuf, TopicPartition)>, DirError> {
     Ok(replicas.collect())
 }
 
-/// The first partitions of a list, and how many there are.
+/// Lists the first few partitions, followed by the number of remaining ones.
 pub(super) fn name_some(partitions: &[TopicPartition]) -> String {
     let named: Vec<String> =
         partitions.iter().take(MAX_PARTITIONS_IN_MESSAGE).map(ToString::to_string).collect();

@@ -1,6 +1,6 @@
-//! The one command of ZooKeeper's AdminServer that health checks of containers use: `GET /commands/ruok`.
+//! Serves `GET /commands/ruok`, the only command of ZooKeeper's AdminServer that container health checks use.
 //!
-//! It runs in the thread of the server, so it is silent when the server is stuck.
+//! The handler runs on the ZooKeeper server's thread, so it does not respond when the server is stuck.
 
 use std::convert::Infallible;
 
@@ -13,7 +13,7 @@ use tokio::net::TcpListener;
 
 use crate::observe::http;
 
-/// The port, unless the properties turn the server off.
+/// Returns the AdminServer's port, or `None` if the properties disable it.
 pub(super) fn port(properties: &Pairs) -> Result<Option<u16>, String> {
     let get =
         |key: &str, default: &str| properties.get(key).map_or(default, |value| value.trim()).to_lowercase();
@@ -26,7 +26,8 @@ pub(super) fn port(properties: &Pairs) -> Result<Option<u16>, String> {
         .map_err(|_| format!("Invalid value {port:?} for admin.serverPort: expected a port number"))
 }
 
-/// Answers until it is dropped. Clients do not need this port, so the server goes on without it.
+/// Serves requests until the future is dropped. A failure to bind is only a warning, because clients do not need
+/// this port.
 pub(super) async fn serve(port: Option<u16>) -> Infallible {
     if let Some(port) = port {
         match TcpListener::bind(("0.0.0.0", port)).await {

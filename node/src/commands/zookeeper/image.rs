@@ -67,7 +67,7 @@ pub(crate) fn zk_cli(mut args: Vec<OsString>) -> ExitCode {
     zookeeper_shell(args)
 }
 
-/// Runs `zookeeper-shell`. The first word is its name.
+/// Runs `zookeeper-shell`. The first argument is the program's name.
 pub(crate) fn zookeeper_shell(args: Vec<OsString>) -> ExitCode {
     let args: Vec<String> = args.iter().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
     tools::zookeeper_shell(&args)

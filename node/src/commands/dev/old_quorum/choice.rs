@@ -1,8 +1,9 @@
-//! Compares the metadata logs of the nodes. No IO.
+//! Compares the metadata logs of the nodes, without doing IO.
 //!
-//! As in an election, the log with the highest last epoch and end has every committed record. But an earlier release may
-//! have run the first node as the only voter already, whatever its log. It then used epochs and offsets a second time,
-//! and other nodes appended its records to different ones. So batches are compared by their checksums:
+//! As in a Raft election, the log with the highest last epoch and end offset has every committed record. However,
+//! an earlier release may already have run the first node as the only voter, even with an incomplete log. The
+//! first node then reused epochs and offsets, and other nodes appended its records to their own diverging logs.
+//! Batches are therefore compared by checksum as well:
 //!
 //! ```text
 //!   first node   common │ uncommitted │ alone ...
@@ -15,7 +16,7 @@ use protocol::records::Record;
 use raft::batch::Batch;
 use raft::{OffsetAndEpoch, QuorumState};
 
-/// What the comparison needs to know of a batch.
+/// The summary of a batch that the comparison uses.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Entry {
     base_offset: i64,
@@ -23,11 +24,11 @@ pub(super) struct Entry {
     epoch: i32,
     /// `None` if the entry stands for a snapshot.
     crc: Option<u32>,
-    /// It begins the epoch of a sole voter.
+    /// Whether the batch starts an epoch with only one voter.
     begins_alone: bool,
-    /// It has a change of a client, not only of brokers that come and go.
+    /// Whether the batch has a change made by a client, rather than one caused by nodes starting and stopping.
     has_change: bool,
-    /// It lets another broker than the first serve.
+    /// Whether the batch unfences a broker other than the first.
     has_follower: bool,
 }
 
@@ -76,12 +77,12 @@ pub(super) fn records_of<'a>(batch: &Batch<'a>) -> impl Iterator<Item = Record> 
     values.into_iter().filter_map(|(_, value)| Some(Record::decode(value).ok()?.0))
 }
 
-/// Whether an election state names several voters.
+/// Whether a quorum state lists several voters.
 pub(super) fn has_several(state: Option<&QuorumState>) -> bool {
     state.and_then(|state| state.current_voters.as_ref()).is_some_and(|voters| voters.len() > 1)
 }
 
-/// The metadata log of one node, with its election state.
+/// The metadata log of one node, with its quorum state.
 #[derive(Debug)]
 pub(super) struct History {
     entries: Vec<Entry>,
@@ -89,7 +90,7 @@ pub(super) struct History {
 }
 
 impl History {
-    /// `snapshot` is the newest one. If it ends beyond the batches, it replaces them.
+    /// `snapshot` is the node's latest snapshot. If it ends after the last batch, it replaces `entries`.
     pub(super) fn new(
         entries: Vec<Entry>,
         snapshot: Option<OffsetAndEpoch>,
@@ -114,7 +115,8 @@ impl History {
         of_log.max(self.state.as_ref().map_or(0, |state| state.leader_epoch))
     }
 
-    /// Whether this log has the batch of another one. Those before its start cannot be compared, and count as the same.
+    /// Whether this log contains a batch from another log. A batch before the log start offset cannot be
+    /// compared, and is assumed to match.
     fn has(&self, other: &Entry) -> bool {
         let is_same = |own: &Entry| {
             own.epoch == other.epoch && own.crc.zip(other.crc).is_none_or(|(own, other)| own == other)
@@ -134,40 +136,45 @@ pub(super) fn is_settled(histories: &[History]) -> bool {
     })
 }
 
-/// A node with records that the first node lacks, and that may be committed.
+/// A node that has possibly committed records which the first node lacks.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Rival {
-    /// Its place among the nodes.
+    /// The node's index among the nodes.
     pub(super) node: usize,
-    /// Below this offset, it has the same records as the first node.
+    /// Below this offset, the rival has the same records as the first node.
     pub(super) common_end: i64,
-    /// The end of its own records.
+    /// The end offset of the records that the first node lacks.
     pub(super) end: i64,
-    /// Whether its own records have changes of clients.
+    /// Whether those records include changes made by clients.
     pub(super) has_changes: bool,
-    /// What the first node has written as the only voter, without these records.
+    /// Present if the first node has run as the only voter without those records.
     pub(super) first_alone: Option<Alone>,
 }
 
-/// What has happened under the first node alone.
+/// The activity while the first node was the only voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Alone {
     /// Clients have changed the metadata.
     pub(super) has_changes: bool,
-    /// Other brokers have served.
+    /// Other brokers were unfenced.
     pub(super) has_followers: bool,
 }
 
-/// The best log that would have won an election against that of the first node.
+/// Returns the most up-to-date node among those whose logs would have won an election against the first node.
 pub(super) fn rival(histories: &[History]) -> Option<Rival> {
     let (first, others) = histories.split_first()?;
     let rivals = (1..).zip(others).filter_map(|(node, other)| {
+        // Find the first run of batches that the first node lacks.
         let from = other.entries.iter().position(|entry| !first.has(entry))?;
         let count = other.entries[from..].iter().take_while(|entry| !first.has(entry)).count();
         let own = &other.entries[from..from + count];
         let (common_end, last) = (own.first()?.base_offset, own.last()?);
-        // If this log begins after the point where the two part, nothing is known about the records in between.
+
+        // If this log starts after the point of divergence, the records in between are unknown. They are assumed
+        // to include changes made by clients.
         let is_hidden = from == 0 && common_end > 0;
+
+        // Split the first node's log where it became the only voter.
         let begins = |entry: &Entry| entry.begins_alone && (is_hidden || entry.base_offset >= common_end);
         let alone_from = first.entries.iter().position(begins).unwrap_or(first.entries.len());
         let (before, alone) = first.entries.split_at(alone_from);
@@ -175,6 +182,8 @@ pub(super) fn rival(histories: &[History]) -> Option<Rival> {
             has_changes: alone.iter().any(|entry| entry.has_change),
             has_followers: alone.iter().any(|entry| entry.has_follower),
         });
+
+        // Compare the logs as an election would have, ignoring the batches that the first node wrote alone.
         let has_changes = is_hidden || own.iter().any(|entry| entry.has_change);
         let rival = Rival { node, common_end, end: last.next_offset, has_changes, first_alone };
         (Some(last.position()) > before.last().map(Entry::position)).then_some((last.position(), rival))
