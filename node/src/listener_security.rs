@@ -209,7 +209,7 @@ impl Listener<'_> {
     fn mechanisms(&self) -> Result<Vec<Mechanism>, String> {
         let has_others = self.mechanism_names().any(|name| name != KERBEROS);
         let names = self.mechanism_names().filter(|name| *name != KERBEROS || !has_others);
-        let mechanisms: Result<Vec<_>, _> = names.map(known).collect();
+        let mechanisms: Result<Vec<_>, _> = names.map(parse_mechanism).collect();
         let mechanisms = mechanisms.map_err(|error| format!("sasl.enabled.mechanisms: {error}"))?;
         if mechanisms.is_empty() {
             Err("sasl.enabled.mechanisms is empty".to_owned())
@@ -229,11 +229,11 @@ impl Listener<'_> {
         }
 
         let delay = self.number("connection.failed.authentication.delay.ms", None)?;
-        let most = self.number("sasl.server.max.receive.size", None)?;
+        let max_bytes = self.number("sasl.server.max.receive.size", None)?;
         Ok(SaslListener {
             rules: Arc::new(rules),
             failure_delay: Duration::from_millis(u64::try_from(delay).unwrap_or(0)),
-            max_message_bytes: usize::try_from(most).unwrap_or(0),
+            max_message_bytes: usize::try_from(max_bytes).unwrap_or(0),
         })
     }
 
@@ -264,7 +264,7 @@ impl Listener<'_> {
     fn has_signed_tokens(&self, mechanism: Mechanism) -> Result<bool, String> {
         let is_set = |class: &&str| !class.trim().is_empty();
         let own = self.own(mechanism, HANDLER_KEY).filter(is_set);
-        let is_asked = |key: &&str| self.of_mechanism(mechanism, key).is_some_and(|text| !text.is_empty());
+        let is_configured = |key: &&str| self.of_mechanism(mechanism, key).is_some_and(|text| !text.is_empty());
         if own.and_then(token_class) == Some(SIGNED_TOKEN_VALIDATOR) {
             return Ok(true);
         }
@@ -273,10 +273,10 @@ impl Listener<'_> {
             "Signed tokens need {key}=org.apache.kafka.common.security.oauthbearer.{}",
             SIGNED_TOKEN_VALIDATOR
         );
-        if is_asked(&HANDLER_KEY) && !own.is_some_and(is_unsecured_validator) {
+        if is_configured(&HANDLER_KEY) && !own.is_some_and(is_unsecured_validator) {
             return Err(remedy);
         }
-        for ignored in OF_SIGNED_TOKENS.into_iter().filter(is_asked) {
+        for ignored in SIGNED_TOKEN_PROPERTIES.into_iter().filter(is_configured) {
             tracing::warn!("SECURITY: {ignored} is NOT enforced, so anyone can forge a token. {remedy}");
         }
         Ok(false)
@@ -304,8 +304,8 @@ impl Listener<'_> {
         let get = |key: &str| self.of_mechanism(Mechanism::OauthBearer, key);
         let url = get(KEYS).ok_or_else(|| format!("{KEYS} is needed for signed tokens"))?;
         let keys = self.token_keys(&url, entry).map_err(|error| format!("{KEYS}: {error}"))?;
-        let words = get("sasl.oauthbearer.expected.audience").unwrap_or_default();
-        let audience = words.split(',').map(str::trim).filter(|word| !word.is_empty()).map(str::to_owned);
+        let audience_list = get("sasl.oauthbearer.expected.audience").unwrap_or_default();
+        let audience = audience_list.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned);
         let claim = |name: &str, default: &str| {
             get(&format!("sasl.oauthbearer.{name}.claim.name")).unwrap_or_else(|| default.to_owned())
         };
@@ -369,7 +369,7 @@ impl Listener<'_> {
             return Ok(ClientSecurity::new(tls, None));
         }
         let name = self.reader.properties.value(key).map(|value| value.to_string()).unwrap_or_default();
-        let mechanism = known(&name).map_err(|error| format!("{key}: {error}"))?;
+        let mechanism = parse_mechanism(&name).map_err(|error| format!("{key}: {error}"))?;
         if !self.mechanisms()?.contains(&mechanism) {
             return Err(format!(
                 "{key} must be included in sasl.enabled.mechanisms when SASL is used between nodes: {mechanism}"
@@ -392,14 +392,14 @@ impl Listener<'_> {
 const HANDLER_KEY: &str = "sasl.server.callback.handler.class";
 
 /// The keys that ask for signed tokens.
-const OF_SIGNED_TOKENS: [&str; 4] = [
+const SIGNED_TOKEN_PROPERTIES: [&str; 4] = [
     "sasl.oauthbearer.expected.audience",
     "sasl.oauthbearer.expected.issuer",
     "sasl.oauthbearer.jwks.endpoint.url",
     "sasl.oauthbearer.jwt.validator.class",
 ];
 
-fn known(name: &str) -> Result<Mechanism, String> {
+fn parse_mechanism(name: &str) -> Result<Mechanism, String> {
     Mechanism::from_name(name).ok_or_else(|| {
         format!(
             "{name} is not supported. The supported mechanisms are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and \

@@ -219,12 +219,12 @@ async fn serve(
     let (member, zk_metadata) = member.unzip();
     observer.iter().for_each(|observer| observer.set_controller(handle.clone(), config, &security));
 
-    // The broker takes over the log directories and their locks. On a node without a broker, `held` keeps the
+    // The broker takes over the log directories and their locks. On a node without a broker, `locked_dirs` keeps the
     // directories locked until the shutdown.
     let OpenDirs { dirs, separate_metadata_dir, .. } = dirs;
     let mut ended = handle.ended();
     let mut broker = None;
-    let mut held = Vec::new();
+    let mut locked_dirs = Vec::new();
     if config.is_broker {
         let locked = dirs.into_iter().map(|(dir, id)| LockedDir { dir, id }).collect();
         let control = control.clone();
@@ -242,7 +242,7 @@ async fn serve(
         }
     } else {
         drop(metadata);
-        held = dirs;
+        locked_dirs = dirs;
     }
     announce(config, broker.as_ref(), observer.as_ref(), &handle, slot);
 
@@ -267,11 +267,11 @@ async fn serve(
 
     // The controller's listeners close last, because a quorum leader must still respond to its followers while
     // it hands over its leadership.
-    let left = stop_controller(&handle, member.as_ref()).await;
+    let controller_stopped = stop_controller(&handle, member.as_ref()).await;
     controller_tasks.stop(STOP_GRACE).await;
 
-    drop((held, separate_metadata_dir));
-    left.and(stop)
+    drop((locked_dirs, separate_metadata_dir));
+    controller_stopped.and(stop)
 }
 
 /// Reads the TLS and SASL settings. A keystore that was set at runtime comes first, because the original may be gone.

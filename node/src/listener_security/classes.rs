@@ -35,20 +35,20 @@ const DEFAULT_CLASSES: [(&str, &str); 11] = [
 
 /// Whether this program has the behaviour of the class that a key names.
 pub(crate) fn is_built_in(key: &str, class: &str) -> bool {
-    token_class(class).is_some() || own_name(class).is_some_and(|own| DEFAULT_CLASSES.contains(&(key, own)))
+    token_class(class).is_some() || relative_name(class).is_some_and(|relative| DEFAULT_CLASSES.contains(&(key, relative)))
 }
 
 pub(super) fn is_unsecured_validator(class: &str) -> bool {
-    own_name(class) == Some(UNSECURED_TOKEN_VALIDATOR)
+    relative_name(class) == Some(UNSECURED_TOKEN_VALIDATOR)
 }
 
 /// A class for issued tokens, by its name of today or before 4.0.
 pub(super) fn token_class(class: &str) -> Option<&'static str> {
-    let own = own_name(class)?.strip_prefix("oauthbearer.")?;
-    TOKEN_CLASSES.into_iter().find(|known| *known == own.trim_start_matches("secured."))
+    let relative = relative_name(class)?.strip_prefix("oauthbearer.")?;
+    TOKEN_CLASSES.into_iter().find(|known| *known == relative.trim_start_matches("secured."))
 }
 
-fn own_name(class: &str) -> Option<&str> {
+fn relative_name(class: &str) -> Option<&str> {
     class.trim().strip_prefix(PACKAGE)
 }
 

@@ -41,7 +41,7 @@ pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
         .iter()
         .map(|own| ListenerKeys::new(Layers::of(&config.properties), &own.name, own.protocol))
         .collect();
-    let right_names: Vec<String> =
+    let correct_names: Vec<String> =
         listeners.iter().flat_map(|listener| PROTECTIONS.map(|key| listener.name_of(key))).collect();
     let set = config.properties.originals().map(|(name, value)| (name, value.trim()));
     let mut warnings = warnings(config, &listeners);
@@ -50,9 +50,9 @@ pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
             return Err(format!("{name} is a security setting that this node would not enforce: {reason}"));
         }
         // The key of a listener `SASL_PLAIN` is no misspelt key of a listener `SASL`.
-        let is_right = right_names.iter().any(|right| right == name);
+        let is_correct = correct_names.iter().any(|correct| correct == name);
         let reason =
-            listeners.iter().filter(|_| !is_right).find_map(|listener| misspelt(listener, name, value));
+            listeners.iter().filter(|_| !is_correct).find_map(|listener| misspelt(listener, name, value));
         let reason = reason.or_else(|| lost_client_auth(config, &listeners, name, value));
         if let Some(reason) = reason.or_else(|| without_authorizer(config, name, value)) {
             warnings.push(format!("SECURITY: {name} is NOT enforced: {reason}"));
@@ -62,8 +62,8 @@ pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
 }
 
 /// A name without what people get wrong: capitals, and the signs between words.
-fn squeezed(name: &str) -> String {
-    name.chars().filter(char::is_ascii_alphanumeric).map(|letter| letter.to_ascii_lowercase()).collect()
+fn normalized(name: &str) -> String {
+    name.chars().filter(char::is_ascii_alphanumeric).map(|character| character.to_ascii_lowercase()).collect()
 }
 
 /// Why a key is meant for this listener and does not reach it. It does no harm if the listener has the value anyway.
@@ -71,8 +71,8 @@ fn misspelt(listener: &ListenerKeys<'_>, name: &str, value: &str) -> Option<Stri
     if !listener.has_tls() && !listener.has_sasl() {
         return None;
     }
-    let written = squeezed(name);
-    let key = PROTECTIONS.into_iter().find(|key| written.ends_with(&squeezed(key)))?;
+    let written = normalized(name);
+    let key = PROTECTIONS.into_iter().find(|key| written.ends_with(&normalized(key)))?;
     let is_of_tls = key.starts_with("ssl.");
     let is_concerned = if is_of_tls { listener.has_tls() } else { listener.has_sasl() };
     if !is_concerned || listener.get(key).map(str::trim) == Some(value) {
@@ -82,8 +82,8 @@ fn misspelt(listener: &ListenerKeys<'_>, name: &str, value: &str) -> Option<Stri
     let own =
         of_mechanisms.chain([key.to_owned()]).filter(|own| listener.own(own).map(str::trim) != Some(value));
     let mut names = own.map(|own| listener.name_of(&own)).chain([key.to_owned()]);
-    let right = names.find(|right| right != name && squeezed(right) == written)?;
-    Some(format!("the correct name is {right}. In an environment variable, write __ for _ and ___ for -"))
+    let correct = names.find(|correct| correct != name && normalized(correct) == written)?;
+    Some(format!("the correct name is {correct}. In an environment variable, write __ for _ and ___ for -"))
 }
 
 /// Why a key that asks for certificates of clients reaches no listener.
@@ -93,7 +93,7 @@ fn lost_client_auth(
     name: &str,
     value: &str,
 ) -> Option<String> {
-    let written = squeezed(name);
+    let written = normalized(name);
     let is_about_it = written.contains("clientauth")
         && ["ssl", "tls", "listener"].iter().any(|start| written.starts_with(start));
     if !is_about_it || name == CLIENT_AUTH || ["none", "false"].contains(&value.to_lowercase().as_str()) {
@@ -137,7 +137,7 @@ fn unsupported(listeners: &[ListenerKeys<'_>], name: &str, value: &str) -> Optio
 /// Why a property about authorization has no effect.
 fn without_authorizer(config: &NodeConfig, name: &str, value: &str) -> Option<String> {
     let restricts = name == "allow.everyone.if.no.acl.found" && !value.eq_ignore_ascii_case("true");
-    (config.authorizer.is_none() && (restricts || squeezed(name).starts_with("authorizerclass")))
+    (config.authorizer.is_none() && (restricts || normalized(name).starts_with("authorizerclass")))
         .then(|| format!("without {AUTHORIZER}, all operations are allowed"))
 }
 
@@ -147,7 +147,7 @@ fn warnings(config: &NodeConfig, listeners: &[ListenerKeys<'_>]) -> Vec<String> 
     if config.authorizer.is_none() && set("super.users").is_some() {
         warnings.push(format!("super.users has no effect: without {AUTHORIZER}, all operations are allowed"));
     }
-    if set(CLIENT_AUTH).is_some_and(|wanted| wanted != "none") {
+    if set(CLIENT_AUTH).is_some_and(|mode| mode != "none") {
         let left_out =
             listeners.iter().filter(|listener| listener.has_tls() && listener.get(CLIENT_AUTH).is_none());
         warnings.extend(left_out.map(|listener| {

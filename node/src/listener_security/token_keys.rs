@@ -34,15 +34,15 @@ struct LoadedKeys {
     stamp: Option<(SystemTime, u64)>,
     keys: Arc<KeySet>,
     /// Why there is no key.
-    trouble: Option<String>,
+    problem: Option<String>,
 }
 
 impl KeyFile {
     pub(super) fn open(path: String) -> Result<Self, String> {
         let mut known = LoadedKeys::default();
         known.renew(&path);
-        match known.trouble {
-            Some(trouble) => Err(format!("{path}: {trouble}")),
+        match known.problem {
+            Some(problem) => Err(format!("{path}: {problem}")),
             None => Ok(Self { path, known: Mutex::new(known) }),
         }
     }
@@ -58,14 +58,14 @@ impl LoadedKeys {
         let bytes = read_small_file(path).map_err(|error| error.to_string());
         // A lack of open files passes without a change of the file.
         self.stamp = stamp.filter(|_| bytes.is_ok());
-        let (keys, trouble) =
+        let (keys, problem) =
             match bytes.and_then(|bytes| KeySet::parse(&bytes).map_err(|error| error.to_string())) {
                 Ok(keys) if keys.is_empty() => (keys, Some(NO_KEY.to_owned())),
                 Ok(keys) => (keys, None),
                 Err(error) => (KeySet::default(), Some(error)),
             };
         self.keys = Arc::new(keys);
-        std::mem::replace(&mut self.trouble, trouble) != self.trouble
+        std::mem::replace(&mut self.problem, problem) != self.problem
     }
 }
 
@@ -73,9 +73,9 @@ impl KeySource for KeyFile {
     fn keys(&self) -> Arc<KeySet> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if known.renew(&self.path)
-            && let Some(trouble) = &known.trouble
+            && let Some(problem) = &known.problem
         {
-            tracing::warn!("All signed tokens are refused: {}: {trouble}", self.path);
+            tracing::warn!("All signed tokens are refused: {}: {problem}", self.path);
         }
         known.keys.clone()
     }
@@ -117,15 +117,15 @@ impl KeyServer {
         let running = CancellationToken::new();
         let (first, begun): (SyncSender<_>, Receiver<Result<(), String>>) = sync_channel(1);
         let fetcher = JwksFetcher { endpoint, refresh, backoff };
-        let (of_thread, stop) = (shared.clone(), running.clone());
+        let (thread_shared, stop) = (shared.clone(), running.clone());
         let started = thread::Builder::new().name("token-keys".to_owned()).spawn(move || {
             let work = async {
-                let got = fetcher.get(&of_thread, Some(fetcher.backoff.max())).await;
+                let got = fetcher.get(&thread_shared, Some(fetcher.backoff.max())).await;
                 let is_usable = got.is_ok();
                 // The node may have given up its start.
                 let _ = first.send(got);
                 if is_usable {
-                    fetcher.keep(&of_thread).await;
+                    fetcher.refresh_forever(&thread_shared).await;
                 }
             };
             if let Ok(runtime) = runtime() {
@@ -176,12 +176,12 @@ impl JwksFetcher {
         }
     }
 
-    async fn keep(&self, shared: &Shared) {
+    async fn refresh_forever(&self, shared: &Shared) {
         loop {
-            let asked = Instant::now();
+            let last_fetch = Instant::now();
             // Either is a reason to ask again.
             let _ = tokio::time::timeout(self.refresh, shared.missing.notified()).await;
-            tokio::time::sleep_until(asked + MIN_REFRESH_INTERVAL.min(self.refresh)).await;
+            tokio::time::sleep_until(last_fetch + MIN_REFRESH_INTERVAL.min(self.refresh)).await;
             // It only ends with a response.
             let _ = self.get(shared, None).await;
         }

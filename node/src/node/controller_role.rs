@@ -37,13 +37,13 @@ pub(crate) struct ControllerConnectionState {
     /// Who sends the requests.
     requester: Requester,
     /// The memory that the last request keeps until its response.
-    kept_bytes: usize,
+    retained_bytes: usize,
 }
 
 impl Reception for ControllerService {
     fn open(&self, info: &ConnectionInfo) -> ControllerConnectionState {
         let requester = Requester { principal: info.principal.clone(), host: info.peer.ip() };
-        ControllerConnectionState { listener: info.listener.clone(), broker: None, requester, kept_bytes: 0 }
+        ControllerConnectionState { listener: info.listener.clone(), broker: None, requester, retained_bytes: 0 }
     }
 
     fn logged_in(&self, state: &mut ControllerConnectionState, principal: &Arc<Principal>) {
@@ -84,37 +84,37 @@ impl Service for ControllerService {
         let Ok(header) = RequestHeader::parse(frame) else {
             return RequestOutcome::Close("undecodable request header".to_owned());
         };
-        let is_taken = versions::is_taken(Listener::Controller, header.api_key, header.api_version);
-        if header.api_key == ApiKey::API_VERSIONS && !is_taken {
-            let mut answer = bytes::BytesMut::new();
+        let is_supported = versions::is_taken(Listener::Controller, header.api_key, header.api_version);
+        if header.api_key == ApiKey::API_VERSIONS && !is_supported {
+            let mut response = bytes::BytesMut::new();
             api_versions::put_api_versions_unsupported(
                 Listener::Controller,
                 header.correlation_id,
-                &mut answer,
+                &mut response,
             );
-            push_frame(out, &answer);
+            push_frame(out, &response);
             return RequestOutcome::Answered;
         }
         if [ApiKey::SASL_HANDSHAKE, ApiKey::SASL_AUTHENTICATE].contains(&header.api_key) {
-            return out_of_place(frame, out);
+            return reject_sasl_request(frame, out);
         }
         let body = &frame[header.body_start..];
         // A malformed request counts as 0 bytes here. The handler refuses it.
         let decoded = guard::check(header.api_key, header.api_version, body).map_or(0, |c| c.decoded_bytes);
-        state.kept_bytes = frame.len() + decoded;
+        state.retained_bytes = frame.len() + decoded;
         state.broker = self.handle.note_heartbeat(&header, body, state.broker.take());
         let body = Bytes::copy_from_slice(body);
         let (handle, listener) = (self.handle.clone(), state.listener.clone());
         let requester = state.requester.clone();
         let principal = requester.principal.clone();
         RequestOutcome::Exclusive(Box::pin(async move {
-            let answer = handle.handle((&listener, requester), &header, body).await;
-            match answer {
-                Ok(answer) => {
+            let response = handle.handle((&listener, requester), &header, body).await;
+            match response {
+                Ok(response) => {
                     let mut out = Outbox::new();
                     match translation {
-                        Some(translation) => push_frame(&mut out, &translation.response(&answer.bytes).ok()?),
-                        None => push_frame(&mut out, &answer.bytes),
+                        Some(translation) => push_frame(&mut out, &translation.response(&response.bytes).ok()?),
+                        None => push_frame(&mut out, &response.bytes),
                     }
                     Some(out)
                 }
@@ -127,16 +127,16 @@ impl Service for ControllerService {
     }
 
     fn kept(&self, state: &mut ControllerConnectionState) -> Kept {
-        Kept::bytes(state.kept_bytes)
+        Kept::bytes(state.retained_bytes)
     }
 }
 
 /// Answers a login on a connection that needs none.
-fn out_of_place(frame: &[u8], out: &mut Outbox) -> RequestOutcome {
+fn reject_sasl_request(frame: &[u8], out: &mut Outbox) -> RequestOutcome {
     let header = HeaderView::parse(frame).ok();
     match header.as_ref().and_then(security::sasl::server::answer_out_of_place) {
-        Some(answer) => {
-            push_frame(out, &answer);
+        Some(response) => {
+            push_frame(out, &response);
             RequestOutcome::Answered
         }
         None => RequestOutcome::Close("cannot respond to a SASL request".to_owned()),
@@ -167,14 +167,14 @@ impl ControllerChannel for ControllerLink {
         let own_timeout =
             if self.leniency.waits_for_slow_nodes() { forward_timeout } else { self.own_timeout };
         Box::pin(async move {
-            let answer = match origin {
+            let encoded = match origin {
                 Origin::Broker => active.call(request, own_timeout).await,
                 Origin::Client(client) | Origin::BrokerFor(client) => {
                     active.forward(request, client, forward_timeout).await
                 }
             };
-            let answer = answer.map_err(|_| ControllerUnavailable)?;
-            Ok(ControllerResponse { response: answer.bytes, committed_offset: answer.committed_offset })
+            let encoded = encoded.map_err(|_| ControllerUnavailable)?;
+            Ok(ControllerResponse { response: encoded.bytes, committed_offset: encoded.committed_offset })
         })
     }
 

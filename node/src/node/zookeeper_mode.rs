@@ -72,13 +72,13 @@ pub(crate) fn join(
         connect: zookeeper.connect.clone(),
         session_timeout: millis(zookeeper.session_timeout_ms),
     };
-    let patience = millis(zookeeper.connection_timeout_ms);
+    let connection_timeout = millis(zookeeper.connection_timeout_ms);
     tracing::info!(
         target: "kafka.zookeeper.ZooKeeperClient",
-        "[ZooKeeperClient Kafka server] Waiting for a session with ZooKeeper at {}, for at most {patience:?}",
+        "[ZooKeeperClient Kafka server] Waiting for a session with ZooKeeper at {}, for at most {connection_timeout:?}",
         ensemble.connect
     );
-    let joining = Joining::connect(ensemble, patience)?;
+    let joining = Joining::connect(ensemble, connection_timeout)?;
     let cluster_id = joining.cluster_id(&protocol::base64_id(random_id()))?;
     let dirs = log_dirs::zookeeper::open(config)?;
     let known = zookeeper.broker_id.or(dirs.broker_id());
@@ -127,7 +127,7 @@ pub(crate) async fn start(
     // `ZkBroker` owns the observer, and `ZkMetadata` owns `ZkBroker`. A strong reference here would make a cycle, and keep
     // both and the runtime alive after the node stops.
     let known = Arc::new(zk_metadata.clone());
-    let (follower, observed, turn) = (member.clone(), Arc::downgrade(&known), zk_metadata.turn());
+    let (follower, weak_metadata, update_lock) = (member.clone(), Arc::downgrade(&known), zk_metadata.turn());
     let advertiser = Advertiser {
         node_id: config.node_id,
         fixed: config.properties.clone(),
@@ -137,9 +137,9 @@ pub(crate) async fn start(
     let following = control.spawn(async move {
         let observe = move |znodes: Vec<_>| {
             advertiser.observe(&znodes);
-            observed.upgrade().map_or(-1, |zk_metadata| zk_metadata.observe(&znodes))
+            weak_metadata.upgrade().map_or(-1, |zk_metadata| zk_metadata.observe(&znodes))
         };
-        follower.follow(Arc::new(observe), turn).await
+        follower.follow(Arc::new(observe), update_lock).await
     });
     following.await.map_err(std::io::Error::other)?.map_err(std::io::Error::other)?;
     control.spawn(follow_controller(zk_metadata.controller(), leader_sender));
@@ -211,7 +211,7 @@ impl ControllerChannel for MemberLink {
     fn call(&self, origin: Origin, request: Bytes) -> ControllerCall {
         let (channel, timeout) = (self.channel.clone(), self.timeout);
         Box::pin(async move {
-            answer(match origin {
+            to_controller_response(match origin {
                 Origin::Broker => channel.call(request, timeout).await,
                 Origin::Client(client) => channel.forward(request, client, timeout).await,
                 Origin::BrokerFor(client) => channel.forward_to_controller(request, client, timeout).await,
@@ -221,7 +221,7 @@ impl ControllerChannel for MemberLink {
 
     fn answer_here(&self, request: Bytes) -> ControllerCall {
         let (channel, timeout) = (self.channel.clone(), self.timeout);
-        Box::pin(async move { answer(channel.answer_here(request, timeout).await) })
+        Box::pin(async move { to_controller_response(channel.answer_here(request, timeout).await) })
     }
 
     fn lost_touch(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
@@ -233,7 +233,7 @@ impl ControllerChannel for MemberLink {
     }
 }
 
-fn answer(answer: Result<EncodedResponse, Unavailable>) -> Result<ControllerResponse, ControllerUnavailable> {
-    let EncodedResponse { bytes, committed_offset, .. } = answer.map_err(|_| ControllerUnavailable)?;
+fn to_controller_response(result: Result<EncodedResponse, Unavailable>) -> Result<ControllerResponse, ControllerUnavailable> {
+    let EncodedResponse { bytes, committed_offset, .. } = result.map_err(|_| ControllerUnavailable)?;
     Ok(ControllerResponse { response: bytes, committed_offset })
 }

@@ -64,8 +64,8 @@ pub(super) async fn live(observed: &Observed) -> HealthVerdict {
         }
     };
     let (data, control, controller) = tokio::join!(
-        turn("the clients' runtime", &observed.data),
-        turn("the heartbeats' runtime", &observed.control),
+        check_runtime("the clients' runtime", &observed.data),
+        check_runtime("the heartbeats' runtime", &observed.control),
         controller,
     );
     let reasons = [data, control, controller].into_iter().flatten().collect();
@@ -73,13 +73,13 @@ pub(super) async fn live(observed: &Observed) -> HealthVerdict {
 }
 
 /// Checks that a runtime runs a new task.
-fn turn(name: &'static str, runtime: &Handle) -> impl Future<Output = Option<String>> {
-    let asked = runtime.spawn(async {});
+fn check_runtime(name: &'static str, runtime: &Handle) -> impl Future<Output = Option<String>> {
+    let task = runtime.spawn(async {});
     async move {
-        let abort = asked.abort_handle();
-        let answered = tokio::time::timeout(LIVENESS_TIMEOUT, asked).await;
+        let abort = task.abort_handle();
+        let completed = tokio::time::timeout(LIVENESS_TIMEOUT, task).await;
         abort.abort();
-        answered.is_err().then(|| stuck(name))
+        completed.is_err().then(|| stuck(name))
     }
 }
 
@@ -136,14 +136,14 @@ pub(super) async fn ready(observed: &Observed) -> HealthVerdict {
 ///
 /// Falling behind later does not count: under load, that could take all brokers out of service at once.
 pub(super) async fn caught_up(observed: &Observed) -> HealthVerdict {
-    let mut verdict = ready(observed).await;
-    if verdict.reasons.is_empty() && !observed.has_caught_up.load(Ordering::Relaxed) {
+    let mut result = ready(observed).await;
+    if result.reasons.is_empty() && !observed.has_caught_up.load(Ordering::Relaxed) {
         match observed.probe.replicas_out_of_sync() {
             0 => observed.has_caught_up.store(true, Ordering::Relaxed),
-            count => verdict.reasons.push(format!("replicas that are not in sync yet: {count}")),
+            count => result.reasons.push(format!("replicas that are not in sync yet: {count}")),
         }
     }
-    verdict
+    result
 }
 
 /// The reasons why a node that is otherwise ready cannot take over from its peers yet. As with [`caught_up`], the first
@@ -188,9 +188,9 @@ mod tests {
         });
         held_now.recv().unwrap();
         // Only the stuck runtime is named. The test waits for the real time limit, because another thread is involved.
-        let verdict = live(&observed).await;
-        assert_eq!(verdict.reasons, ["the clients' runtime has not responded for 5 s"]);
-        assert!(verdict.to_json().contains("\"status\":\"not live\""));
+        let result = live(&observed).await;
+        assert_eq!(result.reasons, ["the clients' runtime has not responded for 5 s"]);
+        assert!(result.to_json().contains("\"status\":\"not live\""));
         drop(release);
         assert!(live(&observed).await.reasons.is_empty());
         assert_eq!(

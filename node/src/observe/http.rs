@@ -106,13 +106,13 @@ where
 
 async fn respond(request: Request<Incoming>, observed: Arc<Observed>) -> Response<Full<Bytes>> {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
-        let mut refused = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET or HEAD\n".to_owned());
-        refused.headers_mut().insert(ALLOW, GET_AND_HEAD);
-        return refused;
+        let mut rejection = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET or HEAD\n".to_owned());
+        rejection.headers_mut().insert(ALLOW, GET_AND_HEAD);
+        return rejection;
     }
     match request.uri().path() {
         "/metrics" => response(StatusCode::OK, TEXT, observed.metrics()),
-        "/health/live" => verdict(&health::live(&observed).await),
+        "/health/live" => health_response(&health::live(&observed).await),
         // A query instead of a path, so that the same probe works with older releases, which ignore it.
         "/health/ready" => {
             let mut ready = match has_parameter(&request, "caught-up") {
@@ -122,7 +122,7 @@ async fn respond(request: Request<Incoming>, observed: Arc<Observed>) -> Respons
             if ready.reasons.is_empty() && has_parameter(&request, "peers") {
                 ready.reasons = health::peer_problems(&observed).await;
             }
-            verdict(&ready)
+            health_response(&ready)
         }
         _ => response(
             StatusCode::NOT_FOUND,
@@ -136,9 +136,9 @@ fn has_parameter(request: &Request<Incoming>, name: &str) -> bool {
     request.uri().query().unwrap_or_default().split('&').any(|pair| pair.split('=').next() == Some(name))
 }
 
-fn verdict(verdict: &HealthVerdict) -> Response<Full<Bytes>> {
-    let status = if verdict.reasons.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    response(status, JSON, verdict.to_json())
+fn health_response(result: &HealthVerdict) -> Response<Full<Bytes>> {
+    let status = if result.reasons.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    response(status, JSON, result.to_json())
 }
 
 /// A response that must not be cached.

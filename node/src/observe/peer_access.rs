@@ -44,7 +44,7 @@ pub(crate) struct PeerAccess {
 #[derive(Debug, PartialEq, Eq)]
 enum Outcome {
     Accepted,
-    Refused(String),
+    Rejected(String),
     Unknown,
 }
 
@@ -114,8 +114,8 @@ fn reasons(own: Vec<Outcome>, mut others: Vec<Outcome>) -> Vec<String> {
         others.clear();
     }
 
-    let refusal = |outcome| if let Outcome::Refused(reason) = outcome { Some(reason) } else { None };
-    let mut reasons: Vec<_> = own.into_iter().chain(others).filter_map(refusal).collect();
+    let rejection = |outcome| if let Outcome::Rejected(reason) = outcome { Some(reason) } else { None };
+    let mut reasons: Vec<_> = own.into_iter().chain(others).filter_map(rejection).collect();
     reasons.sort();
     reasons
 }
@@ -129,7 +129,7 @@ async fn try_listener(
 ) -> Outcome {
     let send =
         async { Connection::open(&host, port, limits).await?.request_in(FETCH_VERSION, &request).await };
-    let refused = |why: &str| Outcome::Refused(format!("{name} at {host}:{port} refuses this node: {why}"));
+    let rejected = |why: &str| Outcome::Rejected(format!("{name} at {host}:{port} refuses this node: {why}"));
 
     match tokio::time::timeout(TIMEOUT, Box::pin(send)).await {
         Ok(Ok(response)) => {
@@ -138,15 +138,15 @@ async fn try_listener(
                 partitions.map(|partition| partition.error_code).chain([response.error_code]).map(ErrorCode);
             let denials = [ErrorCode::CLUSTER_AUTHORIZATION_FAILED, ErrorCode::TOPIC_AUTHORIZATION_FAILED];
             match codes.any(|code| denials.contains(&code)) {
-                true => refused("its principal is not a super user, and has no ACL for ClusterAction"),
+                true => rejected("its principal is not a super user, and has no ACL for ClusterAction"),
                 false => Outcome::Accepted,
             }
         }
         Ok(Err(error @ (ClientError::Tls(_) | ClientError::Authentication(_)))) => {
-            refused(&error.to_string())
+            rejected(&error.to_string())
         }
         Ok(Err(ClientError::Disconnected)) => {
-            refused("it closed the connection. It may use another security protocol")
+            rejected("it closed the connection. It may use another security protocol")
         }
         Ok(Err(_)) | Err(_) => Outcome::Unknown,
     }
@@ -158,9 +158,9 @@ mod tests {
 
     #[test]
     fn refusal_by_another_broker_counts_only_if_none_accepts_this_node() {
-        let refused = |reason: &str| Outcome::Refused(reason.to_owned());
-        assert_eq!(reasons(vec![Outcome::Accepted], vec![refused("a"), Outcome::Unknown]), ["a"]);
-        assert_eq!(reasons(vec![refused("own")], vec![refused("a"), Outcome::Accepted]), ["own"]);
+        let rejected = |reason: &str| Outcome::Rejected(reason.to_owned());
+        assert_eq!(reasons(vec![Outcome::Accepted], vec![rejected("a"), Outcome::Unknown]), ["a"]);
+        assert_eq!(reasons(vec![rejected("own")], vec![rejected("a"), Outcome::Accepted]), ["own"]);
         assert!(reasons(vec![Outcome::Unknown], vec![Outcome::Unknown]).is_empty());
     }
 }

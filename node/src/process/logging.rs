@@ -104,7 +104,7 @@ pub(crate) fn name_nodes() {
 }
 
 /// The node that this thread belongs to, if there are several.
-fn speaking_node() -> Option<i32> {
+fn current_node_id() -> Option<i32> {
     HAS_SEVERAL_NODES
         .load(Ordering::Relaxed)
         .then(net::process::Process::current)?
@@ -132,7 +132,7 @@ where
         mut out: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let Some(node) = speaking_node() else { return self.0.format_event(ctx, out, event) };
+        let Some(node) = current_node_id() else { return self.0.format_event(ctx, out, event) };
 
         let mut line = String::new();
         self.0.format_event(ctx, Writer::new(&mut line), event)?;
@@ -160,7 +160,7 @@ where
         ctx.format_fields(Writer::new(&mut OneLine(&mut out)), event)?;
 
         // Scripts match the level together with the start of the message, so the node follows the message.
-        if let Some(node) = speaking_node() {
+        if let Some(node) = current_node_id() {
             write!(out, " [node {node}]")?;
         }
         writeln!(out, " ({})", event.metadata().target())

@@ -18,13 +18,13 @@ pub(crate) fn end_the_process() {
             return;
         }
         print(info);
-        let place = info.location().map(ToString::to_string).unwrap_or_default();
+        let location = info.location().map(ToString::to_string).unwrap_or_default();
         let reason = info.payload_as_str().unwrap_or("no panic message");
         if net::tasks::is_contained() {
-            tracing::error!("A connection failed at {place}: {reason}");
+            tracing::error!("A connection failed at {location}: {reason}");
             return;
         }
-        tracing::error!("The node failed at {place}. Exiting: {reason}");
+        tracing::error!("The node failed at {location}. Exiting: {reason}");
         std::process::exit(STATUS);
     }));
 }

@@ -11,9 +11,9 @@ const OPEN_FILES: [u64; 2] = [1 << 20, 10_240];
 /// Raises the limit of open files as far as the system allows. Returns the limit, if there is one.
 pub(crate) fn raise_open_files() -> Option<u64> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    for wanted in OPEN_FILES.map(|wanted| wanted.min(maximum.unwrap_or(u64::MAX))) {
-        let has_enough = current.is_none_or(|current| current >= wanted);
-        if has_enough || setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum }).is_ok() {
+    for limit in OPEN_FILES.map(|limit| limit.min(maximum.unwrap_or(u64::MAX))) {
+        let has_enough = current.is_none_or(|current| current >= limit);
+        if has_enough || setrlimit(Resource::Nofile, Rlimit { current: Some(limit), maximum }).is_ok() {
             break;
         }
     }

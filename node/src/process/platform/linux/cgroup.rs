@@ -50,8 +50,8 @@ fn group_limit(line: &str, mounts: &str) -> Option<u64> {
 
 /// Parses a line of `mountinfo`, if it mounts the hierarchy that has the memory controller.
 fn mount(line: &str, is_v1: bool) -> Option<Mount> {
-    let (place, file_system) = line.split_once(" - ")?;
-    let is_wanted = match file_system.split(' ').collect::<Vec<_>>()[..] {
+    let (mount_fields, file_system) = line.split_once(" - ")?;
+    let is_memory_hierarchy = match file_system.split(' ').collect::<Vec<_>>()[..] {
         ["cgroup", _, options] => is_v1 && has_memory(options),
         ["cgroup2", ..] => !is_v1,
         _ => false,
@@ -59,8 +59,8 @@ fn mount(line: &str, is_v1: bool) -> Option<Mount> {
 
     // The kernel escapes these characters in a path. The names of systemd's groups can have a backslash.
     let mut paths =
-        place.split(' ').skip(3).map(|path| path.replace("\\040", " ").replace("\\134", "\\").into());
-    is_wanted.then_some(Mount { root: paths.next()?, point: paths.next()? })
+        mount_fields.split(' ').skip(3).map(|path| path.replace("\\040", " ").replace("\\134", "\\").into());
+    is_memory_hierarchy.then_some(Mount { root: paths.next()?, point: paths.next()? })
 }
 
 fn has_memory(list: &str) -> bool {
