@@ -1,4 +1,4 @@
-//! Applies minikafka's own properties, and warns of misspelled ones.
+//! Applies minikafka's own properties, and warns about misspelled properties.
 
 pub(crate) mod certificate_watcher;
 #[cfg(test)]

@@ -41,7 +41,7 @@ use self::classes::{SIGNED_TOKEN_VALIDATOR, is_unsecured_validator, token_class}
 use self::token_keys::{KeyFile, KeyServer};
 
 const KERBEROS: &str = "GSSAPI";
-/// The time for one request to a server with the keys for tokens.
+/// The timeout of one request to the JWKS endpoint.
 const JWKS_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How the connections of a node are protected.
@@ -51,22 +51,23 @@ pub(crate) struct NodeSecurity {
     pub(crate) to_brokers: ClientSecurity,
     /// For connections to controllers.
     pub(crate) to_controllers: ClientSecurity,
-    /// The listeners with TLS that this node has or connects to.
+    /// The TLS listeners that this node serves or connects to.
     pub(crate) stores: Vec<ListenerStores>,
 }
 
 impl NodeSecurity {
-    /// Reads the keys and the files that they name. `java_options` are those of Kafka's scripts.
+    /// Reads the properties and the files that they name. `java_options` are JVM options, as in `KAFKA_OPTS`.
     ///
     /// # Errors
     ///
-    /// A listener cannot be protected as its keys say. The text names the key, and shows no secret.
+    /// A listener's security properties are invalid. The message names the property, and contains no secret.
     pub(crate) fn read(config: &NodeConfig, java_options: &str) -> Result<Self, String> {
         ignored_keys::check_java_options(config, java_options)?;
         let file = jaas::named_file(java_options, settings::properties::jaas_text)
             .map_err(|error| error.to_string())
             .inspect_err(|error| tracing::warn!("The JAAS file cannot be used: {error}"));
         let reader = Reader { properties: &config.properties, jaas: file };
+
         let mut listeners = BTreeMap::new();
         for endpoint in &config.listeners {
             let keys = reader.listener(&endpoint.name, endpoint.protocol);
@@ -74,6 +75,8 @@ impl NodeSecurity {
                 keys.protection().map_err(|error| format!("Listener {}: {error}", endpoint.name))?;
             listeners.insert(endpoint.name.clone(), protection);
         }
+
+        // An outgoing connection uses the properties of the listener that it connects to.
         let outgoing = |name: Option<&String>, mechanism: &str| {
             let protocol = name.and_then(|name| config.protocols.get(name));
             let (Some(name), Some(protocol)) = (name, protocol) else { return Ok(ClientSecurity::default()) };
@@ -93,11 +96,12 @@ impl NodeSecurity {
         Ok(Self { stores: security.find_stores(config), ..security })
     }
 
-    /// How the clients of a listener prove who they are.
+    /// Returns the TLS and SASL settings of a listener.
     pub(crate) fn of_listener(&self, name: &str) -> Protection {
         self.listeners.get(name).cloned().unwrap_or_default()
     }
 
+    /// Collects the TLS settings of each listener, incoming and outgoing, so that their certificates can be reloaded.
     fn find_stores(&self, config: &NodeConfig) -> Vec<ListenerStores> {
         let of = |name: &String, protocol: SecurityProtocol| {
             let incoming = self.of_listener(name).tls;
@@ -129,7 +133,7 @@ impl NodeSecurity {
 
 struct Reader<'a> {
     properties: &'a StaticConfig,
-    /// An unreadable file is an error only with SASL. Without it, Apache Kafka starts too.
+    /// The JAAS file. As in Apache Kafka, an unreadable file is an error only if a listener uses SASL.
     jaas: Result<JaasFile, String>,
 }
 
@@ -140,10 +144,10 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// One listener with its keys.
+/// One listener and its properties.
 struct Listener<'a> {
     reader: &'a Reader<'a>,
-    /// In lower case.
+    /// The listener's name in lower case.
     name: String,
     keys: ListenerKeys<'a>,
 }
@@ -153,17 +157,17 @@ impl Listener<'_> {
         self.keys.get(key).map(str::to_owned)
     }
 
-    /// The text that is set for one mechanism of this listener.
+    /// Returns the value of `listener.name.L.M.KEY`, without any fallback.
     fn own(&self, mechanism: Mechanism, key: &str) -> Option<&str> {
         self.keys.own(&format!("{}.{key}", mechanism.name().to_lowercase()))
     }
 
-    /// The text that counts for a mechanism. Spaces at its ends do not belong to it.
+    /// Returns the trimmed value of a property for a mechanism, falling back to the listener's value.
     fn of_mechanism(&self, mechanism: Mechanism, key: &str) -> Option<String> {
         self.own(mechanism, key).or_else(|| self.keys.get(key)).map(|text| text.trim().to_owned())
     }
 
-    /// A number, which may be the default. What is set for the mechanism has priority.
+    /// Returns a numeric property from the first level that sets it: mechanism, listener, node or default.
     fn number(&self, key: &str, mechanism: Option<Mechanism>) -> Result<i64, String> {
         let own = mechanism.and_then(|mechanism| self.own(mechanism, key));
         match own.or_else(|| self.keys.own(key)) {
@@ -199,13 +203,13 @@ impl Listener<'_> {
         TlsListener::new(&settings, rules)
     }
 
-    /// `sasl.enabled.mechanisms`.
+    /// Returns the names in `sasl.enabled.mechanisms`.
     fn mechanism_names(&self) -> impl Iterator<Item = &str> {
         let text = self.keys.get("sasl.enabled.mechanisms").unwrap_or(KERBEROS);
         text.split(',').map(str::trim).filter(|name| !name.is_empty())
     }
 
-    /// The enabled mechanisms. Kerberos is left out, unless that would leave none.
+    /// Returns the enabled mechanisms. Kerberos is skipped if there are others, and is an error otherwise.
     fn mechanisms(&self) -> Result<Vec<Mechanism>, String> {
         let has_others = self.mechanism_names().any(|name| name != KERBEROS);
         let names = self.mechanism_names().filter(|name| *name != KERBEROS || !has_others);
@@ -259,8 +263,11 @@ impl Listener<'_> {
         Ok(Offer { way, max_session_ms })
     }
 
-    /// Whether the listener has Kafka's handler for signed tokens. Without it, everybody gets in under any name. So a handler that
-    /// is the wrong one, or under a key that does not count, is an error. Without any handler, Kafka ignores the other keys.
+    /// Whether the listener is configured with Kafka's callback handler for signed tokens.
+    ///
+    /// Without that handler, anyone can authenticate under any name. It is therefore an error to set a different
+    /// handler, or to set the handler without its listener and mechanism prefix. If no handler is set, Kafka ignores the
+    /// other signed token properties, so they only cause a warning.
     fn has_signed_tokens(&self, mechanism: Mechanism) -> Result<bool, String> {
         let is_set = |class: &&str| !class.trim().is_empty();
         let own = self.own(mechanism, HANDLER_KEY).filter(is_set);
@@ -268,6 +275,7 @@ impl Listener<'_> {
         if own.and_then(token_class) == Some(SIGNED_TOKEN_VALIDATOR) {
             return Ok(true);
         }
+
         let key = self.keys.name_of(&format!("{}.{HANDLER_KEY}", mechanism.name().to_lowercase()));
         let remedy = format!(
             "Signed tokens need {key}=org.apache.kafka.common.security.oauthbearer.{}",
@@ -282,7 +290,7 @@ impl Listener<'_> {
         Ok(false)
     }
 
-    /// Where the keys for signed tokens are. The options `ssl.*` of the login module say whom to trust there.
+    /// Opens the JWKS that verifies signed tokens. The login module's `ssl.*` options configure TLS for the endpoint.
     fn token_keys(&self, url: &str, entry: &JaasEntry) -> Result<Arc<dyn KeySource>, String> {
         if let Some(path) = url.strip_prefix("file:") {
             return Ok(Arc::new(KeyFile::open(format!("/{}", path.trim_start_matches('/')))?));
@@ -298,12 +306,13 @@ impl Listener<'_> {
         Ok(Arc::new(KeyServer::open(endpoint, ms("refresh")?, backoff)?))
     }
 
-    /// The rules for signed tokens.
+    /// Reads the rules for validating signed tokens.
     fn signed_tokens(&self, entry: &JaasEntry) -> Result<BearerRules, String> {
         const KEYS: &str = "sasl.oauthbearer.jwks.endpoint.url";
         let get = |key: &str| self.of_mechanism(Mechanism::OauthBearer, key);
         let url = get(KEYS).ok_or_else(|| format!("{KEYS} is needed for signed tokens"))?;
         let keys = self.token_keys(&url, entry).map_err(|error| format!("{KEYS}: {error}"))?;
+
         let audience_list = get("sasl.oauthbearer.expected.audience").unwrap_or_default();
         let audience = audience_list.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned);
         let claim = |name: &str, default: &str| {
@@ -313,6 +322,8 @@ impl Listener<'_> {
             get(&format!("sasl.oauthbearer.allow.unverified.{claim}"))
                 .is_some_and(|value| value.eq_ignore_ascii_case("true"))
         };
+
+        // Without an expected issuer, only warn, although Apache Kafka 4.4 would not start.
         if get("sasl.oauthbearer.expected.issuer").is_none() && !allows("issuer") {
             tracing::warn!(
                 "Tokens from any issuer are accepted if they are signed with a key from {KEYS}. Apache \
@@ -320,6 +331,7 @@ impl Listener<'_> {
                  sasl.oauthbearer.allow.unverified.issuer=true"
             );
         }
+
         Ok(BearerRules {
             user_claim: claim("sub", "sub"),
             scope_claim: claim("scope", "scope"),
@@ -335,9 +347,11 @@ impl Listener<'_> {
         })
     }
 
-    /// The login modules of a mechanism. There is at least one.
+    /// Returns the JAAS entries for a mechanism. The list is never empty.
     fn entries(&self, mechanism: Mechanism) -> Result<Vec<JaasEntry>, String> {
         let file = self.reader.jaas.as_ref()?;
+
+        // The listener's `sasl.jaas.config` takes precedence over the JAAS file.
         let key = format!("{}.sasl.jaas.config", mechanism.name().to_lowercase());
         let full = self.keys.name_of(&key);
         if let Some(text) = self.keys.own(&key) {
@@ -347,6 +361,8 @@ impl Listener<'_> {
                 false => Err(format!("{full}: {mechanism} needs {}", mechanism.login_module())),
             };
         }
+
+        // In the file, the listener's own section takes precedence over `KafkaServer`.
         let own = format!("{}.KafkaServer", self.name);
         let block = file.get(&own).or_else(|| file.get("KafkaServer"));
         let missing = || {
@@ -358,7 +374,8 @@ impl Listener<'_> {
         if modules.is_empty() { Err(missing()) } else { Ok(modules) }
     }
 
-    /// How this node connects to such a listener of another node. `key` has the mechanism.
+    /// Returns the settings for connecting to this listener on another node. `key` is the property that names the SASL
+    /// mechanism.
     fn outgoing(&self, key: &str) -> Result<ClientSecurity, String> {
         let tls = self
             .keys
@@ -368,6 +385,7 @@ impl Listener<'_> {
         if !self.keys.has_sasl() {
             return Ok(ClientSecurity::new(tls, None));
         }
+
         let name = self.reader.properties.value(key).map(|value| value.to_string()).unwrap_or_default();
         let mechanism = parse_mechanism(&name).map_err(|error| format!("{key}: {error}"))?;
         if !self.mechanisms()?.contains(&mechanism) {
@@ -375,10 +393,11 @@ impl Listener<'_> {
                 "{key} must be included in sasl.enabled.mechanisms when SASL is used between nodes: {mechanism}"
             ));
         }
+
         let login =
             Login::read(mechanism, &self.entries(mechanism)?[0], &|key| self.of_mechanism(mechanism, key));
         if let Err(reason) = &login {
-            // A single node never connects to itself, and many set-ups of one node have no name for it.
+            // Only warn, because a single node never connects to itself, and such setups often define no user for it.
             tracing::warn!(
                 "This node cannot authenticate to other nodes on listener {}: {reason}",
                 self.name
@@ -388,10 +407,10 @@ impl Listener<'_> {
     }
 }
 
-/// The key for the class that checks tokens.
+/// The property that names the class which validates tokens.
 const HANDLER_KEY: &str = "sasl.server.callback.handler.class";
 
-/// The keys that ask for signed tokens.
+/// Properties that take effect only with signed tokens.
 const SIGNED_TOKEN_PROPERTIES: [&str; 4] = [
     "sasl.oauthbearer.expected.audience",
     "sasl.oauthbearer.expected.issuer",

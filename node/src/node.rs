@@ -274,7 +274,8 @@ async fn serve(
     controller_stopped.and(stop)
 }
 
-/// Reads the TLS and SASL settings. A keystore that was set at runtime comes first, because the original may be gone.
+/// Reads the TLS and SASL settings. In ZooKeeper mode, dynamically configured keystores take precedence over the
+/// properties file, whose keystores may have been deleted.
 fn read_security(config: &NodeConfig, cluster: &Cluster) -> Result<NodeSecurity, NodeError> {
     let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
     net::tls::java_options::warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
@@ -294,7 +295,7 @@ fn read_security(config: &NodeConfig, cluster: &Cluster) -> Result<NodeSecurity,
         None => {}
     }
 
-    // The original keystore does no harm, but the original truststore could admit a CA that was removed.
+    // Falling back to the static keystore is harmless, but the static truststore could admit a CA that was removed.
     read(&["truststore"])
         .unwrap_or_else(|| NodeSecurity::read(config, &java_options))
         .map_err(NodeError::Security)
@@ -375,7 +376,7 @@ async fn control_with_raft(
 
     let settings = BrokerSettings::of(&Layers::of(&config.properties));
     let channel = Arc::new(controller_link(&handle, &settings, control, leniency));
-    // The nodes of `dev` all have the same properties.
+    // Skip this warning under `dev`, where all nodes have the same properties.
     if config.is_broker && slot.is_none() {
         let own = broker_config.properties.clone();
         let warning = controller::warn_of_overruled_settings(
@@ -585,7 +586,8 @@ fn announce(
             "[KafkaRaftServer nodeId={node_id}] Kafka Server started"
         );
     } else if settings.auto_leader_rebalance_enable && slot.is_none() {
-        // Kafka logs this after five seconds. Testcontainers for Rust relies on that delay to change the advertised address.
+        // Kafka logs this line after five seconds. Testcontainers for Rust uses that delay to change the advertised
+        // address.
         let seconds = settings.leader_imbalance_check_interval_seconds;
         tokio::spawn(async move {
             tokio::time::sleep(Duration::from_secs(5)).await;

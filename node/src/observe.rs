@@ -2,13 +2,13 @@
 //!
 //! ```text
 //!   GET /metrics       Prometheus text 0.0.4, computed for each request
-//!   GET /health/live   200 while every loop of the process answers, else 503
+//!   GET /health/live   200 while every event loop of the node responds, else 503
 //!   GET /health/ready  200 while clients can use the node, else 503; both with the reasons as JSON
 //!       ?caught-up     also 503 until the replicas have rejoined their ISRs after startup
 //!       ?peers         also 503 until this node and its peers have accepted each other after startup
 //! ```
 //!
-//! The listeners have their own thread. So they answer while other threads are stuck, and do not slow them down.
+//! The listeners run on their own thread, so they respond while other threads are stuck, and do not slow those down.
 
 mod broker_metrics;
 mod controller_metrics;
@@ -45,7 +45,7 @@ use crate::listener_security::NodeSecurity;
 /// Why the metrics listener does not start.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ObserveError {
-    /// The value of the key is not an address.
+    /// The property's value is not a valid address.
     #[error("Invalid value {0} for configuration {KEY}: expected http://host:port, unix:/path or off")]
     Address(String),
     /// The address cannot be bound.
@@ -53,10 +53,10 @@ pub(crate) enum ObserveError {
     Bind {
         /// The address as configured.
         address: String,
-        /// The error of the system.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The system provides no thread.
+    /// The listener's thread or runtime cannot be created.
     #[error("{KEY}: {0}")]
     Thread(io::Error),
 }
@@ -71,7 +71,7 @@ pub(crate) enum MetricsListener {
 }
 
 impl MetricsListener {
-    /// Reads one address.
+    /// Parses one address.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         if let Some(path) = text.strip_prefix("unix:") {
             return path.starts_with('/').then(|| Self::Unix(path.into()));
@@ -92,7 +92,7 @@ impl fmt::Display for MetricsListener {
     }
 }
 
-/// Reads the value of the key.
+/// Parses the value of `metrics.listener`.
 ///
 /// # Errors
 ///
@@ -105,12 +105,12 @@ pub(crate) fn parse_listeners(value: &str) -> Result<Vec<MetricsListener>, Obser
     addresses.map(parse).collect()
 }
 
-/// The parts of the node that metrics and health look at.
+/// The parts of the node that metrics and health checks read.
 pub(crate) struct Observed {
     probe: Arc<Probe>,
     /// False if the node is only a controller.
     is_broker: bool,
-    /// The hosts of the quorum, if this node is a controller.
+    /// The hosts of the quorum's voters, if this node is a controller.
     voters: Vec<String>,
     controller: OnceLock<ControllerHandle>,
     data: Handle,
@@ -120,11 +120,11 @@ pub(crate) struct Observed {
     /// Whether a check has found all replicas in sync.
     has_caught_up: AtomicBool,
     peer_access: OnceLock<PeerAccess>,
-    /// Whether a check has found that no peer refuses this node.
+    /// Whether a check has found that no peer rejects this node.
     is_accepted: AtomicBool,
 }
 
-/// The running listeners. They end when this is dropped.
+/// The running listeners, which stop when this is dropped.
 pub(crate) struct Observer {
     observed: Arc<Observed>,
     address: Option<SocketAddr>,
@@ -132,7 +132,7 @@ pub(crate) struct Observer {
 }
 
 impl Observed {
-    /// For a node whose controller has not started yet.
+    /// Creates the state for a node whose controller has not started yet.
     pub(crate) fn new(probe: Arc<Probe>, is_broker: bool, data: Handle, control: Handle) -> Self {
         Self {
             probe,
@@ -149,7 +149,7 @@ impl Observed {
         }
     }
 
-    /// Lets a controller say which voters it waits for.
+    /// Records the voters' hosts, so that a controller's readiness response can list the hosts that it is waiting for.
     pub(crate) fn with_voters(mut self, config: &NodeConfig) -> Self {
         if config.is_controller {
             let fixed = config.voters.iter().map(|voter| &voter.host);
@@ -179,15 +179,17 @@ impl Observed {
 }
 
 impl Observer {
-    /// Binds the addresses and starts to answer.
+    /// Binds the addresses and starts serving.
     ///
     /// # Errors
     ///
-    /// An address cannot be bound, or the system provides no thread.
+    /// An address cannot be bound, or the thread cannot be created.
     pub(crate) fn start(listeners: &[MetricsListener], observed: Observed) -> Result<Self, ObserveError> {
         let runtime = net::process::runtime(&mut tokio::runtime::Builder::new_current_thread());
         let runtime = runtime.map_err(ObserveError::Thread)?;
         let (observed, stop) = (Arc::new(observed), CancellationToken::new());
+
+        // Bind on the caller's thread, so that a failure is returned. The tasks run once the HTTP thread starts.
         let mut address = None;
         for listener in listeners {
             let failed = |source| ObserveError::Bind { address: listener.to_string(), source };
@@ -203,7 +205,8 @@ impl Observer {
                     let is_of_image = HEALTH_ADDRESS.strip_prefix("unix:") == path.to_str();
                     match bind_path(path) {
                         Ok(socket) => drop(runtime.spawn(http::serve(socket, observed, stop))),
-                        // Every copy of the image's server.properties names this socket.
+                        // Several nodes in one container may use copies of the image's `server.properties`, which all name
+                        // this socket.
                         Err(error) if is_of_image && error.kind() == io::ErrorKind::AddrInUse => {
                             tracing::info!("Another node of this container responds to `minikafka health`");
                         }
@@ -212,18 +215,19 @@ impl Observer {
                 }
             }
         }
+
         let stopped = stop.clone();
         let serve = move || net::process::block_on(&runtime, stopped.cancelled_owned());
         net::process::thread("minikafka-http", serve).map_err(ObserveError::Thread)?;
         Ok(Self { observed, address, stop })
     }
 
-    /// The first address of the network in use.
+    /// The bound address of the first TCP listener.
     pub(crate) fn address(&self) -> Option<SocketAddr> {
         self.address
     }
 
-    /// Adds the controller when it has started, and the node's way to its peers.
+    /// Adds the controller once it has started, and the settings for connecting to peers.
     pub(crate) fn set_controller(
         &self,
         controller: ControllerHandle,
@@ -241,9 +245,9 @@ pub(crate) fn bind(host: &str, port: u16) -> io::Result<tokio::net::TcpListener>
     tokio::net::TcpListener::from_std(socket)
 }
 
-/// Binds a path. The socket of a process that was killed is still there, and is replaced.
+/// Binds a Unix socket, replacing a stale socket that a killed process has left behind.
 fn bind_path(path: &Path) -> io::Result<tokio::net::UnixListener> {
-    // A regular file refuses connections too.
+    // Connecting to a regular file is refused too, so check the file type before deleting.
     let is_socket = path.metadata().is_ok_and(|file| file.file_type().is_socket());
     if is_socket && UnixStream::connect(path).is_err_and(|e| e.kind() == io::ErrorKind::ConnectionRefused) {
         std::fs::remove_file(path)?;

@@ -1,4 +1,4 @@
-//! What belongs to the process, and not to a node: signals, panics, the log, the heap, and the limits of the system.
+//! Process-wide concerns that belong to no single node: signals, panics, logging, the heap and operating system limits.
 
 pub(crate) mod heap;
 pub(crate) mod limits;

@@ -1,7 +1,8 @@
 //! `certificate.reload.interval.ms`: reloads the keystores and truststores when their files change.
 //!
-//! Contents are compared, not modification times, because Kubernetes updates a mounted Secret by switching a symbolic link.
-//! A replacement that is unusable, for example because only the key has been written so far, is tried again at the next check.
+//! The watcher compares file contents instead of modification times, because Kubernetes updates a mounted Secret by
+//! switching a symlink. If new files are unusable, for example because only the key has been written so far, the next
+//! check tries again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ pub(crate) struct CertificateWatcher {
 
 struct Listener {
     stores: ListenerStores,
-    /// Whether nodes could connect to each other here at startup. New certificates must keep that working.
+    /// Whether nodes could connect to each other on this listener at startup. If so, new certificates must allow that too.
     joins_nodes: bool,
 }
 
@@ -90,12 +91,16 @@ impl CertificateWatcher {
             return Ok(());
         }
         let fixed = Arc::new(StaticConfig::new(contents.properties.clone()).map_err(|e| e.to_string())?);
-        // All listeners or none: only those between nodes can tell that a certificate is expired or untrusted.
+
+        // Check all listeners before renewing any, because only the listeners between nodes can detect an expired or
+        // untrusted certificate.
         for Listener { stores, joins_nodes } in listeners {
             stores
                 .check_renewal(&fixed, *joins_nodes)
                 .map_err(|e| format!("listener {}: {e}", stores.name))?;
         }
+
+        // Remember the contents only after a complete renewal, so that the next check retries a failed one.
         if listeners.iter().all(|listener| listener.stores.renew(&fixed)) {
             self.loaded = contents;
         }

@@ -1,4 +1,4 @@
-//! The configuration keys that only minikafka has. They are taken out of the properties before Kafka's keys are read.
+//! The properties that only minikafka has. They are removed from the properties before Kafka's are parsed.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,12 @@ use super::certificate_watcher::CertificateWatcher;
 use crate::observe::{self, MetricsListener, ObserveError};
 use crate::process::limits::MIN_MEMORY_BYTES;
 
-/// The values of these keys.
+/// The values of minikafka's own properties.
 #[derive(Default)]
 pub(crate) struct OwnKeys {
     /// The addresses for metrics and health.
     pub(crate) metrics: Vec<MetricsListener>,
-    /// Whether clients are told the address by which they came, unless there is another.
+    /// Whether a listener without an advertised host advertises the address that the client connected to.
     pub(crate) advertises_reached: bool,
     /// The value of [`ACCEPT_UPGRADES`], if it is set.
     pub(crate) accepts_4_1_upgrades: Option<bool>,
@@ -31,7 +31,8 @@ pub(crate) struct OwnKeys {
 }
 
 impl OwnKeys {
-    /// Removes the keys from the properties. `--metrics` replaces the value of its key.
+    /// Extracts the own properties that are not passed as arguments. `metrics` is the value of `--metrics`, which
+    /// overrides [`METRICS_LISTENER`].
     ///
     /// # Errors
     ///

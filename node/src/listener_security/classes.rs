@@ -1,4 +1,4 @@
-//! The classes of Apache Kafka that a property may name, because this program does the same without them.
+//! The Apache Kafka classes that a property may name, because minikafka has their behaviour built in.
 
 const PACKAGE: &str = "org.apache.kafka.common.security.";
 
@@ -6,7 +6,7 @@ pub(super) const SIGNED_TOKEN_VALIDATOR: &str = "OAuthBearerValidatorCallbackHan
 const UNSECURED_TOKEN_VALIDATOR: &str =
     "oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
 
-/// For tokens that somebody has issued.
+/// The classes that retrieve or validate tokens from an identity provider.
 const TOKEN_CLASSES: [&str; 5] = [
     SIGNED_TOKEN_VALIDATOR,
     "OAuthBearerLoginCallbackHandler",
@@ -15,7 +15,7 @@ const TOKEN_CLASSES: [&str; 5] = [
     "JwtBearerJwtRetriever",
 ];
 
-/// What Kafka uses if the key is not set, depending on the mechanism.
+/// The classes that Kafka uses if a property is not set, depending on the mechanism.
 const DEFAULT_CLASSES: [(&str, &str); 11] = [
     ("sasl.client.callback.handler.class", "authenticator.SaslClientCallbackHandler"),
     ("sasl.client.callback.handler.class", "oauthbearer.internals.OAuthBearerSaslClientCallbackHandler"),
@@ -33,7 +33,7 @@ const DEFAULT_CLASSES: [(&str, &str); 11] = [
     ("ssl.engine.factory.class", "ssl.DefaultSslEngineFactory"),
 ];
 
-/// Whether this program has the behaviour of the class that a key names.
+/// Whether minikafka has the behaviour of `class` built in, as a value of the property `key`.
 pub(crate) fn is_built_in(key: &str, class: &str) -> bool {
     token_class(class).is_some() || relative_name(class).is_some_and(|relative| DEFAULT_CLASSES.contains(&(key, relative)))
 }
@@ -42,7 +42,7 @@ pub(super) fn is_unsecured_validator(class: &str) -> bool {
     relative_name(class) == Some(UNSECURED_TOKEN_VALIDATOR)
 }
 
-/// A class for issued tokens, by its name of today or before 4.0.
+/// Returns the matching entry of [`TOKEN_CLASSES`]. Also accepts the `secured` package from before Kafka 4.0.
 pub(super) fn token_class(class: &str) -> Option<&'static str> {
     let relative = relative_name(class)?.strip_prefix("oauthbearer.")?;
     TOKEN_CLASSES.into_iter().find(|known| *known == relative.trim_start_matches("secured."))

@@ -11,7 +11,7 @@ use metadata::config::node::NodeConfig;
 const CLIENT_AUTH: &str = "ssl.client.auth";
 const AUTHORIZER: &str = "authorizer.class.name";
 
-/// The keys without which a listener lets more clients in.
+/// Properties that restrict which clients a listener admits.
 const PROTECTIONS: [&str; 12] = [
     "connections.max.reauth.ms",
     "sasl.enabled.mechanisms",
@@ -27,7 +27,7 @@ const PROTECTIONS: [&str; 12] = [
     "ssl.truststore.location",
 ];
 
-/// The parts of a key's name that stand for a mechanism.
+/// The mechanism prefixes that a property name can contain.
 const MECHANISMS: [&str; 4] = ["oauthbearer.", "plain.", "scram-sha-256.", "scram-sha-512."];
 
 /// Checks the properties. Returns warnings about settings that have no effect in Apache Kafka either.
@@ -44,12 +44,15 @@ pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
     let correct_names: Vec<String> =
         listeners.iter().flat_map(|listener| PROTECTIONS.map(|key| listener.name_of(key))).collect();
     let set = config.properties.originals().map(|(name, value)| (name, value.trim()));
+
     let mut warnings = warnings(config, &listeners);
     for (name, value) in set.filter(|(_, value)| !value.is_empty()) {
         if let Some(reason) = unsupported(&listeners, name, value) {
             return Err(format!("{name} is a security setting that this node would not enforce: {reason}"));
         }
-        // The key of a listener `SASL_PLAIN` is no misspelt key of a listener `SASL`.
+
+        // Skip the spelling check for a name that is correct for any listener. Otherwise, a property of the listener
+        // `SASL_PLAIN` would look like a misspelled property of the listener `SASL`.
         let is_correct = correct_names.iter().any(|correct| correct == name);
         let reason =
             listeners.iter().filter(|_| !is_correct).find_map(|listener| misspelt(listener, name, value));
@@ -61,16 +64,19 @@ pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
     Ok(warnings)
 }
 
-/// A name without what people get wrong: capitals, and the signs between words.
+/// Removes the parts of a name that users often get wrong: case and separators.
 fn normalized(name: &str) -> String {
     name.chars().filter(char::is_ascii_alphanumeric).map(|character| character.to_ascii_lowercase()).collect()
 }
 
-/// Why a key is meant for this listener and does not reach it. It does no harm if the listener has the value anyway.
+/// Returns an explanation if `name` is a misspelling of one of this listener's security properties. Returns `None`
+/// if the listener has the intended value anyway.
 fn misspelt(listener: &ListenerKeys<'_>, name: &str, value: &str) -> Option<String> {
     if !listener.has_tls() && !listener.has_sasl() {
         return None;
     }
+
+    // Find the property that the user probably meant, and check whether it matters for this listener.
     let written = normalized(name);
     let key = PROTECTIONS.into_iter().find(|key| written.ends_with(&normalized(key)))?;
     let is_of_tls = key.starts_with("ssl.");
@@ -78,6 +84,8 @@ fn misspelt(listener: &ListenerKeys<'_>, name: &str, value: &str) -> Option<Stri
     if !is_concerned || listener.get(key).map(str::trim) == Some(value) {
         return None;
     }
+
+    // Look for a correct name that differs only in case and separators. SASL properties may have a mechanism prefix.
     let of_mechanisms = MECHANISMS.iter().filter(|_| !is_of_tls).map(|part| format!("{part}{key}"));
     let own =
         of_mechanisms.chain([key.to_owned()]).filter(|own| listener.own(own).map(str::trim) != Some(value));
@@ -86,7 +94,7 @@ fn misspelt(listener: &ListenerKeys<'_>, name: &str, value: &str) -> Option<Stri
     Some(format!("the correct name is {correct}. In an environment variable, write __ for _ and ___ for -"))
 }
 
-/// Why a key that asks for certificates of clients reaches no listener.
+/// Returns an explanation if a property appears to request client certificates, but applies to no listener.
 fn lost_client_auth(
     config: &NodeConfig,
     listeners: &[ListenerKeys<'_>],
@@ -99,10 +107,15 @@ fn lost_client_auth(
     if !is_about_it || name == CLIENT_AUTH || ["none", "false"].contains(&value.to_lowercase().as_str()) {
         return None;
     }
+
+    // A correctly spelled name has no effect only if its listener does not use TLS.
     if let Some(named) = listeners.iter().find(|listener| listener.name_of(CLIENT_AUTH) == name) {
         return (!named.has_tls())
             .then(|| "this listener does not use TLS. See listener.security.protocol.map".to_owned());
     }
+
+    // Do not warn if the property is for another node's listener, if all TLS listeners require certificates
+    // anyway, or on a controller-only node without TLS.
     let is_of_others = config
         .protocols
         .keys()
@@ -120,7 +133,7 @@ fn lost_client_auth(
     })
 }
 
-/// Why this node cannot enforce a property that Apache Kafka enforces.
+/// Returns the reason if Apache Kafka would enforce a property, but this node cannot.
 fn unsupported(listeners: &[ListenerKeys<'_>], name: &str, value: &str) -> Option<String> {
     let reason = match name {
         "security.providers" if listeners.iter().any(|own| own.has_tls() || own.has_sasl()) => {
@@ -134,7 +147,7 @@ fn unsupported(listeners: &[ListenerKeys<'_>], name: &str, value: &str) -> Optio
     Some(reason.to_owned())
 }
 
-/// Why a property about authorization has no effect.
+/// Returns the reason if an authorization property has no effect because there is no authorizer.
 fn without_authorizer(config: &NodeConfig, name: &str, value: &str) -> Option<String> {
     let restricts = name == "allow.everyone.if.no.acl.found" && !value.eq_ignore_ascii_case("true");
     (config.authorizer.is_none() && (restricts || normalized(name).starts_with("authorizerclass")))
@@ -168,7 +181,7 @@ fn warnings(config: &NodeConfig, listeners: &[ListenerKeys<'_>]) -> Vec<String> 
 ///
 /// # Errors
 ///
-/// An option asks for a protection that this node would not have.
+/// An option enables a protection that this node does not implement.
 pub(super) fn check_java_options(config: &NodeConfig, options: &str) -> Result<(), String> {
     let all = config
         .listeners

@@ -16,13 +16,13 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// The shortest time between two requests because of a key that is not known. Strangers can name such keys.
+/// The minimum interval between refreshes caused by an unknown key id, which unauthenticated clients can send.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A node that nobody could log in to does not start.
+/// The error for an empty key set. It fails the startup, because no client could authenticate.
 const NO_KEY: &str = "the JWKS contains no usable key";
 
-/// A file with the keys of those who issue tokens. It is read again when it has changed. While it cannot be read, no key counts.
+/// A JWKS file, which is reloaded when it changes. While it cannot be read, all signed tokens are rejected.
 pub(super) struct KeyFile {
     path: String,
     known: Mutex<LoadedKeys>,
@@ -30,10 +30,10 @@ pub(super) struct KeyFile {
 
 #[derive(Default)]
 struct LoadedKeys {
-    /// The time and the size of the file that was read last.
+    /// The modification time and size of the file when it was last read.
     stamp: Option<(SystemTime, u64)>,
     keys: Arc<KeySet>,
-    /// Why there is no key.
+    /// The reason why there are no keys, if so.
     problem: Option<String>,
 }
 
@@ -49,14 +49,15 @@ impl KeyFile {
 }
 
 impl LoadedKeys {
-    /// Reads the file, unless it is the same. Returns whether the trouble is another one now.
+    /// Rereads the file if it has changed. Returns whether `problem` has changed.
     fn renew(&mut self, path: &str) -> bool {
         let stamp = fs::metadata(path).and_then(|found| Ok((found.modified()?, found.len()))).ok();
         if stamp.is_some() && stamp == self.stamp {
             return false;
         }
         let bytes = read_small_file(path).map_err(|error| error.to_string());
-        // A lack of open files passes without a change of the file.
+        // After a read error, retry even if the file does not change, because errors such as too many open files are
+        // transient.
         self.stamp = stamp.filter(|_| bytes.is_ok());
         let (keys, problem) =
             match bytes.and_then(|bytes| KeySet::parse(&bytes).map_err(|error| error.to_string())) {
@@ -81,7 +82,7 @@ impl KeySource for KeyFile {
     }
 }
 
-/// A server with the keys. A thread of its own asks it again and again.
+/// A JWKS endpoint, which a dedicated thread polls.
 pub(super) struct KeyServer {
     shared: Arc<Shared>,
     _running: DropGuard,
@@ -89,7 +90,7 @@ pub(super) struct KeyServer {
 
 struct Shared {
     known: Mutex<Arc<KeySet>>,
-    /// A token names a key that is not known.
+    /// Notified when a token has an unknown key id.
     missing: Notify,
 }
 
@@ -103,7 +104,7 @@ impl KeySource for KeyServer {
     }
 }
 
-/// What the thread needs.
+/// The state of the polling thread.
 struct JwksFetcher {
     endpoint: Endpoint,
     refresh: Duration,
@@ -111,18 +112,20 @@ struct JwksFetcher {
 }
 
 impl KeyServer {
-    /// Gets the keys, and gets them again each time that `refresh` is over. This blocks until the first ones are there.
+    /// Fetches the keys, and starts refreshing them at the interval `refresh`. Blocks until the first fetch has finished.
     pub(super) fn open(endpoint: Endpoint, refresh: Duration, backoff: Backoff) -> Result<Self, String> {
         let shared = Arc::new(Shared { known: Mutex::default(), missing: Notify::new() });
         let running = CancellationToken::new();
         let (first, begun): (SyncSender<_>, Receiver<Result<(), String>>) = sync_channel(1);
         let fetcher = JwksFetcher { endpoint, refresh, backoff };
+
+        // Retry the first fetch only for a limited time, so that an unreachable endpoint fails the startup.
         let (thread_shared, stop) = (shared.clone(), running.clone());
         let started = thread::Builder::new().name("token-keys".to_owned()).spawn(move || {
             let work = async {
                 let got = fetcher.get(&thread_shared, Some(fetcher.backoff.max())).await;
                 let is_usable = got.is_ok();
-                // The node may have given up its start.
+                // Ignore a send error: the node may have abandoned its startup.
                 let _ = first.send(got);
                 if is_usable {
                     fetcher.refresh_forever(&thread_shared).await;
@@ -132,6 +135,7 @@ impl KeyServer {
                 runtime.block_on(stop.run_until_cancelled(work));
             }
         });
+
         started.map_err(|error| error.to_string())?;
         begun.recv().map_err(|_| "cannot start the thread that fetches the JWKS".to_owned())??;
         Ok(Self { shared, _running: running.drop_guard() })
@@ -143,7 +147,7 @@ fn runtime() -> io::Result<tokio::runtime::Runtime> {
 }
 
 impl JwksFetcher {
-    /// Gets the keys. Without a response, it tries again until `timeout` is over.
+    /// Fetches and stores the keys, retrying until `timeout`. Only the first fetch has a timeout. A refresh retries forever.
     async fn get(&self, shared: &Shared, timeout: Option<Duration>) -> Result<(), String> {
         let begun = Instant::now();
         let mut backoff = self.backoff.clone();
@@ -153,6 +157,7 @@ impl JwksFetcher {
             let error = match response
                 .and_then(|response| KeySet::parse(&response).map_err(|error| error.to_string()))
             {
+                // An empty set is an error at startup. On a refresh it is accepted, so that revoked keys stop working.
                 Ok(keys) if keys.is_empty() && timeout.is_some() => NO_KEY.to_owned(),
                 Ok(keys) => {
                     let mut known = shared.known.lock().unwrap_or_else(PoisonError::into_inner);
@@ -164,6 +169,8 @@ impl JwksFetcher {
                 }
                 Err(error) => error,
             };
+
+            // Back off, unless the timeout would expire first. Warn only once for each outage.
             failures += 1;
             let pause = backoff.pause_without_jitter();
             if timeout.is_some_and(|timeout| begun.elapsed() + pause >= timeout) {
@@ -179,10 +186,10 @@ impl JwksFetcher {
     async fn refresh_forever(&self, shared: &Shared) {
         loop {
             let last_fetch = Instant::now();
-            // Either is a reason to ask again.
+            // Refresh when the interval has passed or a token has an unknown key id, but not too often.
             let _ = tokio::time::timeout(self.refresh, shared.missing.notified()).await;
             tokio::time::sleep_until(last_fetch + MIN_REFRESH_INTERVAL.min(self.refresh)).await;
-            // It only ends with a response.
+            // Without a timeout, this returns only on success.
             let _ = self.get(shared, None).await;
         }
     }

@@ -1,4 +1,4 @@
-//! Reads how a node protects its connections to ZooKeeper.
+//! Reads the TLS, SASL and ACL settings of a node's connections to ZooKeeper.
 
 use metadata::config::StaticConfig;
 use security::jaas;
@@ -11,7 +11,7 @@ const PROTOCOL: &str = "zookeeper.protocol";
 ///
 /// # Errors
 ///
-/// A file cannot be used, or the settings ask for a protection that the connections would not have.
+/// A file cannot be used, or the settings require TLS or SASL without configuring it.
 pub(crate) fn read(
     properties: &StaticConfig,
     java_options: &str,

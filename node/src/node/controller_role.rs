@@ -32,11 +32,11 @@ pub(crate) struct ControllerService {
 pub(crate) struct ControllerConnectionState {
     /// Name of the listener that accepted the connection.
     listener: Arc<str>,
-    /// The broker whose heartbeats come on this connection.
+    /// The broker that sends its heartbeats on this connection, if any.
     broker: Option<BrokerConnection>,
-    /// Who sends the requests.
+    /// The principal and host of the peer.
     requester: Requester,
-    /// The memory that the last request keeps until its response.
+    /// The memory that the current request holds until its response is ready.
     retained_bytes: usize,
 }
 
@@ -74,9 +74,10 @@ impl Service for ControllerService {
         frame: &mut [u8],
         out: &mut Outbox,
     ) -> RequestOutcome {
+        // Translate a request in an old API version, and later its response. If the request is malformed, it is
+        // left unchanged, and the handler rejects it.
         let id_of = |name: &str| self.handle.image().topics.by_name(name).map(|topic| topic.id);
         let is_old = |header: HeaderView| is_old(Listener::Controller, header.api_key, header.api_version);
-        // An old request that is malformed stays in its version, which the handler refuses.
         let translated =
             HeaderView::parse(frame).is_ok_and(is_old).then(|| Translation::of_request(frame, &id_of));
         let (translation, translated) = translated.and_then(Result::ok).unzip();
@@ -84,6 +85,8 @@ impl Service for ControllerService {
         let Ok(header) = RequestHeader::parse(frame) else {
             return RequestOutcome::Close("undecodable request header".to_owned());
         };
+
+        // Respond to an unsupported ApiVersions version instead of closing, so that the client can retry with an older one.
         let is_supported = versions::is_taken(Listener::Controller, header.api_key, header.api_version);
         if header.api_key == ApiKey::API_VERSIONS && !is_supported {
             let mut response = bytes::BytesMut::new();
@@ -95,14 +98,21 @@ impl Service for ControllerService {
             push_frame(out, &response);
             return RequestOutcome::Answered;
         }
+
+        // A connection gets here only after authenticating, or if it needs no authentication, so SASL is out of place.
         if [ApiKey::SASL_HANDSHAKE, ApiKey::SASL_AUTHENTICATE].contains(&header.api_key) {
             return reject_sasl_request(frame, out);
         }
+
+        // Charge the request's memory to the connection. A malformed body adds no decoded bytes, and the handler rejects it.
         let body = &frame[header.body_start..];
-        // A malformed request counts as 0 bytes here. The handler refuses it.
         let decoded = guard::check(header.api_key, header.api_version, body).map_or(0, |c| c.decoded_bytes);
         state.retained_bytes = frame.len() + decoded;
+
+        // Track heartbeat connections, so that the controller can probe a broker when its last one closes.
         state.broker = self.handle.note_heartbeat(&header, body, state.broker.take());
+
+        // Handle the request asynchronously. If the handler fails, returning `None` closes the connection.
         let body = Bytes::copy_from_slice(body);
         let (handle, listener) = (self.handle.clone(), state.listener.clone());
         let requester = state.requester.clone();
@@ -131,7 +141,7 @@ impl Service for ControllerService {
     }
 }
 
-/// Answers a login on a connection that needs none.
+/// Responds to a SASL request on a connection that needs no further authentication.
 fn reject_sasl_request(frame: &[u8], out: &mut Outbox) -> RequestOutcome {
     let header = HeaderView::parse(frame).ok();
     match header.as_ref().and_then(security::sasl::server::answer_out_of_place) {
@@ -149,12 +159,12 @@ fn push_frame(out: &mut Outbox, bytes: &[u8]) {
     out.end_frame(mark);
 }
 
-/// The broker's way to the active controller.
+/// The broker's channel to the active controller in KRaft mode.
 pub(crate) struct ControllerLink {
     pub(crate) active: ActiveController,
-    /// How long a request of this broker waits for a controller that answers it.
+    /// The timeout for the broker's own requests.
     pub(crate) own_timeout: Duration,
-    /// How long a client's request waits for a controller that answers it.
+    /// The timeout for requests that are forwarded on behalf of a client.
     pub(crate) forward_timeout: Duration,
     pub(crate) leniency: Leniency,
 }
@@ -163,7 +173,8 @@ impl ControllerChannel for ControllerLink {
     fn call(&self, origin: Origin, request: Bytes) -> ControllerCall {
         let active = self.active.clone();
         let forward_timeout = self.forward_timeout;
-        // A request that is given up and sent again would only add to the load of a slow controller.
+        // While `dev` waits for slow nodes, use the forwarding timeout for all requests. Timing out and retrying would
+        // only add to a slow controller's load.
         let own_timeout =
             if self.leniency.waits_for_slow_nodes() { forward_timeout } else { self.own_timeout };
         Box::pin(async move {
@@ -183,7 +194,7 @@ impl ControllerChannel for ControllerLink {
     }
 }
 
-/// Gives a listener of controllers, and the connections to it, the certificates that are set while the node runs.
+/// Applies dynamic certificate changes to a controller listener, and to this node's connections to that listener.
 pub(crate) async fn renew_certificates(
     stores: ListenerStores,
     node_id: i32,
@@ -195,7 +206,7 @@ pub(crate) async fn renew_certificates(
     while let Some(delta) = cancel.run_until_cancelled(deltas.next()).await.flatten() {
         if delta.changes.configs.contains(&own) {
             let (stores, fixed) = (stores.clone(), fixed.clone());
-            // The thread of the quorum must not wait for a file.
+            // Read the files on a blocking thread, so that the control runtime never waits for a disk.
             let _ = tasks.spawn_blocking(move || stores.follow(node_id, &fixed, &delta)).await;
         }
     }

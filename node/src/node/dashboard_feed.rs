@@ -8,13 +8,13 @@ use broker::{MetadataSource, SourceRules};
 use metadata::delta::MetadataDelta;
 use steering::Slot;
 
-/// A source of metadata that steering hears too.
+/// A metadata source that also passes each delta to the node's slot.
 struct ObservedSource {
     source: Box<dyn MetadataSource>,
     slot: Arc<Slot>,
 }
 
-/// Lets the slot hear the changes from this source.
+/// Wraps `source`, so that `slot` is notified of every metadata change.
 pub(crate) fn tell(slot: Arc<Slot>, source: Box<dyn MetadataSource>) -> Box<dyn MetadataSource> {
     Box::new(ObservedSource { source, slot })
 }

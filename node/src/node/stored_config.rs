@@ -22,7 +22,7 @@ impl StoredConfig {
         format!("/config/brokers/{id}")
     }
 
-    /// `None` if the broker's znode is not among these, or is damaged.
+    /// Extracts the broker's properties from `znodes`. Returns `None` if its path is not listed, or its znode is corrupt.
     pub(crate) fn find(id: i32, znodes: &[(String, Option<Znode>)]) -> Option<Self> {
         let own = Self::path(id);
         let Some(znode) = &znodes.iter().find(|(path, _)| *path == own)?.1 else {
@@ -31,7 +31,8 @@ impl StoredConfig {
         Some(Self(ConfigZnode::decode(&znode.data).ok()?.0.into_iter().collect()))
     }
 
-    /// The node's configuration with the stored properties of these kinds, such as `keystore`. `None` if there are none.
+    /// Returns the node's configuration, overridden by the stored `ssl.KIND.*` listener properties for each of `kinds`,
+    /// such as `keystore`. Returns `None` if there are none, or the result is invalid.
     pub(crate) fn with_stores(&self, config: &NodeConfig, kinds: &[&str]) -> Option<NodeConfig> {
         let is_store = |name: &str| {
             name.starts_with("listener.name.")

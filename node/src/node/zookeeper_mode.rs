@@ -40,13 +40,13 @@ pub(crate) enum ClusterError {
     /// ZooKeeper does not respond, or another process is this broker.
     #[error(transparent)]
     Join(#[from] JoinError),
-    /// The settings for TLS, the login or the ACLs are wrong.
+    /// The TLS, SASL or ACL settings are invalid.
     #[error("{0}")]
     Security(String),
     /// The directories cannot be used.
     #[error(transparent)]
     Dirs(#[from] OpenError),
-    /// The broker has no id, and may not get one.
+    /// The broker has no id, and id generation is disabled.
     #[error("broker.id is not set, and broker.id.generation.enable is false: set one of them")]
     NoId,
 }
@@ -58,7 +58,7 @@ pub(crate) struct Session {
     pub(super) stored: StoredConfig,
 }
 
-/// Connects to ZooKeeper, and takes the directories for a broker of that cluster. The configuration gets the broker's id.
+/// Connects to ZooKeeper, claims the log directories for that cluster, and sets the broker id in `config`.
 pub(crate) fn join(
     config: &mut NodeConfig,
     zookeeper: &ZooKeeperConfig,
@@ -72,6 +72,7 @@ pub(crate) fn join(
         connect: zookeeper.connect.clone(),
         session_timeout: millis(zookeeper.session_timeout_ms),
     };
+
     let connection_timeout = millis(zookeeper.connection_timeout_ms);
     tracing::info!(
         target: "kafka.zookeeper.ZooKeeperClient",
@@ -79,7 +80,11 @@ pub(crate) fn join(
         ensemble.connect
     );
     let joining = Joining::connect(ensemble, connection_timeout)?;
+
+    // The random id is used only if the cluster has no id yet.
     let cluster_id = joining.cluster_id(&protocol::base64_id(random_id()))?;
+
+    // Prefer the configured broker id, then the one on disk. Generating an id is the last resort.
     let dirs = log_dirs::zookeeper::open(config)?;
     let known = zookeeper.broker_id.or(dirs.broker_id());
     let id = match known {
@@ -91,13 +96,17 @@ pub(crate) fn join(
     };
     config.set_broker_id(id);
     let dirs = dirs.claim(&cluster_id, id, random_id)?;
+
+    // Check for another live broker with this id now. The check probes the registered addresses, so it must run
+    // before this node starts listening.
     joining.check_broker_id(id)?;
 
+    // Read the dynamic properties early, because the listeners may need the keystores that they name.
     let stored = StoredConfig::find(id, &joining.read(vec![StoredConfig::path(id)])?).unwrap_or_default();
     Ok((Session { joining, zookeeper: zookeeper.clone(), stored }, dirs))
 }
 
-/// The parts of a running node that are special in ZooKeeper mode.
+/// The parts of a running node that are specific to ZooKeeper mode.
 pub(crate) struct Joined {
     pub(crate) handle: ControllerHandle,
     pub(crate) member: ZkBroker,
@@ -105,7 +114,7 @@ pub(crate) struct Joined {
     pub(crate) zk_metadata: ZkMetadata,
 }
 
-/// Starts the controller, which is a candidate, and follows the configurations in ZooKeeper.
+/// Starts the controller as an election candidate, and starts following the dynamic configuration in ZooKeeper.
 pub(crate) async fn start(
     Session { joining, zookeeper, .. }: Session,
     config: &NodeConfig,
@@ -122,10 +131,12 @@ pub(crate) async fn start(
         reset_epochs: slot.map(|slot| slot.reset_epochs()).unwrap_or_default(),
         leniency: slot.map(|slot| slot.leniency()).unwrap_or_default(),
     })?;
+
     let znodes = Arc::new(Znodes { member: member.clone(), control: control.clone() });
     let zk_metadata = ZkMetadata::new(config.node_id, &config.inter_broker_listener_name, znodes);
-    // `ZkBroker` owns the observer, and `ZkMetadata` owns `ZkBroker`. A strong reference here would make a cycle, and keep
-    // both and the runtime alive after the node stops.
+
+    // Pass znode changes to the broker. `ZkMetadata` owns `ZkBroker`, which owns the observer, so the observer needs
+    // a weak reference. A cycle would keep both, and the runtime, alive after the node stops.
     let known = Arc::new(zk_metadata.clone());
     let (follower, weak_metadata, update_lock) = (member.clone(), Arc::downgrade(&known), zk_metadata.turn());
     let advertiser = Advertiser {
@@ -142,7 +153,11 @@ pub(crate) async fn start(
         follower.follow(Arc::new(observe), update_lock).await
     });
     following.await.map_err(std::io::Error::other)?.map_err(std::io::Error::other)?;
+
+    // The broker learns of the active controller from UpdateMetadata, and passes that on to the local controller.
     control.spawn(follow_controller(zk_metadata.controller(), leader_sender));
+
+    // Create the channel for the broker's requests to the active controller.
     let settings = BrokerSettings::of(&Layers::of(&config.properties));
     let millis = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
     let timeout = millis(settings.request_timeout_ms);
@@ -170,7 +185,7 @@ async fn follow_controller(
     }
 }
 
-/// Reads configurations in ZooKeeper for the broker, and keeps the offsets of the oldest consumers there.
+/// Gives the broker access to znodes: it reads configurations, and stores the offsets of legacy consumers.
 struct Znodes {
     member: ZkBroker,
     control: Handle,
@@ -180,7 +195,7 @@ impl ZnodeReader for Znodes {
     fn read(&self, paths: Vec<String>) -> Pin<Box<dyn Future<Output = broker::Znodes> + Send>> {
         let member = self.member.clone();
         let read = AbortOnDropHandle::new(self.control.spawn(async move { member.read(paths).await }));
-        // The runtime ends only with the node.
+        // The task is cancelled only when the node stops, so an empty result is harmless.
         Box::pin(async move { read.await.unwrap_or_default() })
     }
 
@@ -203,7 +218,7 @@ impl ZnodeReader for Znodes {
 /// The broker's channel to the active controller in ZooKeeper mode.
 struct MemberLink {
     channel: ZkChannel,
-    /// How long a request waits for a controller that answers it.
+    /// How long a request waits for a response from a controller.
     timeout: Duration,
 }
 

@@ -2,7 +2,7 @@
 //! exporter for Kafka's MBeans.
 //!
 //! The number of samples is bounded. Only the first [`TOPICS_MAX`] topics and [`PARTITIONS_MAX`] partitions by name
-//! have their own samples. All others count in the sums only.
+//! have their own samples. The others are included only in the totals.
 
 use broker::{BUCKETS_MS, CleaningCounts, Flow, FlowCounts, PartitionSnapshot, Probe, Snapshot};
 use protocol::{ErrorCode, versions};
@@ -10,12 +10,12 @@ use protocol::{ErrorCode, versions};
 use super::coordination_metrics;
 use super::text::{Kind, Label, Text};
 
-/// The most topics that have their own samples.
+/// The maximum number of topics with their own samples.
 const TOPICS_MAX: usize = 1_000;
-/// The most partitions that have their own samples.
+/// The maximum number of partitions with their own samples.
 const PARTITIONS_MAX: usize = 10_000;
 
-/// Writes the families.
+/// Writes the broker's metric families.
 pub(super) fn write(text: &mut Text, probe: &Probe) {
     text.gauge(
         "kafka_server_kafkaserver_brokerstate",
@@ -50,6 +50,7 @@ fn write_requests(text: &mut Text, probe: &Probe) {
             family.sample(&[("request", api.name), ("version", &version.to_string())], count);
         }
     }
+
     let mut family = text.family(
         "kafka_network_requestmetrics_errors_total",
         Kind::Counter,
@@ -62,6 +63,8 @@ fn write_requests(text: &mut Text, probe: &Probe) {
         let name = versions::api(key).map_or("Unknown", |api| api.name);
         family.sample(&[("request", name), ("error", ErrorCode(code).name())], count);
     }
+
+    // The total time is the local time plus the remote time. Only the total has buckets.
     let mut family = text.family(
         "kafka_network_requestmetrics_totaltimems",
         Kind::Histogram,
@@ -85,6 +88,7 @@ fn write_requests(text: &mut Text, probe: &Probe) {
             family.summary(&[("request", api.name)], time.as_secs_f64() * 1e3, api.times.iter().sum());
         }
     }
+
     let mut family = text.family(
         "kafka_network_requestmetrics_responsesendtimems",
         Kind::Summary,
@@ -105,6 +109,7 @@ fn write_connections(text: &mut Text, probe: &Probe) {
     for listener in &connections {
         family.sample(&[("listener", &listener.listener)], listener.opened - listener.closed);
     }
+
     let mut family = text.family(
         "kafka_server_socket_server_metrics_connection_creation_total",
         Kind::Counter,
@@ -113,6 +118,7 @@ fn write_connections(text: &mut Text, probe: &Probe) {
     for listener in &connections {
         family.sample(&[("listener", &listener.listener)], listener.opened);
     }
+
     let mut family = text.family(
         "kafka_server_socket_server_metrics_connection_close_total",
         Kind::Counter,
@@ -198,11 +204,13 @@ fn write_replicas(text: &mut Text, snapshot: &Snapshot) {
     ] {
         text.gauge(&format!("kafka_server_replicamanager_{name}"), help, value);
     }
+
     text.gauge(
         "kafka_server_replicafetchermanager_maxlag",
         "Largest lag of a follower on this broker at its last fetch, in committed records.",
         replicas.iter().map(|p| p.lag).max().unwrap_or(0),
     );
+
     for (name, help, value) in [
         (
             "isrshrinks",
@@ -264,6 +272,8 @@ fn write_partitions(text: &mut Text, partitions: &[PartitionSnapshot]) {
             i64::try_from(p.in_sync).unwrap_or(i64::MAX)
         }),
     ];
+
+    // The format requires a family's samples to be contiguous, so iterate over the partitions once per family.
     for (name, help, value) in families {
         let mut family = text.family(name, Kind::Gauge, help);
         for partition in partitions.iter().take(PARTITIONS_MAX) {
@@ -272,6 +282,7 @@ fn write_partitions(text: &mut Text, partitions: &[PartitionSnapshot]) {
             family.sample(&labels, value(partition));
         }
     }
+
     let beyond = partitions.len().saturating_sub(PARTITIONS_MAX);
     text.gauge(
         "minikafka_partitions_without_metrics",
@@ -288,6 +299,7 @@ fn write_dirs(text: &mut Text, snapshot: &Snapshot) {
         "Time taken to flush logs to disk, in ms.",
     )
     .summary(&[], flush_ms, snapshot.traffic.get(Flow::Flushes));
+
     text.gauge(
         "kafka_log_logmanager_offlinelogdirectorycount",
         "Log directories that failed.",
@@ -301,6 +313,7 @@ fn write_dirs(text: &mut Text, snapshot: &Snapshot) {
     for dir in &snapshot.dirs {
         family.sample(&[("logDirectory", &dir.path)], u8::from(dir.is_offline));
     }
+
     let mut family = text.family(
         "minikafka_log_dir_below_reserve",
         Kind::Gauge,
@@ -358,6 +371,7 @@ fn write_sessions(text: &mut Text, snapshot: &Snapshot) {
         "Fetch requests that got no session because the cache was full.",
         snapshot.fetch_session_refusals,
     );
+
     let mut family = text.family(
         "kafka_server_delayedoperationpurgatory_purgatorysize",
         Kind::Gauge,
@@ -401,6 +415,7 @@ fn write_groups(text: &mut Text, snapshot: &Snapshot) {
         let name = format!("kafka_coordinator_group_groupmetadatamanager_numgroups{name}");
         text.gauge(&name, &help, classic(state));
     }
+
     let mut family = text.family(
         "kafka_server_group_coordinator_metrics_group_count",
         Kind::Gauge,

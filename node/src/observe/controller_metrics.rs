@@ -5,7 +5,7 @@ use metadata::MetadataImage;
 
 use super::text::{Kind, Text};
 
-/// Writes the families.
+/// Writes the controller's metric families.
 pub(super) fn write(text: &mut Text, controller: &ControllerSnapshot, image: &MetadataImage) {
     write_controller(text, controller, image);
     write_raft(text, controller);
@@ -19,6 +19,7 @@ fn write_controller(text: &mut Text, controller: &ControllerSnapshot, image: &Me
     };
     let count = |n: usize| i64::try_from(n).unwrap_or(i64::MAX);
     gauge("activecontrollercount", "1 on the active controller, else 0.", controller.is_active.into());
+
     let brokers = image.cluster.brokers.values();
     let fenced = brokers.filter(|broker| broker.fenced).count();
     gauge("fencedbrokercount", "Registered brokers that are fenced.", count(fenced));
@@ -27,6 +28,7 @@ fn write_controller(text: &mut Text, controller: &ControllerSnapshot, image: &Me
         "Registered brokers that are not fenced.",
         count(image.cluster.brokers.len() - fenced),
     );
+
     gauge("globaltopiccount", "Topics of the cluster.", count(image.topics.len()));
     let partitions = image.topics.counts();
     gauge("globalpartitioncount", "Partitions of the cluster.", count(partitions.all));
@@ -46,6 +48,7 @@ fn write_controller(text: &mut Text, controller: &ControllerSnapshot, image: &Me
         "Timestamp of the last committed metadata record that this controller knows, in ms since 1970.",
         image.provenance.last_timestamp_ms,
     );
+
     text.counter(
         "kafka_controller_kafkacontroller_newactivecontrollerscount",
         "How often this node became the active controller.",
@@ -94,6 +97,7 @@ fn write_raft(text: &mut Text, controller: &ControllerSnapshot) {
     gauge("log_start_offset", "First offset of the metadata log.", raft.log_start);
     gauge("log_end_offset", "Offset that the next metadata record gets.", raft.log_end);
     gauge("log_end_epoch", "Epoch of the last record of the metadata log.", raft.log_end_epoch.into());
+
     let mut family =
         text.family("kafka_server_raftmetrics_current_state", Kind::Gauge, "Role in the quorum.");
     family.sample(&[("current_state", raft.role)], 1);
@@ -142,7 +146,7 @@ fn write_session(text: &mut Text, controller: &ControllerSnapshot) {
     );
 }
 
-/// Sum, count and maximum of a duration of the Raft node.
+/// Writes the sum, count and maximum of a Raft latency.
 fn times(text: &mut Text, name: &str, help: &str, times: &TimesSnapshot) {
     let name = format!("kafka_server_raftmetrics_{name}");
     text.family(&name, Kind::Summary, help).summary(&[], ms(times.sum.as_secs_f64()), times.count);

@@ -6,12 +6,12 @@ use broker::{Probe, ShareSnapshot, Snapshot, TransactionSnapshot};
 
 use super::text::{Kind, Text};
 
-/// The most partitions of share groups that have their own samples.
+/// The maximum number of share partitions with their own samples.
 const SHARE_PARTITIONS_MAX: usize = 1_000;
-/// The most committed offsets that have their own samples.
+/// The maximum number of committed offsets with their own samples.
 const OFFSETS_MAX: usize = 10_000;
 
-/// Writes the families.
+/// Writes the coordinators' metric families.
 pub(super) fn write(text: &mut Text, probe: &Probe, snapshot: &Snapshot) {
     write_offsets(text, probe);
     write_states(text, &snapshot.groups);
@@ -19,7 +19,7 @@ pub(super) fn write(text: &mut Text, probe: &Probe, snapshot: &Snapshot) {
     write_shares(text, &snapshot.shares);
 }
 
-/// The lag is the distance to the high watermark, which only the partition's replicas know.
+/// Writes the committed offsets. It cannot write the lag, because only a partition's replicas know its high watermark.
 fn write_offsets(text: &mut Text, probe: &Probe) {
     let selected = probe.committed_offsets(OFFSETS_MAX);
 
@@ -63,6 +63,7 @@ fn write_transactions(text: &mut Text, transactions: &TransactionSnapshot) {
          transaction.max.timeout.ms.",
         transactions.late,
     );
+
     let (markers, ends) = transactions.backlog;
     text.gauge(
         "kafka_coordinator_transaction_transactionmarkerchannelmanager_unknowndestinationqueuesize",
@@ -74,6 +75,7 @@ fn write_transactions(text: &mut Text, transactions: &TransactionSnapshot) {
         "Transactions whose markers are all written, but whose completion is not yet in the transaction log.",
         ends,
     );
+
     let verifications = transactions.verifications;
     text.counter(
         "kafka_server_addpartitionstotxnmanager_verificationfailurerate_total",
@@ -96,6 +98,7 @@ fn write_shares(text: &mut Text, shares: &ShareSnapshot) {
         "Partitions in share sessions.",
         partitions,
     );
+
     let mut family = text.family(
         "kafka_server_sharegroupmetrics_recordacknowledgements_total",
         Kind::Counter,
@@ -104,6 +107,7 @@ fn write_shares(text: &mut Text, shares: &ShareSnapshot) {
     for (kind, count) in ["Accept", "Release", "Reject", "Renew"].into_iter().zip(shares.acknowledged) {
         family.sample(&[("ackType", kind)], count);
     }
+
     for (name, help) in [
         (
             "inflightmessagecount",

@@ -1,10 +1,10 @@
 //! Whether the process is live, and whether it is ready for clients.
 //!
-//! - Live: every important loop of the process has just answered a call.
-//! - Ready: the broker was unfenced since its start, and has applied all metadata that this node knows to be committed.
-//!   Every replica of this broker is open, and every log directory works. A node that is only a controller is ready
-//!   while the quorum has a leader. In ZooKeeper mode the broker must be registered there. Without a connection it counts as
-//!   registered for as long as a session lasts.
+//! - Live: the data runtime, the control runtime and the controller's event loop all respond to a probe.
+//! - Ready: the broker has been unfenced since startup, and has applied all metadata that this node knows to be
+//!   committed. All its replicas are open, and all its log directories work. A controller-only node is ready while
+//!   the quorum has a leader. In ZooKeeper mode, the broker must also be registered in ZooKeeper. After losing its
+//!   connection, it is considered registered until its session would time out.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -17,27 +17,28 @@ use tokio::runtime::Handle;
 
 use super::Observed;
 
-/// A loop that does not answer within this time is stuck.
+/// An event loop that does not respond within this time is considered stuck.
 const LIVENESS_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the broker may take to apply the metadata that is committed now.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
-/// Containers that start together have their names after this time. A controller without a leader then says whom it waits for.
+/// The time for the host names of containers that start together to become resolvable. After it, a controller without
+/// a leader reports the voters that it is waiting for.
 const START_GRACE_PERIOD: Duration = Duration::from_secs(4);
 
 /// The result of a health check.
 pub(super) struct HealthVerdict {
     good: &'static str,
     bad: &'static str,
-    /// The problems, as text. Empty if all is well.
+    /// The problems found. Empty if the check passed.
     pub(super) reasons: Vec<String>,
-    /// The state of the session with ZooKeeper, if the check is about it.
+    /// The state of the ZooKeeper session. Present only for a readiness check in ZooKeeper mode.
     session: Option<&'static str>,
     /// The hosts of the voters, while this controller waits for an election.
     waits_for: Vec<String>,
 }
 
 impl HealthVerdict {
-    /// The body of the HTTP answer.
+    /// Returns the body of the HTTP response.
     pub(super) fn to_json(&self) -> String {
         let status = if self.reasons.is_empty() { self.good } else { self.bad };
         let mut body = json!({ "status": status, "reasons": self.reasons });
@@ -51,7 +52,7 @@ impl HealthVerdict {
     }
 }
 
-/// Checks that every loop of the process answers.
+/// Checks that the node's runtimes and its controller respond.
 pub(super) async fn live(observed: &Observed) -> HealthVerdict {
     let controller = async {
         match observed.controller.get() {
@@ -96,7 +97,8 @@ pub(super) async fn ready(observed: &Observed) -> HealthVerdict {
             if controller.ended().borrow().is_some() {
                 reasons.push("the controller has stopped".to_owned());
             }
-            // A broker that is running also works without controllers.
+
+            // A broker that is already running can serve clients without a quorum leader.
             let needs_leader = !observed.is_broker || observed.probe.stage() < Stage::Running;
             if needs_leader && controller.leader().borrow().leader_id.is_none() {
                 reasons.push("the quorum has no leader".to_owned());
@@ -104,7 +106,9 @@ pub(super) async fn ready(observed: &Observed) -> HealthVerdict {
                     waits_for.clone_from(&observed.voters);
                 }
             }
-            // In ZooKeeper mode, the broker counts its metadata by itself.
+
+            // Wait briefly for the broker to apply the committed metadata. ZooKeeper mode has no metadata log, so the
+            // controller has no offset to wait for.
             let has_offsets = controller.metrics().raft.is_some();
             let committed = if has_offsets { controller.image().provenance.last_offset } else { -1 };
             let caught_up = observed.probe.wait_for_metadata(committed);
@@ -113,9 +117,12 @@ pub(super) async fn ready(observed: &Observed) -> HealthVerdict {
             }
         }
     }
+
     if observed.is_broker {
         reasons.extend(observed.probe.unready());
     }
+
+    // Only a node in ZooKeeper mode has a session.
     let session = observed.controller.get().and_then(|controller| controller.metrics().session);
     if let Some(session) = session.filter(|session| !session.is_registered) {
         reasons.push(match session.is_connected {
@@ -123,6 +130,7 @@ pub(super) async fn ready(observed: &Observed) -> HealthVerdict {
             false => "the broker has no session with ZooKeeper".to_owned(),
         });
     }
+
     HealthVerdict {
         good: "ready",
         bad: "not ready",
@@ -132,9 +140,10 @@ pub(super) async fn ready(observed: &Observed) -> HealthVerdict {
     }
 }
 
-/// Like [`ready`], and the replicas must have rejoined their ISRs since startup, so that the next node can restart.
+/// Like [`ready`], but also requires that the replicas have rejoined their ISRs since startup. A rolling restart can
+/// then move on to the next node.
 ///
-/// Falling behind later does not count: under load, that could take all brokers out of service at once.
+/// The first success is final. Otherwise, falling behind under load could take all brokers out of service at once.
 pub(super) async fn caught_up(observed: &Observed) -> HealthVerdict {
     let mut result = ready(observed).await;
     if result.reasons.is_empty() && !observed.has_caught_up.load(Ordering::Relaxed) {

@@ -1,7 +1,7 @@
 //! The HTTP server for metrics and health checks. ZooKeeper's AdminServer uses it with its own handler.
 //!
 //! A connection carries one request and lives for at most [`CONNECTION_TIMEOUT`]. Beyond [`CONNECTIONS_MAX`]
-//! connections, new ones are closed at once. The HTTP library answers 400 to malformed requests and 431 to
+//! connections, new ones are closed at once. The HTTP library responds with 400 to malformed requests and 431 to
 //! headers that are too long.
 
 use std::convert::Infallible;
@@ -24,15 +24,15 @@ use tokio_util::sync::CancellationToken;
 use super::Observed;
 use super::health::{self, HealthVerdict};
 
-/// The most connections at the same time.
+/// The maximum number of concurrent connections.
 const CONNECTIONS_MAX: usize = 64;
-/// The longest time from accept to close.
+/// The maximum lifetime of a connection.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(15);
-/// The longest time until the complete request has arrived.
+/// The timeout for receiving a request's headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
-/// The most bytes of a request's first line and headers.
+/// The maximum size of the request line and headers.
 const HEADER_BYTES_MAX: usize = 16 * 1024;
-/// The most headers of a request.
+/// The maximum number of headers in a request.
 const HEADERS_MAX: usize = 64;
 /// Pause after an accept error such as "too many open files".
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
@@ -70,6 +70,8 @@ where
                 continue;
             }
         };
+
+        // Without a free slot, the stream is dropped, which closes the connection.
         if let Ok(slot) = slots.clone().try_acquire_owned() {
             let handler = handler.clone();
             tasks.spawn(contained(async move {
@@ -110,10 +112,12 @@ async fn respond(request: Request<Incoming>, observed: Arc<Observed>) -> Respons
         rejection.headers_mut().insert(ALLOW, GET_AND_HEAD);
         return rejection;
     }
+
     match request.uri().path() {
         "/metrics" => response(StatusCode::OK, TEXT, observed.metrics()),
         "/health/live" => health_response(&health::live(&observed).await),
-        // A query instead of a path, so that the same probe works with older releases, which ignore it.
+        // The stricter checks are query parameters instead of paths, so that the same probe also works with older
+        // releases, which ignore the query.
         "/health/ready" => {
             let mut ready = match has_parameter(&request, "caught-up") {
                 true => health::caught_up(&observed).await,

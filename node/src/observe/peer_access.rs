@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 
 use crate::listener_security::NodeSecurity;
 
-/// The time for one listener.
+/// The timeout for checking one listener.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// No topic can have this name, so fetching it changes nothing.
 const NO_TOPIC: &str = "readiness check";
@@ -40,7 +40,7 @@ pub(crate) struct PeerAccess {
     is_broker: bool,
 }
 
-/// What a listener has made of this node.
+/// The result of connecting to a listener as a peer.
 #[derive(Debug, PartialEq, Eq)]
 enum Outcome {
     Accepted,
@@ -68,7 +68,7 @@ impl PeerAccess {
         }
     }
 
-    /// The reasons why this node cannot work with its peers, or an empty list. `leader` is that of the quorum.
+    /// Returns the reasons why this node cannot work with its peers, if any. `leader` is the quorum's leader.
     pub(super) async fn refusals(&self, image: &MetadataImage, leader: Option<i32>) -> Vec<String> {
         let cluster = &image.cluster;
         let is_other = |id: &i32| *id != self.node_id;
@@ -76,6 +76,8 @@ impl PeerAccess {
         // The controllers of a new cluster may not have registered yet.
         let has_peers = has_other_brokers || cluster.controllers.keys().chain(&leader).any(is_other);
 
+        // Check this node's own listeners and the other unfenced brokers concurrently. The results are kept apart,
+        // because a rejection by another broker may be that broker's fault.
         let (mut own, mut others) = (JoinSet::new(), JoinSet::new());
         if let Some(address) = self.own_controller.clone().filter(|_| has_peers) {
             let name = "its own controller listener".to_owned();
@@ -108,7 +110,7 @@ impl PeerAccess {
     }
 }
 
-/// If one of the other brokers accepts this node, then those that refuse it are at fault themselves.
+/// Collects the rejections. If any other broker accepts this node, rejections by the rest are ignored as their own fault.
 fn reasons(own: Vec<Outcome>, mut others: Vec<Outcome>) -> Vec<String> {
     if others.contains(&Outcome::Accepted) {
         others.clear();
@@ -120,7 +122,7 @@ fn reasons(own: Vec<Outcome>, mut others: Vec<Outcome>) -> Vec<String> {
     reasons
 }
 
-/// Sends a request that needs the permission ClusterAction.
+/// Tests a listener by sending a request that needs the ClusterAction permission.
 async fn try_listener(
     name: String,
     (host, port): Address,

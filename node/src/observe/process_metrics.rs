@@ -7,7 +7,7 @@ use rustix::time::{ClockId, clock_gettime};
 use super::text::{Kind, Text};
 use crate::process::platform;
 
-/// Writes the families.
+/// Writes the process's metric families.
 pub(super) fn write(text: &mut Text, started: SystemTime) {
     let version = env!("CARGO_PKG_VERSION");
     text.family(
@@ -16,9 +16,12 @@ pub(super) fn write(text: &mut Text, started: SystemTime) {
         "Version of minikafka, and the version of Apache Kafka that it implements.",
     )
     .sample(&[("version", version), ("kafka_version", "4.4")], 1);
+
     text.counter("process_cpu_seconds_total", "CPU time in user and system mode, in seconds.", cpu_seconds());
     let started = started.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
     text.gauge("process_start_time_seconds", "Start time of the process, in seconds since 1970.", started);
+
+    // Omit the metrics that this platform cannot provide.
     if let Some((size, resident)) = platform::memory_in_use() {
         text.gauge("process_virtual_memory_bytes", "Virtual memory, in bytes.", size);
         text.gauge("process_resident_memory_bytes", "Resident memory, in bytes.", resident);

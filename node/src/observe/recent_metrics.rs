@@ -9,10 +9,10 @@ use controller::ControllerSnapshot;
 use super::process_metrics::cpu_seconds;
 use super::text::Text;
 
-/// With frequent scrapes, an average covers one to two of these. It is Kafka's default for `metrics.sample.window.ms`.
+/// Kafka's default for `metrics.sample.window.ms`. With frequent scrapes, an average covers one to two windows.
 const WINDOW: Duration = Duration::from_secs(30);
 
-/// Values that only grow, at one moment.
+/// The values of the cumulative counters at one instant.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Totals {
     at: Instant,
@@ -21,7 +21,7 @@ pub(super) struct Totals {
 }
 
 impl Totals {
-    /// `controller` is the default until the controller has started.
+    /// Captures the current totals. Until the controller has started, pass a default `controller`.
     pub(super) fn now(controller: ControllerSnapshot) -> Self {
         Self { at: Instant::now(), cpu_seconds: cpu_seconds(), controller }
     }
@@ -47,7 +47,7 @@ impl Windows {
     }
 }
 
-/// Writes the families.
+/// Writes the averages over the period from `since` to `now`.
 pub(super) fn write(text: &mut Text, since: &Totals, now: &Totals, processors: usize) {
     let seconds = now.at.duration_since(since.at).as_secs_f64().max(1e-3);
 

@@ -80,8 +80,7 @@ impl Family<'_> {
         self.suffixed("_count", labels, count);
     }
 
-    /// Adds a histogram. `counts` has the values of each bucket alone, not cumulated. It has one
-    /// entry more than `bounds`.
+    /// Adds a histogram. `counts` are per bucket, not cumulative. It has one more entry than `bounds`, for `+Inf`.
     pub(super) fn histogram(&mut self, labels: &[Label<'_>], bounds: &[f64], counts: &[u64], sum: f64) {
         let mut cumulated = 0;
         let ends = bounds.iter().map(|bound| bound.to_string()).chain(["+Inf".to_owned()]);

@@ -1,8 +1,8 @@
-//! Makes the heap of a server follow its load, down as well as up. A program that embeds a cluster keeps its own settings.
+//! Makes a server's heap shrink again when its load drops. A program that embeds a cluster keeps its own allocator settings.
 //!
-//! Left alone, glibc spreads the threads over eight arenas per processor of the host. Each arena keeps its own peak, and a trim
-//! returns the free memory at the end of the first one only. So all threads share that one. They rarely wait for its lock,
-//! because small allocations come from a cache of each thread, and request buffers are reused.
+//! By default, glibc spreads the threads over eight arenas per host processor. Each arena retains its peak size,
+//! because a trim releases the free memory at the top of only the first arena. minikafka therefore uses a single arena.
+//! Threads rarely wait for its lock, because small allocations come from per-thread caches, and request buffers are reused.
 
 use std::sync::Once;
 use std::thread;
@@ -12,9 +12,9 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::process::platform::{trim_heap, tune_heap};
 
-/// The shortest time between two returns of free memory to the system.
+/// The minimum interval between two trims, which return free memory to the system.
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
-/// With a large heap, the interval is this many times the CPU time that the last return took.
+/// The interval is at least this multiple of the last trim's CPU time, which limits the cost with a large heap.
 const INTERVAL_PER_COST: u32 = 200;
 
 /// Configures the allocator, and starts the thread that returns free memory. Call it before other threads start.
@@ -26,7 +26,7 @@ pub(crate) fn manage() {
 
 fn start() {
     if tune_heap() {
-        // Without the thread, free memory is still reused.
+        // If the thread cannot be spawned, free memory is still reused, but not trimmed.
         let _ = thread::Builder::new().name("minikafka-heap".into()).spawn(trim_periodically);
     }
 }

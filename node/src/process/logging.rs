@@ -2,10 +2,10 @@
 //! `[2026-01-01 00:00:00,000] INFO message (target)`, or it is a JSON object with `timestamp`, `level`, `target`,
 //! `message` and the fields of the event.
 //!
-//! An event is one line. A client chooses some of its text, such as a name, and must not be able to forge other lines.
+//! Each event is exactly one line. Clients control some of the text, such as names, and must not be able to forge lines.
 //!
-//! Some programs wait for certain lines. Those have the level INFO. An event that is off costs only the check of one byte,
-//! which a change of the levels sets anew.
+//! The lines that other programs wait for are logged at INFO. A disabled event costs only a check of one cached byte,
+//! which is recomputed when the levels change.
 
 mod levels;
 mod old_targets;
@@ -57,7 +57,7 @@ pub(crate) fn init(options: &LogOptions) {
     init_to(options, false);
 }
 
-/// Like [`init`]. With `to_stderr`, standard output is left to a program that reads it.
+/// Like [`init`]. With `to_stderr`, logs to standard error, so that standard output can carry machine-readable output.
 pub(crate) fn init_to(options: &LogOptions, to_stderr: bool) {
     let writer = if to_stderr { BoxMakeWriter::new(io::stderr) } else { BoxMakeWriter::new(io::stdout) };
     let (writer, unwritable) = match options.log_file.as_deref().map(|path| (path, open_log(path))) {
@@ -69,9 +69,9 @@ pub(crate) fn init_to(options: &LogOptions, to_stderr: bool) {
     let (levels, ignored) = levels::parse(options.log_level.as_deref().unwrap_or_default());
     let (levels, handle) = tracing_subscriber::reload::Layer::new(levels);
     let registry = tracing_subscriber::registry().with(levels);
-    // The complaint about a closed pipe would panic, if standard error is the same pipe.
+    // Do not report write errors: printing one would panic if standard error is the same closed pipe.
     let lines = tracing_subscriber::fmt::layer().with_writer(writer).log_internal_errors(false);
-    // This fails only if there is a subscriber already. Then that one is used.
+    // This fails only if a subscriber is already installed, which then stays in use.
     let installed = match options.log_format {
         LogFormat::Text => set_global_default(registry.with(lines.event_format(KafkaLines))),
         LogFormat::Json => {
@@ -82,6 +82,7 @@ pub(crate) fn init_to(options: &LogOptions, to_stderr: bool) {
         net::logging::levels::install(levels::Running(handle));
     }
 
+    // Report problems with the options only now that there is a subscriber.
     if let Some(why) = unwritable {
         tracing::warn!(target: "minikafka", "Cannot write the log to {why}. Set LOG_DIR to another directory");
     }
@@ -93,12 +94,12 @@ pub(crate) fn init_to(options: &LogOptions, to_stderr: bool) {
     }
 }
 
-/// Logs the release name. A server does this first, so that the log of a failed start has it too.
+/// Logs the release name. Servers call this first, so that it also appears in the log of a failed startup.
 pub(crate) fn log_release() {
     tracing::info!(target: "minikafka", "minikafka release {}", protocol::RELEASE);
 }
 
-/// From now on, each line of a node says which node it is.
+/// Adds the node id to every line that a node logs from now on.
 pub(crate) fn name_nodes() {
     HAS_SEVERAL_NODES.store(true, Ordering::Relaxed);
 }
@@ -111,7 +112,7 @@ fn current_node_id() -> Option<i32> {
         .map(|process| process.node())
 }
 
-/// Opens a file for appending, because the nodes of a tutorial share it, and logrotate may truncate it.
+/// Opens a log file in append mode, because several nodes may share it, as in tutorials, and logrotate may truncate it.
 pub(crate) fn open_log(path: &Path) -> io::Result<File> {
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
     File::options().append(true).create(true).open(path)
@@ -159,7 +160,7 @@ where
         write!(out, " {} ", event.metadata().level())?;
         ctx.format_fields(Writer::new(&mut OneLine(&mut out)), event)?;
 
-        // Scripts match the level together with the start of the message, so the node follows the message.
+        // Put the node id after the message, because scripts match the level followed by the start of the message.
         if let Some(node) = current_node_id() {
             write!(out, " [node {node}]")?;
         }

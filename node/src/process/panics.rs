@@ -1,8 +1,8 @@
 //! Makes a panic end the process.
 //!
-//! A node depends on many tasks and threads. If one of them is gone, the node still looks alive and gets leaderships,
-//! but does nothing with them. So the process ends, and its supervisor starts it again. Only a task that serves a
-//! single connection may panic without this effect ([`net::tasks::contained`]).
+//! A node depends on many tasks and threads. If one of them died, the node would still look alive and be elected
+//! leader, but would not serve its partitions. The process therefore exits, so that its supervisor can restart it.
+//! The only exception is a task that serves a single connection ([`net::tasks::contained`]).
 
 use std::panic;
 
@@ -14,7 +14,7 @@ pub(crate) fn end_the_process() {
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
         if net::process::Process::current().is_some_and(|process| process.is_killed()) {
-            // The parts of a killed node end in any order, and one may miss another.
+            // A killed node's tasks are dropped in any order, so one may panic because another is gone.
             return;
         }
         print(info);

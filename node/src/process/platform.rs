@@ -1,4 +1,4 @@
-//! What differs between operating systems: the limits of this process, and what it uses.
+//! Operating system specifics: this process's resource limits and usage.
 //!
 //! Both backends have the same items. The `portable` feature selects the portable backend on Linux, so that it can be tested
 //! there.

@@ -4,7 +4,7 @@ use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// A signal that asks the process to end.
+/// A signal that requests a shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stop {
     /// SIGTERM.
@@ -25,7 +25,7 @@ impl Stop {
         }
     }
 
-    /// The exit code that a Java process has after an orderly stop by this signal: 128 plus the signal's number.
+    /// The exit code of a Java process that shuts down cleanly on this signal: 128 plus the signal's number.
     pub(crate) fn exit_code(self) -> u8 {
         match self {
             Self::Terminate => 143,
@@ -35,7 +35,7 @@ impl Stop {
     }
 }
 
-/// The signals that arrive after this was created.
+/// Receives the shutdown signals that arrive after its creation.
 pub(crate) struct Signals {
     terminate: Option<Signal>,
     interrupt: Option<Signal>,
@@ -49,7 +49,7 @@ impl Signals {
     ///
     /// # Errors
     ///
-    /// The system refuses the handler.
+    /// A signal handler cannot be installed.
     pub(crate) fn new() -> io::Result<Self> {
         let take = |kind| (!tools::is_signal_ignored(kind)).then(|| signal(kind)).transpose();
         Ok(Self {

@@ -1,4 +1,5 @@
-//! Log levels: parsed from a filter such as `warn,kafka.request.logger=debug` at startup, and changed later as Kafka loggers.
+//! Log levels. They are parsed at startup from a filter such as `warn,kafka.request.logger=debug`, and can be changed at
+//! runtime like the levels of Kafka's loggers.
 //!
 //! Invariant: no filter turns off errors, because only they explain why a node has exited.
 
@@ -10,13 +11,13 @@ use tracing_subscriber::{Registry, reload};
 
 use super::old_targets::successors;
 
-/// The target of the warning about an entry that is ignored. It is always shown.
+/// The target for warnings about the log levels themselves, which no filter disables.
 pub(super) const TARGET: &str = "minikafka.log";
 /// The target of the ZooKeeper client's debug messages.
 const ZOOKEEPER_CLIENT: &str = "zookeeper_client";
 
-/// The loggers that are listed even without a level of their own. Kafka's tools change no logger that is not listed. So these
-/// are our own, and those of Apache Kafka that scripts often name.
+/// The loggers that are listed even if they have no level of their own, because Kafka's tools change only listed
+/// loggers. These are minikafka's loggers, and the Apache Kafka loggers that scripts often name.
 const WELL_KNOWN: &str = "minikafka minikafka_broker minikafka_controller minikafka_metadata minikafka_net minikafka_raft \
     minikafka_steering minikafka_storage minikafka_zookeeper kafka kafka.authorizer.logger kafka.cluster.Partition \
     kafka.controller kafka.coordinator.group.GroupCoordinator kafka.coordinator.transaction.TransactionCoordinator \
@@ -28,7 +29,7 @@ const WELL_KNOWN: &str = "minikafka minikafka_broker minikafka_controller minika
     org.apache.kafka.coordinator.group.GroupMetadataManager org.apache.kafka.raft.KafkaNetworkChannel \
     org.apache.kafka.raft.KafkaRaftClient org.apache.kafka.storage.internals.log.LogCleaner org.apache.zookeeper \
     state.change.logger";
-/// How many loggers can have a level, and how long their names can be. Each event is compared with all of them.
+/// The limit on the number of loggers and on the length of a logger's name. Each event is compared with every logger.
 const MAX_LOGGERS: usize = 256;
 
 /// The filter of the running process.
@@ -79,7 +80,8 @@ impl LogLevels for Running {
     }
 }
 
-/// The levels, and the entries that are no level. What has no level of its own has the one without a target, or INFO.
+/// Parses a filter, and returns its levels and its invalid entries. An entry without a target sets the default level,
+/// which is INFO otherwise.
 pub(super) fn parse(text: &str) -> (Targets, Vec<&str>) {
     let (mut default, mut own, mut ignored) = (LevelFilter::INFO, Vec::new(), Vec::new());
     for entry in text.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
@@ -91,6 +93,8 @@ pub(super) fn parse(text: &str) -> (Targets, Vec<&str>) {
             (_, None) => ignored.push(entry),
         }
     }
+
+    // Add the renamed modules first, so that an entry with a module's current name overrides one with its old name.
     let mut levels = Targets::new().with_default(default);
     for (target, level) in &own {
         levels = levels.with_targets(successors(target).map(|successor| (successor, *level)));
@@ -98,7 +102,7 @@ pub(super) fn parse(text: &str) -> (Targets, Vec<&str>) {
     (levels.with_targets(own).with_target(TARGET, LevelFilter::WARN), ignored)
 }
 
-/// A level, by the names of Log4j too.
+/// Parses a level name, including Log4j's names. `off` becomes ERROR, so that errors are always logged.
 fn level(name: &str) -> Option<LevelFilter> {
     let level = match name.trim().to_lowercase().as_str() {
         "" => return None,
@@ -110,7 +114,7 @@ fn level(name: &str) -> Option<LevelFilter> {
     Some(level.max(LevelFilter::ERROR))
 }
 
-/// Whether a word without a level is a target, and not a level with a typo.
+/// Whether an entry without a level is a target, rather than a misspelled level.
 fn is_target(word: &str) -> bool {
     ["minikafka", "kafka", "org.apache", "state.change.logger", ZOOKEEPER_CLIENT]
         .iter()

@@ -9,7 +9,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// Raises the limit of open files as far as the system allows. Returns the limit, if there is one.
 pub(crate) fn raise_open_files() -> Option<u64> {
     let maximum = getrlimit(Resource::Nofile).maximum;
-    // If the system refuses, the old limit stays.
+    // If the call fails, the old limit stays in effect.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     open_files_limit()
 }
@@ -22,7 +22,8 @@ pub(crate) fn open_files_limit() -> Option<u64> {
 /// The number of open files.
 pub(crate) fn open_files() -> Option<usize> {
     match fs::metadata("/proc/self/fd").ok()?.len() {
-        // Linux tells the number as the size since 6.2. One of the listed files reads the directory.
+        // Since Linux 6.2, the directory's size is the count. On older kernels, count the entries, excluding the
+        // descriptor that is reading the directory.
         0 => Some(fs::read_dir("/proc/self/fd").ok()?.count().saturating_sub(1)),
         count => usize::try_from(count).ok(),
     }
@@ -60,11 +61,12 @@ pub(crate) fn memory_limit() -> u64 {
     limit.map_or(machine, |limit| limit.min(machine))
 }
 
-/// Configures glibc's allocator, except for what its own environment variables set. Returns false with another C library.
+/// Configures glibc's allocator, except for parameters that are set in its environment variables. Returns false with
+/// another C library.
 pub(crate) fn tune_heap() -> bool {
     #[cfg(target_env = "gnu")]
     {
-        // Requests and replica fetches are smaller, so their buffers are reused without page faults.
+        // Requests and replica fetches stay below this size, so their buffers are reused without page faults.
         const LARGE_BYTES: i32 = 16 << 20;
         for (variable, parameter, value) in [
             ("MALLOC_ARENA_MAX", libc::M_ARENA_MAX, 1),
@@ -83,7 +85,7 @@ pub(crate) fn tune_heap() -> bool {
     cfg!(target_env = "gnu")
 }
 
-/// Gives the free memory of the allocator back to the system. By itself, glibc does that only at the end of a heap.
+/// Returns the allocator's free memory to the system. On its own, glibc releases only the memory at the top of a heap.
 pub(crate) fn trim_heap() {
     #[cfg(target_env = "gnu")]
     #[expect(unsafe_code, reason = "the standard library has no call for this")]

@@ -17,12 +17,13 @@ pub(crate) struct OtherProcess {
 }
 
 impl OtherProcess {
-    /// A path of its command line as this process can open it. Without `/proc`, both must have the same working directory.
+    /// Resolves a path from the process's command line against its working directory. Without `/proc`, the path is
+    /// returned unchanged, so both processes must have the same working directory.
     pub(crate) fn resolve(&self, path: &Path) -> PathBuf {
         if HAS_PROC { Path::new(&format!("/proc/{}/cwd", self.pid)).join(path) } else { path.to_owned() }
     }
 
-    /// Its environment variables, as far as the system shows them.
+    /// Returns the process's environment variables, or none if they are not accessible.
     pub(crate) fn environment(&self) -> Vec<(String, String)> {
         let pair = |entry: OsString| {
             let (name, value) = entry.to_str()?.split_once('=')?;
@@ -32,13 +33,13 @@ impl OtherProcess {
     }
 }
 
-/// The processes, without those of containers that run below this one.
+/// Lists the running processes, except those in nested containers.
 pub(crate) fn list() -> Vec<OtherProcess> {
     if HAS_PROC { from_proc() } else { from_ps() }
 }
 
 fn from_proc() -> Vec<OtherProcess> {
-    // `NSpid` has a process's id in each nested namespace.
+    // `NSpid` lists a process's id in each nested PID namespace, so several ids mean a nested container.
     let is_in_container = |pid: &i32| {
         let status = fs::read(format!("/proc/{pid}/status")).unwrap_or_default();
         let ids = |line: &str| Some(line.strip_prefix("NSpid:")?.split_whitespace().count());
@@ -52,14 +53,14 @@ fn from_proc() -> Vec<OtherProcess> {
         .collect()
 }
 
-/// The strings in a file of `/proc`, each of which ends with a zero byte.
+/// Reads the NUL-terminated strings in a file under `/proc/PID`.
 fn strings(pid: i32, file: &str) -> Vec<OsString> {
     let bytes = fs::read(format!("/proc/{pid}/{file}")).unwrap_or_default();
     let strings = bytes.strip_suffix(&[0]).unwrap_or(&bytes).split(|byte| *byte == 0);
     strings.map(|string| OsString::from_vec(string.to_vec())).collect()
 }
 
-/// `ps` joins the words with spaces, so a word that has one is split.
+/// Lists the processes with `ps`. It joins the arguments with spaces, so an argument that contains a space gets split.
 fn from_ps() -> Vec<OtherProcess> {
     let output = Command::new("ps").args(["-A", "-ww", "-o", "pid=", "-o", "args="]).output();
     let process = |line: &str| {

@@ -4,8 +4,8 @@ use std::fs;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// The limits of open files to ask for, until one is granted. A process on macOS starts with 256 and has no hard limit, but
-/// some versions refuse "no limit", and older ones refuse much more than `OPEN_MAX`, which is 10,240.
+/// The open file limits to try, in order. On macOS, a process starts with 256 and has no hard limit. However, some
+/// versions reject an unlimited value, and older ones reject values far above `OPEN_MAX`, which is 10,240.
 const OPEN_FILES: [u64; 2] = [1 << 20, 10_240];
 
 /// Raises the limit of open files as far as the system allows. Returns the limit, if there is one.
@@ -20,7 +20,7 @@ pub(crate) fn raise_open_files() -> Option<u64> {
     open_files_limit()
 }
 
-/// The limit of open files. On macOS `getrlimit` can say more than `kern.maxfilesperproc` allows, and this call does not.
+/// Returns the open file limit. Unlike `getrlimit` on macOS, this call never reports more than `kern.maxfilesperproc`.
 #[expect(unsafe_code, reason = "neither the standard library nor rustix has this call")]
 pub(crate) fn open_files_limit() -> Option<u64> {
     // SAFETY: the call has no arguments, and changes nothing.
@@ -34,7 +34,7 @@ pub(crate) fn disk_bytes() -> Option<(u64, u64)> {
 
 /// The number of open files.
 pub(crate) fn open_files() -> Option<usize> {
-    // One of them reads the directory.
+    // Exclude the descriptor that is reading the directory.
     Some(fs::read_dir("/dev/fd").ok()?.count().saturating_sub(1))
 }
 
@@ -43,12 +43,12 @@ pub(crate) fn threads() -> Option<usize> {
     None
 }
 
-/// No portable call tells the virtual and the resident memory.
+/// No portable call reports the virtual and resident memory.
 pub(crate) fn memory_in_use() -> Option<(u64, u64)> {
     None
 }
 
-/// The memory of the machine, in bytes. 0 if the system does not tell.
+/// The machine's memory in bytes, or 0 if it is unknown.
 #[expect(unsafe_code, reason = "neither the standard library nor rustix has this call")]
 pub(crate) fn memory_limit() -> u64 {
     // SAFETY: the call takes a number, and changes nothing.

@@ -34,7 +34,8 @@ fn group_limit(line: &str, mounts: &str) -> Option<u64> {
         found.push(Mount { root: "/".into(), point: if is_v1 { V1_MOUNT } else { V2_MOUNT }.into() });
     }
 
-    // A mount of another group says nothing about ours, unless it is all that the container can see.
+    // Use only the mounts that contain this process's group. If none does, the container can see nothing but the
+    // mounted group, so use that group.
     let group = Path::new(group);
     let mut own: Vec<_> =
         found.iter().filter_map(|mount| Some((mount, group.strip_prefix(&mount.root).ok()?))).collect();
@@ -42,7 +43,8 @@ fn group_limit(line: &str, mounts: &str) -> Option<u64> {
         own.push((&found[0], Path::new("")));
     }
 
-    // A group's limit also applies to the groups below it. A mount can be hidden by a later one, so all are read.
+    // A group's limit also applies to its descendants, so read all ancestors. Read every mount, because a later mount
+    // can hide an earlier one.
     let directories =
         own.iter().flat_map(|(mount, below)| below.ancestors().map(|group| mount.point.join(group)));
     directories.filter_map(|directory| limit_in(&directory, is_v1)).min()
@@ -57,7 +59,7 @@ fn mount(line: &str, is_v1: bool) -> Option<Mount> {
         _ => false,
     };
 
-    // The kernel escapes these characters in a path. The names of systemd's groups can have a backslash.
+    // The kernel escapes spaces and backslashes in paths. Backslashes occur in the names of systemd's groups.
     let mut paths =
         mount_fields.split(' ').skip(3).map(|path| path.replace("\\040", " ").replace("\\134", "\\").into());
     is_memory_hierarchy.then_some(Mount { root: paths.next()?, point: paths.next()? })
@@ -77,7 +79,7 @@ fn limit_in(dir: &Path, is_v1: bool) -> Option<u64> {
         });
         [read("memory.limit_in_bytes"), inherited]
     } else {
-        // Above `memory.high`, the kernel slows a process down until it is of no use.
+        // Above `memory.high`, the kernel throttles a process so heavily that the value is effectively a limit.
         [read("memory.max"), read("memory.high")]
     };
     limits.into_iter().filter_map(|limit| limit?.trim().parse().ok()).min()
