@@ -123,7 +123,7 @@ pub(crate) fn random_id() -> Uuid {
     }
 }
 
-/// Runs a node until it is told to stop, and then shuts it down cleanly. Under `dev`, `slot` provides its
+/// Runs a node until a stop is requested, and then shuts it down cleanly. Under `dev`, `slot` provides its
 /// ports and connects it to the control API. Without a `stop` token, the node waits for a signal.
 ///
 /// # Errors

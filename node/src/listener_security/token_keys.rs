@@ -33,7 +33,7 @@ struct LoadedKeys {
     /// The modification time and size of the file when it was last read.
     stamp: Option<(SystemTime, u64)>,
     keys: Arc<KeySet>,
-    /// The reason why there are no keys, if so.
+    /// Why the file provides no keys. `None` if it provides some.
     problem: Option<String>,
 }
 

@@ -99,7 +99,7 @@ impl Service for ControllerService {
             return RequestOutcome::Answered;
         }
 
-        // A connection gets here only after authenticating, or if it needs no authentication, so SASL is out of place.
+        // Authentication, if the listener requires any, has already completed, so a SASL request is an error here.
         if [ApiKey::SASL_HANDSHAKE, ApiKey::SASL_AUTHENTICATE].contains(&header.api_key) {
             return reject_sasl_request(frame, out);
         }
