@@ -75,11 +75,11 @@ type BodyLeases = [Lease; 2];
 /// Serves the visits of all ports, each in a task of its own.
 pub(crate) async fn serve(cluster: Arc<Cluster>, mut visits: mpsc::Receiver<Visit>) {
     let most = CONNECTIONS_MAX.min(visits.max_capacity());
-    let [near, far] = [1, REMOTE_SHARE]
+    let [local_pool, remote_pool] = [1, REMOTE_SHARE]
         .map(|share| Pool::new((most / share as usize).max(8), Memory::new(MEMORY_BYTES / share)));
     while let Some(visit) = visits.recv().await {
         let is_local = visit.visitor().is_local();
-        let pool = if is_local || cluster.setup.steer == Some(Steer::All) { &near } else { &far };
+        let pool = if is_local || cluster.setup.steer == Some(Steer::All) { &local_pool } else { &remote_pool };
         // Any more are closed at once.
         let Some(entry) = visit.on_this_runtime().ok().and_then(|visit| pool.take(visit)) else { continue };
         let connection = Connection { cluster: cluster.clone(), is_local, entry };
@@ -92,7 +92,7 @@ pub(crate) async fn serve(cluster: Arc<Cluster>, mut visits: mpsc::Receiver<Visi
 async fn serve_connection(connection: &Connection) {
     let service =
         service_fn(
-            |request| async move { Ok::<_, Infallible>(answer(connection, request).await.map(Full::new)) },
+            |request| async move { Ok::<_, Infallible>(handle(connection, request).await.map(Full::new)) },
         );
     let served = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
@@ -109,13 +109,13 @@ async fn serve_connection(connection: &Connection) {
 }
 
 /// Produces the response, and waits until the budget has room for it.
-async fn answer(connection: &Connection, request: Request<Incoming>) -> Response<Bytes> {
+async fn handle(connection: &Connection, request: Request<Incoming>) -> Response<Bytes> {
     let (mut head, mut body) = request.into_parts();
     let (budget, mut reserved) = (&connection.entry.memory().responses, Lease::default());
     let (response, lease) = loop {
         let mut leases = BodyLeases::default();
         let handled = dispatch(connection, &mut head, &mut body, &mut leases).await;
-        let response = handled.unwrap_or_else(|problem| refusal(&problem, head.uri.path()));
+        let response = handled.unwrap_or_else(|problem| problem_response(&problem, head.uri.path()));
         let bytes = response.body().len();
         match budget.try_resize(reserved, bytes) {
             Some(lease) => break (response, lease),
@@ -132,7 +132,7 @@ async fn answer(connection: &Connection, request: Request<Incoming>) -> Response
     response.map(|bytes| lease.attach(bytes))
 }
 
-fn refusal(problem: &Problem, path: &str) -> Response<Bytes> {
+fn problem_response(problem: &Problem, path: &str) -> Response<Bytes> {
     let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let text = serde_json::to_string(problem).unwrap_or_default() + "\n";
     let mut response = page::response(status, PROBLEM, text);
@@ -156,9 +156,9 @@ async fn dispatch(
     if path.strip_prefix(REGISTRY_PATH).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         || registry::has_path(path)
     {
-        let asked = Box::pin(ask_registry(connection, head, body, leases)).await;
+        let result = Box::pin(handle_registry(connection, head, body, leases)).await;
         let response =
-            asked.unwrap_or_else(|problem| registry::Response::error(problem.status, &problem.detail));
+            result.unwrap_or_else(|problem| registry::Response::error(problem.status, &problem.detail));
         let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         return Ok(page::response(status, registry::MEDIA_TYPE, response.body));
     }
@@ -166,16 +166,16 @@ async fn dispatch(
         return Ok(page::response(
             StatusCode::OK,
             JSON,
-            Box::pin(ask_page(connection, route, head, body, leases)).await?,
+            Box::pin(handle_dashboard_api(connection, route, head, body, leases)).await?,
         ));
     }
     if path == READINESS {
         return Ok(readiness(&connection.cluster));
     }
     if path != "/v1" && !path.starts_with("/v1/") {
-        return show_page(connection, head).await;
+        return serve_dashboard(connection, head).await;
     }
-    let (content_type, body) = steer(connection, head, body, leases).await?;
+    let (content_type, body) = handle_control_api(connection, head, body, leases).await?;
     Ok(page::response(StatusCode::OK, content_type, body))
 }
 
@@ -190,7 +190,7 @@ fn readiness(cluster: &Cluster) -> Response<Bytes> {
     page::response(status, JSON, format!("{body}\n"))
 }
 
-async fn ask_registry(
+async fn handle_registry(
     connection: &Connection,
     head: &Parts,
     body: &mut Incoming,
@@ -218,7 +218,7 @@ async fn ask_registry(
     std::future::pending().await
 }
 
-async fn ask_page(
+async fn handle_dashboard_api(
     connection: &Connection,
     route: &str,
     head: &Parts,
@@ -252,7 +252,7 @@ async fn ask_page(
     page::api::respond(source, &about, route, head, &body).await
 }
 
-async fn show_page(connection: &Connection, head: &Parts) -> Result<Response<Bytes>, Problem> {
+async fn serve_dashboard(connection: &Connection, head: &Parts) -> Result<Response<Bytes>, Problem> {
     let Connection { cluster, is_local, entry } = connection;
     let may_read = guard::check_access(&cluster.setup, *is_local, false).is_ok();
     let data = page::DATA_PATHS.into_iter().find(|path| *path == head.uri.path());
@@ -267,7 +267,7 @@ async fn show_page(connection: &Connection, head: &Parts) -> Result<Response<Byt
     Ok(Box::pin(page::answer(head, &cluster.page, reached, may_read)).await)
 }
 
-async fn steer(
+async fn handle_control_api(
     connection: &Connection,
     head: &Parts,
     body: &mut Incoming,
@@ -295,27 +295,27 @@ async fn steer(
     let work = (route.call)(cluster.clone(), &format!("{in_path}&{query}"), &body)?;
     drop(body);
     cluster.note_call(route);
-    let answer;
+    let result;
     if is_write && !route.path.ends_with("/expect") {
         // An order is carried out to its end, even if its sender leaves.
         let task = tokio::spawn(net::tasks::contained(async move {
             let _under_way = under_way;
             (work.await, [received, parsed])
         }));
-        (answer, *leases) = task.await.map_err(|error| Problem::new(500, error.to_string()))?;
+        (result, *leases) = task.await.map_err(|error| Problem::new(500, error.to_string()))?;
     } else {
         // A wait may take minutes, but its conditions are few and so hardly larger than their text.
         drop(parsed);
-        answer = tokio::select! {
+        result = tokio::select! {
             biased;
-            answer = work => answer,
+            result = work => result,
             () = entry.memory().received.reclaim(&received) => {
                 Err(Problem::new(429, "other requests need the memory of this large request; try again"))
             }
         };
         leases[0] = received;
     }
-    Ok((route.answer.0, answer?))
+    Ok((route.answer.0, result?))
 }
 
 /// The routes of the first path template that matches, each with the parameters in `path`.

@@ -33,7 +33,7 @@ impl Cluster {
 /// A subscription to changes: check the state, and then call [`Changes::next`]. No change after its creation is missed.
 pub(super) struct Changes<'a> {
     cluster: &'a Cluster,
-    news: ChangeListener,
+    listener: ChangeListener,
     coming: [Pin<Box<Notified<'a>>>; 2],
     check_began: Instant,
     deadline: Instant,
@@ -41,10 +41,10 @@ pub(super) struct Changes<'a> {
 
 impl<'a> Changes<'a> {
     pub(super) fn within(cluster: &'a Cluster, timeout: Duration) -> Self {
-        let news = ChangeListener::subscribe();
-        let coming = [news.coming(), cluster.changed.notified()].map(Box::pin);
+        let listener = ChangeListener::subscribe();
+        let coming = [listener.coming(), cluster.changed.notified()].map(Box::pin);
         let now = Instant::now();
-        Self { cluster, news, coming, check_began: now, deadline: now + timeout }
+        Self { cluster, listener, coming, check_began: now, deadline: now + timeout }
     }
 
     /// Waits until another check is worthwhile. The last one is at the deadline, and after it this returns false.
@@ -71,7 +71,7 @@ impl<'a> Changes<'a> {
             () = sleep_until(latest) => {}
         }
         sleep_until(earliest.min(latest)).await;
-        self.coming = [self.news.coming(), self.cluster.changed.notified()].map(Box::pin);
+        self.coming = [self.listener.coming(), self.cluster.changed.notified()].map(Box::pin);
         self.check_began = Instant::now();
         true
     }

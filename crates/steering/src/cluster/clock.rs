@@ -59,7 +59,7 @@ type Report = Arc<Mutex<AgeReport>>;
 pub(super) struct Clock {
     pub(super) of_brokers: Arc<ClusterClock>,
     /// Held while the jobs run, so that an answer counts what its own advance has done.
-    turn: tokio::sync::Mutex<()>,
+    jobs_lock: tokio::sync::Mutex<()>,
 }
 
 /// Whether group members can time out (`running`) or not (`held`).
@@ -183,7 +183,7 @@ impl Cluster {
         let deadline = Instant::now() + ADVANCE_TIMEOUT;
         let is_busy =
             |_| Problem::conflict("the clock was not advanced: an earlier call is still in progress");
-        let _jobs = timeout_at(deadline, self.clock.turn.lock()).await.map_err(is_busy)?;
+        let _jobs = timeout_at(deadline, self.clock.jobs_lock.lock()).await.map_err(is_busy)?;
         let (clock, report) = (&self.clock.of_brokers, Report::default());
         if by_ms > 0 && clock.advanced().0 >= ADVANCES_MAX {
             let detail = format!("the limit of {ADVANCES_MAX} clock advances is reached. Reset the cluster");
@@ -207,9 +207,9 @@ impl Cluster {
                     "the clock was advanced by only {passed_ms}ms: another call is still in progress"
                 ))
             })?;
-            let noted = timeout_at(limit, spawn_blocking(move || clock.advance(step_ms))).await;
+            let step_result = timeout_at(limit, spawn_blocking(move || clock.advance(step_ms))).await;
             passed_ms += step_ms;
-            if noted.is_err() && passed_ms == by_ms {
+            if step_result.is_err() && passed_ms == by_ms {
                 return Err(unfinished(AgeJob::Retention));
             }
         }
@@ -236,10 +236,10 @@ impl Cluster {
                 let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
                 partitions.all(|partition| partition.leader >= 0 || !partition.isr.iter().any(is_up))
             };
-            let led = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(has_leaders)));
-            let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, led).await;
+            let leaders_elected = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(has_leaders)));
+            let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, leaders_elected).await;
             let deadline = Instant::now() + 2 * CATCH_UP_TIMEOUT;
-            if let Ok(_jobs) = timeout_at(deadline, self.clock.turn.lock()).await {
+            if let Ok(_jobs) = timeout_at(deadline, self.clock.jobs_lock.lock()).await {
                 // The node runs, even if the jobs wait for another one.
                 let _ = self.run_age_jobs(&JOBS, &Report::default(), deadline).await;
             }

@@ -80,7 +80,7 @@ pub(super) struct Events {
     newest: Arc<Mutex<Ring>>,
     pub(super) subscriptions: Arc<Mutex<Subscriptions>>,
     /// The last image whose changes were told, and the node that it is from.
-    told: Mutex<Option<(i32, MetadataImage)>>,
+    last_reported: Mutex<Option<(i32, MetadataImage)>>,
 }
 
 #[derive(Default)]
@@ -170,20 +170,20 @@ impl Cluster {
 
     /// A node is about to apply a change of the metadata.
     pub(super) fn hear(&self, node: i32, delta: &MetadataDelta) {
-        let mut told = self.events.told.lock();
+        let mut last_reported = self.events.last_reported.lock();
         let offset = |image: &MetadataImage| image.provenance.last_offset;
-        let is_news = if self.setup.has_zookeeper {
-            self.speaks_for_all(node, told.as_ref().map(|(teller, _)| *teller))
+        let is_new = if self.setup.has_zookeeper {
+            self.is_reporter(node, last_reported.as_ref().map(|(reporter, _)| *reporter))
         } else {
-            told.as_ref().is_none_or(|(_, image)| offset(image) < offset(delta.after()))
+            last_reported.as_ref().is_none_or(|(_, image)| offset(image) < offset(delta.after()))
         };
-        if !is_news {
+        if !is_new {
             return;
         }
-        let goes_on = |(teller, image): &(i32, MetadataImage)| {
-            offset(image) == offset(delta.before()) && (*teller == node || !self.setup.has_zookeeper)
+        let is_contiguous = |(reporter, image): &(i32, MetadataImage)| {
+            offset(image) == offset(delta.before()) && (*reporter == node || !self.setup.has_zookeeper)
         };
-        let last = told.replace((node, delta.after().clone())).filter(|last| !goes_on(last));
+        let last = last_reported.replace((node, delta.after().clone())).filter(|last| !is_contiguous(last));
         if self.events.newest.lock().is_muted {
             return;
         }
@@ -195,15 +195,15 @@ impl Cluster {
 
     /// In ZooKeeper mode, the offsets of two nodes cannot be compared. The broker beside the controller misses nothing, so
     /// only it is heard. Without a controller, the last node that was heard goes on while it runs.
-    fn speaks_for_all(&self, node: i32, last: Option<i32>) -> bool {
+    fn is_reporter(&self, node: i32, last: Option<i32>) -> bool {
         let runs = |node| self.slot(node).is_ok_and(|slot| slot.state() == NodeState::Running);
-        let speaker = self.controller().map(|slot| slot.id()).or(last.filter(|last| runs(*last)));
-        speaker.map_or(runs(node), |speaker| speaker == node)
+        let reporter = self.controller().map(|slot| slot.id()).or(last.filter(|last| runs(*last)));
+        reporter.map_or(runs(node), |reporter| reporter == node)
     }
 
     /// A node has a new state.
     pub(super) fn node_entered(&self, node: i32, state: NodeState) {
-        let news = match state {
+        let description = match state {
             NodeState::Running => "is running",
             NodeState::Frozen => "is frozen",
             NodeState::Killed => "was killed",
@@ -213,7 +213,7 @@ impl Cluster {
         };
         let mut newest = self.events.newest.lock();
         if !(newest.muted_starts.remove(&node) && state == NodeState::Running) {
-            newest.push(&format!("Node {node} {news}"), None, None);
+            newest.push(&format!("Node {node} {description}"), None, None);
         }
         if newest.is_muted && state == NodeState::Starting {
             newest.muted_starts.insert(node);
@@ -221,7 +221,7 @@ impl Cluster {
         drop(newest);
         if self.slots.iter().all(|slot| slot.state().is_down()) {
             // The nodes may come back with other files, and lower offsets.
-            *self.events.told.lock() = None;
+            *self.events.last_reported.lock() = None;
         }
     }
 }

@@ -117,9 +117,9 @@ impl Cluster {
 
     async fn check_once(&self, subjects: &[Subject<'_>], expect: &Expect) -> Check {
         let mut check = Check::default();
-        for (at, (subject, wanted)) in subjects.iter().zip(&expect.that).enumerate() {
-            let (values, misses) = match self.inspect(*subject, wanted).await {
-                Ok(seen) => wanted.compare(&seen),
+        for (at, (subject, expectation)) in subjects.iter().zip(&expect.that).enumerate() {
+            let (values, misses) = match self.inspect(*subject, expectation).await {
+                Ok(seen) => expectation.compare(&seen),
                 Err(problem) => (Value::Null, vec![problem.detail]),
             };
             if !misses.is_empty() {
@@ -150,19 +150,19 @@ impl Cluster {
                 return Err(Problem::invalid(field, "the duration must not exceed 10 minutes"));
             }
         }
-        let checked = |wanted: &'a Expectation| {
-            let subject = wanted.subject()?;
+        let checked = |expectation: &'a Expectation| {
+            let subject = expectation.subject()?;
             match subject {
                 Subject::Node(node) => drop(self.slot(node)?),
                 Subject::Rule(id) => {
-                    self.rule_hits(id).map_err(|wrong| Problem::not_found("rule", wrong.detail))?;
+                    self.rule_hits(id).map_err(|error| Problem::not_found("rule", error.detail))?;
                 }
                 Subject::Requests(filter) => {
-                    let may_come = |wrong: &Problem| {
-                        wrong.status == 404 && matches!(wrong.field.as_deref(), Some("topic" | "partition"))
+                    let may_appear = |error: &Problem| {
+                        error.status == 404 && matches!(error.field.as_deref(), Some("topic" | "partition"))
                     };
-                    if let Some(wrong) = self.check_filter(filter).err().filter(|wrong| !may_come(wrong)) {
-                        return Err(Problem { field: Some("requests".to_owned()), ..wrong });
+                    if let Some(error) = self.check_filter(filter).err().filter(|error| !may_appear(error)) {
+                        return Err(Problem { field: Some("requests".to_owned()), ..error });
                     }
                 }
                 Subject::Topic(_) | Subject::Group(_) | Subject::Transaction(_) => {}
@@ -178,14 +178,14 @@ impl Cluster {
         subjects.collect()
     }
 
-    async fn inspect(&self, subject: Subject<'_>, wanted: &Expectation) -> Result<Found, Problem> {
+    async fn inspect(&self, subject: Subject<'_>, expectation: &Expectation) -> Result<Found, Problem> {
         let in_state = |state: Option<&str>| Found { state: state.map(str::to_owned), ..Found::default() };
         Ok(match subject {
-            Subject::Topic(topic) => self.inspect_topic(topic, wanted).await?,
-            Subject::Group(group) => self.inspect_group(group, wanted).await?,
+            Subject::Topic(topic) => self.inspect_topic(topic, expectation).await?,
+            Subject::Group(group) => self.inspect_group(group, expectation).await?,
             Subject::Rule(id) => Found { hits: self.rule_hits(id)?.try_into().ok(), ..Found::default() },
             Subject::Requests(filter) => {
-                let count = self.count_requests(filter, wanted.count.is_some_and(Amount::is_open))?;
+                let count = self.count_requests(filter, expectation.count.is_some_and(Amount::is_open))?;
                 Found { count: count.try_into().ok(), ..Found::default() }
             }
             Subject::Node(node) => in_state(json!(self.slot(node)?.state()).as_str()),
@@ -195,21 +195,21 @@ impl Cluster {
         })
     }
 
-    async fn inspect_topic(&self, name: &str, wanted: &Expectation) -> Result<Found, Problem> {
+    async fn inspect_topic(&self, name: &str, expectation: &Expectation) -> Result<Found, Problem> {
         self.note_check(name);
         let topic = topic_in(&*self.newest_metadata()?, name)?;
-        wanted.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
+        expectation.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
         let mut all = self.logs_of(std::slice::from_ref(&topic)).await;
-        let meant =
-            topic.partitions.iter().filter(|(index, _)| wanted.partition.is_none_or(|one| one == **index));
-        let (logs, roles): (Vec<_>, Vec<_>) = meant
+        let selected =
+            topic.partitions.iter().filter(|(index, _)| expectation.partition.is_none_or(|one| one == **index));
+        let (logs, roles): (Vec<_>, Vec<_>) = selected
             .map(|(index, partition)| {
                 (all.remove(&(topic.id, *index)), (partition.leader, partition.isr.clone()))
             })
             .unzip();
         let start = total(logs.iter().map(|log| Some(log.as_ref()?.start)));
         let end = total(logs.iter().map(|log| Some(log.as_ref()?.end)));
-        let records = match wanted.records {
+        let records = match expectation.records {
             Some(_) => {
                 read_blocking(move || total(logs.iter().map(|log| count_committed(log.as_ref()?)))).await?
             }
@@ -219,28 +219,28 @@ impl Cluster {
         Ok(Found { records, start, end, leaders, isrs, ..Found::default() })
     }
 
-    async fn inspect_group(&self, id: &str, wanted: &Expectation) -> Result<Found, Problem> {
+    async fn inspect_group(&self, id: &str, expectation: &Expectation) -> Result<Found, Problem> {
         let mut group = self.group(id).await?;
-        let reads_topic = group.offsets.iter().any(|offset| wanted.topic.as_ref() == Some(&offset.topic));
+        let reads_topic = group.offsets.iter().any(|offset| expectation.topic.as_ref() == Some(&offset.topic));
         group.offsets.retain(|offset| {
-            wanted.topic.as_ref().is_none_or(|topic| *topic == offset.topic)
-                && wanted.partition.is_none_or(|partition| partition == offset.partition)
+            expectation.topic.as_ref().is_none_or(|topic| *topic == offset.topic)
+                && expectation.partition.is_none_or(|partition| partition == offset.partition)
         });
-        if let Some(name) = &wanted.topic {
+        if let Some(name) = &expectation.topic {
             let topic = topic_in(&*self.newest_metadata()?, name)?;
-            wanted.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
+            expectation.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
             // Consumers that choose their partitions are known only by their commits. The test has named the others too.
             let is_left_out = |index: &&i32| {
                 reads_topic
-                    && wanted.partition.is_none_or(|one| one == **index)
+                    && expectation.partition.is_none_or(|one| one == **index)
                     && group.offsets.binary_search_by_key(*index, |offset| offset.partition).is_err()
             };
             let left_out: Vec<i32> = topic.partitions.keys().filter(is_left_out).copied().collect();
             group.offsets.extend(self.without_commits(topic, left_out).await?);
         }
         let committed = total(group.offsets.iter().filter_map(|offset| offset.committed).map(Some));
-        let not_reading = match wanted.reading {
-            Some(_) => match self.reading(id, wanted.topic.as_deref(), wanted.partition).await? {
+        let not_reading = match expectation.reading {
+            Some(_) => match self.reading(id, expectation.topic.as_deref(), expectation.partition).await? {
                 Reading::Yes => None,
                 Reading::No(why) | Reading::Assigning(why) => Some(why),
                 Reading::NoTopics => Some("the group subscribes to no existing topic".to_owned()),

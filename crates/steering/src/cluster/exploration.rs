@@ -102,7 +102,7 @@ pub(super) struct Exploration {
     ignores_shared_tests: bool,
     log: Mutex<File>,
     /// Held while a test begins or ends.
-    turn: tokio::sync::Mutex<()>,
+    transition_lock: tokio::sync::Mutex<()>,
     test: Mutex<Option<Test>>,
 }
 
@@ -134,7 +134,7 @@ impl Exploration {
             plan,
             ignores_shared_tests,
             log: log.into(),
-            turn: tokio::sync::Mutex::default(),
+            transition_lock: tokio::sync::Mutex::default(),
             test: None.into(),
         })
     }
@@ -151,7 +151,7 @@ impl Exploration {
     }
 
     async fn change_test(&self, cluster: &Cluster, change: TestChange) -> Result<(), Problem> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.transition_lock.lock().await;
         let TestChange { name, kit, passed, message, shared } = change;
         match (shared, self.ignores_shared_tests) {
             (true, true) => return Ok(()),

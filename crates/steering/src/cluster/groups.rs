@@ -191,10 +191,10 @@ impl Cluster {
             return Err(Problem::conflict(NO_MEMBERS));
         }
         let group = id.to_owned();
-        let asked = self.ask_node(coordinator, WRITE_TIMEOUT, |broker| async move {
+        let pending = self.ask_node(coordinator, WRITE_TIMEOUT, |broker| async move {
             broker.rebalance_group(&group).await
         });
-        asked.await?.or_else(|error| check_code(error.code(), None))?;
+        pending.await?.or_else(|error| check_code(error.code(), None))?;
         self.changed.notify_waiters();
         self.group(id).await
     }
@@ -218,8 +218,8 @@ impl Cluster {
         let (coordinator, seen) = self.seen_group(group).await?;
         let pattern = member.unwrap_or("*");
         let selected = NamePattern(pattern.to_owned());
-        let meant = seen.members.iter().filter(|member| names(member).any(|name| selected.matches(name)));
-        let expired: Vec<String> = meant.map(|member| member.id.clone()).collect();
+        let matching = seen.members.iter().filter(|member| names(member).any(|name| selected.matches(name)));
+        let expired: Vec<String> = matching.map(|member| member.id.clone()).collect();
         if seen.members.is_empty() {
             return Err(Problem::conflict(NO_MEMBERS));
         }
@@ -230,10 +230,10 @@ impl Cluster {
             ));
         }
         let (group, ids) = (group.to_owned(), expired.clone());
-        let asked = self.ask_node(coordinator, WRITE_TIMEOUT, |broker| async move {
+        let pending = self.ask_node(coordinator, WRITE_TIMEOUT, |broker| async move {
             broker.expire_members(&group, &ids).await
         });
-        let done = asked.await;
+        let done = pending.await;
         self.changed.notify_waiters();
         done?.or_else(|error| check_code(error.code(), None))?;
         Ok(ExpiredMembers { expired })
@@ -264,9 +264,9 @@ impl Cluster {
     }
 
     pub(super) async fn group_ids(&self) -> BTreeSet<String> {
-        let asked = (self.slots.iter())
+        let pending = (self.slots.iter())
             .map(|slot| self.ask_node(slot.id(), QUERY_TIMEOUT, |broker| async move { broker.group_ids() }));
-        join_all(asked).await.into_iter().flatten().flatten().collect()
+        join_all(pending).await.into_iter().flatten().flatten().collect()
     }
 
     /// The coordinator of a group, and what it knows.
@@ -304,7 +304,7 @@ impl Cluster {
         &self,
         topic: &str,
         id: &str,
-        look: fn(Arc<BrokerService>, String) -> F,
+        query: fn(Arc<BrokerService>, String) -> F,
     ) -> Result<Option<(i32, T)>, Problem>
     where
         T: Send + 'static,
@@ -322,7 +322,7 @@ impl Cluster {
             };
             let node = topic.partition(index).and_then(metadata::PartitionRegistration::leader);
             let node = node.ok_or_else(|| missing("start a node that is in the ISR"))?;
-            let seen = self.ask_node(node, QUERY_TIMEOUT, |broker| look(broker, id.to_owned())).await;
+            let seen = self.ask_node(node, QUERY_TIMEOUT, |broker| query(broker, id.to_owned())).await;
             match seen.map_err(|problem| missing(&problem.detail))? {
                 Ok(seen) => return Ok(seen.map(|seen| (node, seen))),
                 Err(_) if changes.next().await => {}
@@ -340,9 +340,9 @@ impl Cluster {
     ) -> Option<BTreeMap<(String, i32), i64>> {
         let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: id.to_owned(), topics: None }];
         let request = DescribeShareGroupOffsetsRequest { groups };
-        let asked =
+        let pending =
             self.ask_node(node, LOAD_TIMEOUT, |broker| async move { broker.request(1, request).await });
-        let group = asked.await.ok()?.ok()?.groups.pop().filter(|group| group.error_code == 0)?;
+        let group = pending.await.ok()?.ok()?.groups.pop().filter(|group| group.error_code == 0)?;
         let mut lags = BTreeMap::new();
         for topic in group.topics {
             for partition in topic.partitions.into_iter().filter(|partition| partition.start_offset >= 0) {

@@ -39,11 +39,11 @@ pub(super) struct Turns(Mutex<HashMap<Key, Weak<tokio::sync::Mutex<()>>>>);
 
 impl Turns {
     fn take(&self, key: Key) -> impl Future<Output = OwnedMutexGuard<()>> + use<> {
-        let mut turns = self.0.lock();
-        turns.retain(|_, turn| turn.strong_count() > 0);
-        let turn = turns.get(&key).and_then(Weak::upgrade).unwrap_or_default();
-        turns.insert(key, Arc::downgrade(&turn));
-        turn.lock_owned()
+        let mut locks = self.0.lock();
+        locks.retain(|_, lock| lock.strong_count() > 0);
+        let lock = locks.get(&key).and_then(Weak::upgrade).unwrap_or_default();
+        locks.insert(key, Arc::downgrade(&lock));
+        lock.lock_owned()
     }
 }
 
@@ -160,15 +160,15 @@ pub(super) fn routes() -> Vec<Route> {
         Route::with_body(
             (Method::PUT, "/v1/topics/{topic}/partitions/{partition}"),
             "Move the leader, elect an unclean leader, or shrink the ISR",
-            |cluster, path: PartitionInPath, wish: PartitionChange| async move {
-                cluster.change_partition(&path.topic, path.partition, wish).await
+            |cluster, path: PartitionInPath, change: PartitionChange| async move {
+                cluster.change_partition(&path.topic, path.partition, change).await
             },
         ),
         Route::with_body(
             (Method::PUT, "/v1/groups/{group}"),
             "Move the coordinator of a group",
-            |cluster, path: GroupPath, wish: GroupWish| async move {
-                cluster.set_coordinator(&path.group, wish.coordinator).await
+            |cluster, path: GroupPath, change: GroupWish| async move {
+                cluster.set_coordinator(&path.group, change.coordinator).await
             },
         ),
     ]
@@ -181,9 +181,9 @@ impl Cluster {
         &self,
         topic: &str,
         partition: i32,
-        wish: PartitionWish,
+        change: PartitionWish,
     ) -> Result<PartitionRoles, Problem> {
-        let PartitionWish { leader, isr } = wish;
+        let PartitionWish { leader, isr } = change;
         self.change_partition(topic, partition, PartitionChange { leader, unclean: false, isr }).await
     }
 
@@ -202,27 +202,27 @@ impl Cluster {
         &self,
         topic: &str,
         partition: i32,
-        wish: PartitionChange,
+        change: PartitionChange,
     ) -> Result<PartitionRoles, Problem> {
         let (key, _) = self.find_partition(topic, partition).await?;
-        let _turn = self.partition_turns.take(key).await;
+        let _partition_guard = self.partition_turns.take(key).await;
         let (key, state) = self.find_partition(topic, partition).await?;
-        self.check_wish(key, &state, &wish)?;
+        self.validate_change(key, &state, &change)?;
         let request = SteerPartitionRequest {
             topic_id: key.0,
             partition,
-            leader: wish.leader,
-            isr: wish.isr.clone().flatten(),
+            leader: change.leader,
+            isr: change.isr.clone().flatten(),
             is_unclean: false,
         };
-        if let Some(leader) = wish.leader.filter(|leader| wish.unclean && *leader != state.leader) {
+        if let Some(leader) = change.leader.filter(|leader| change.unclean && *leader != state.leader) {
             self.elect_unclean(key, &state, leader).await?;
         }
         let (before, mut members) = (self.kept_out(key), request.isr.clone().unwrap_or_default());
-        match &wish.isr {
-            None if wish.unclean => {
+        match &change.isr {
+            None if change.unclean => {
                 let can_rejoin = |id: &&i32| {
-                    !before.contains(id) && wish.leader.is_some_and(|leader| self.can_follow(**id, leader))
+                    !before.contains(id) && change.leader.is_some_and(|leader| self.can_follow(**id, leader))
                 };
                 members.extend(state.isr.iter().filter(can_rejoin));
             }
@@ -237,9 +237,9 @@ impl Cluster {
                 self.keep_out(key, &others);
             }
         }
-        members.extend(wish.leader);
+        members.extend(change.leader);
         let shrinks = request.isr.is_some();
-        let decided = self.ask_controller(request, &members).await;
+        let decided = self.submit_to_controller(request, &members).await;
         if decided.is_err() && shrinks {
             self.keep_out(key, &before);
         }
@@ -285,11 +285,11 @@ impl Cluster {
         let serves =
             || self.brokers().any(|(slot, broker)| slot.id() == leader && broker.serves_all_it_leads());
         let election = async {
-            let elected = self.ask_controller(request, &[]).await?;
+            let elected = self.submit_to_controller(request, &[]).await?;
             kept_out.retain(|id| *id != leader);
             self.wait_until_shown(key, &elected).await?;
             let served = self.wait_until(MOVE_TIMEOUT, serves).await.then_some(());
-            served.ok_or_else(|| late(&format!("node {leader} does not accept writes"), "Clear its faults"))
+            served.ok_or_else(|| timed_out(&format!("node {leader} does not accept writes"), "Clear its faults"))
         };
         let result = election.await;
         self.keep_out(key, &kept_out);
@@ -314,7 +314,7 @@ impl Cluster {
                 async { found.await.ok()? }
             });
         let (topic, partition) = found.await.ok_or_else(|| {
-            late(
+            timed_out(
                 "__consumer_offsets has not been created",
                 "It needs offsets.topic.replication.factor running nodes",
             )
@@ -323,14 +323,14 @@ impl Cluster {
         self.set_partition(topic, partition, PartitionWish { leader: Some(node), isr: None }).await?;
         let loaded = self.retry(|| {
             let group = group.to_owned();
-            let beside =
+            let other_groups =
                 self.ask_node(node, MOVE_TIMEOUT, |broker| async move { broker.groups_beside(&group) });
-            async { beside.await.ok()? }
+            async { other_groups.await.ok()? }
         });
-        let beside = loaded
+        let other_groups = loaded
             .await
-            .ok_or_else(|| late(&format!("node {node} has not loaded the group"), "Check the server log"))?;
-        let moved_along = if before.leader == node { Vec::new() } else { beside };
+            .ok_or_else(|| timed_out(&format!("node {node} has not loaded the group"), "Check the server log"))?;
+        let moved_along = if before.leader == node { Vec::new() } else { other_groups };
         Ok(CoordinatorMove { coordinator: node, partition, moved_along })
     }
 
@@ -373,23 +373,23 @@ impl Cluster {
     }
 
     /// Refuses what no wait would bring about.
-    fn check_wish(
+    fn validate_change(
         &self,
         key: Key,
         state: &PartitionRegistration,
-        wish: &PartitionChange,
+        change: &PartitionChange,
     ) -> Result<(), Problem> {
-        let isr = wish.isr.as_ref().and_then(Option::as_deref);
+        let isr = change.isr.as_ref().and_then(Option::as_deref);
         if isr.is_some_and(<[i32]>::is_empty) {
             return Err(Problem::invalid(
                 "isr",
                 "isr must contain at least one node; use null to let all replicas rejoin",
             ));
         }
-        if wish.leader.zip(isr).is_some_and(|(leader, isr)| !isr.contains(&leader)) {
+        if change.leader.zip(isr).is_some_and(|(leader, isr)| !isr.contains(&leader)) {
             return Err(Problem::invalid("leader", "the leader must be listed in isr"));
         }
-        if wish.unclean && wish.leader.is_none() {
+        if change.unclean && change.leader.is_none() {
             return Err(Problem::invalid("unclean", "an unclean election needs a leader"));
         }
         let members = isr.unwrap_or_default();
@@ -400,10 +400,10 @@ impl Cluster {
             }
             self.check_replica("isr", state, *id)?;
         }
-        let Some(leader) = wish.leader else { return Ok(()) };
+        let Some(leader) = change.leader else { return Ok(()) };
         self.check_replica("leader", state, leader)?;
-        if !wish.unclean
-            && wish.isr.is_none()
+        if !change.unclean
+            && change.isr.is_none()
             && !state.isr.contains(&leader)
             && self.kept_out(key).contains(&leader)
         {
@@ -458,7 +458,7 @@ impl Cluster {
     }
 
     /// Waits until `members` are in the ISR, and has the controller decide. Returns the partition after that.
-    async fn ask_controller(
+    async fn submit_to_controller(
         &self,
         request: SteerPartitionRequest,
         members: &[i32],
@@ -481,7 +481,7 @@ impl Cluster {
         });
         if joined.await.is_none() {
             let what = format!("the nodes {:?} are not in the ISR", missing().ok_or_else(no_controller)?);
-            return Err(late(
+            return Err(timed_out(
                 &what,
                 "They must be able to reach a running leader, and their disks must keep up",
             ));
@@ -513,8 +513,8 @@ impl Cluster {
     }
 
     /// Waits until the brokers in the cluster have this state or a later one. A broker that is cut off never hears of it.
-    async fn wait_until_shown(&self, key: Key, wanted: &PartitionRegistration) -> Result<(), Problem> {
-        let is_old = |state: &PartitionRegistration| state.partition_epoch < wanted.partition_epoch;
+    async fn wait_until_shown(&self, key: Key, expected: &PartitionRegistration) -> Result<(), Problem> {
+        let is_old = |state: &PartitionRegistration| state.partition_epoch < expected.partition_epoch;
         let behind = || {
             let mut brokers = self.brokers().filter(|(slot, _)| !self.is_fenced(slot.id()));
             let found =
@@ -527,22 +527,22 @@ impl Cluster {
             }
             let check = async move |broker: Arc<BrokerService>| broker.is_taking_over(key.0, key.1);
             // An error must mean that the leader is not running, so only the caller's deadline applies.
-            (self.ask_node(wanted.leader, Duration::MAX, check).await != Ok(true)).then_some(())
+            (self.ask_node(expected.leader, Duration::MAX, check).await != Ok(true)).then_some(())
         });
         shown.await.ok_or_else(|| {
-            let node = behind().unwrap_or(wanted.leader);
+            let node = behind().unwrap_or(expected.leader);
             let what = format!("the controller has made the change, but node {node} has not applied it");
-            late(&what, "Clear any network and disk faults")
+            timed_out(&what, "Clear any network and disk faults")
         })
     }
 }
 
-fn late(what: &str, remedy: &str) -> Problem {
+fn timed_out(what: &str, remedy: &str) -> Problem {
     Problem::conflict(format!("{what} after {MOVE_TIMEOUT:?}. {remedy}"))
 }
 
 fn no_controller() -> Problem {
-    late("no controller has responded", "A majority of the controllers, or ZooKeeper, must be available")
+    timed_out("no controller has responded", "A majority of the controllers, or ZooKeeper, must be available")
 }
 
 #[cfg(test)]

@@ -60,7 +60,7 @@ pub struct LinkChange {
 pub(super) struct Links {
     pub(super) network: Arc<Network>,
     /// The nodes whose links were set.
-    wanted: Mutex<BTreeMap<i32, LinkView>>,
+    link_states: Mutex<BTreeMap<i32, LinkView>>,
 }
 
 impl Links {
@@ -71,8 +71,8 @@ impl Links {
 
     /// Whether what `from` sends reaches `to`, and the response comes back.
     pub(super) fn are_up(&self, from: i32, to: i32) -> bool {
-        let wanted = self.wanted.lock();
-        between(&wanted, from, Some(to)).max(between(&wanted, to, Some(from))) == LinkState::Up
+        let link_states = self.link_states.lock();
+        between(&link_states, from, Some(to)).max(between(&link_states, to, Some(from))) == LinkState::Up
     }
 }
 
@@ -95,7 +95,7 @@ impl Cluster {
     /// The links of a node.
     pub fn link(&self, node: i32) -> Result<LinkView, Problem> {
         self.slot(node)?;
-        Ok(self.links.wanted.lock().get(&node).cloned().unwrap_or_default())
+        Ok(self.links.link_states.lock().get(&node).cloned().unwrap_or_default())
     }
 
     /// Cuts links of a node, or connects them again. That holds for open and new connections, and after the node's next start.
@@ -118,8 +118,8 @@ impl Cluster {
                 return Err(Problem::invalid(&field, "a node has no link to itself"));
             }
         }
-        let mut wanted = self.links.wanted.lock();
-        let link = wanted.entry(node).or_default();
+        let mut link_states = self.links.link_states.lock();
+        let link = link_states.entry(node).or_default();
         link.clients = change.clients.unwrap_or(link.clients);
         link.nodes = change.nodes.unwrap_or(link.nodes);
         if let Some(to) = change.to {
@@ -130,15 +130,15 @@ impl Cluster {
             self.links.network.note_fault();
         }
         let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
-        self.links.network.set(cuts(&wanted, &nodes, &self.listening_ports()));
+        self.links.network.set(cuts(&link_states, &nodes, &self.listening_ports()));
         self.note_event(format!("The link of node {node} is {}", serde_json::json!(link)));
         Ok(link)
     }
 
     /// Connects all links again.
     pub fn reset_links(&self) {
-        let mut wanted = self.links.wanted.lock();
-        wanted.clear();
+        let mut link_states = self.links.link_states.lock();
+        link_states.clear();
         self.links.network.set(Cuts::new());
         self.changed.notify_waiters();
     }
@@ -154,19 +154,19 @@ impl Cluster {
 }
 
 /// The state of the way from one node to another one, or to ZooKeeper.
-fn between(wanted: &BTreeMap<i32, LinkView>, from: i32, to: Option<i32>) -> LinkState {
-    let of_all = |node| wanted.get(&node).map(|link: &LinkView| link.nodes);
-    let one_way = to.and_then(|to| wanted.get(&from)?.to.get(&to).copied());
+fn between(link_states: &BTreeMap<i32, LinkView>, from: i32, to: Option<i32>) -> LinkState {
+    let of_all = |node| link_states.get(&node).map(|link: &LinkView| link.nodes);
+    let one_way = to.and_then(|to| link_states.get(&from)?.to.get(&to).copied());
     let states = [of_all(from), to.and_then(of_all), one_way];
     states.into_iter().flatten().max().filter(|_| to != Some(from)).unwrap_or_default()
 }
 
-fn cuts(wanted: &BTreeMap<i32, LinkView>, nodes: &[i32], ports: &[(u16, Option<i32>)]) -> Cuts {
-    let mut ways: Vec<_> = wanted.iter().map(|(node, link)| ((*node, Way::Clients), link.clients)).collect();
+fn cuts(link_states: &BTreeMap<i32, LinkView>, nodes: &[i32], ports: &[(u16, Option<i32>)]) -> Cuts {
+    let mut ways: Vec<_> = link_states.iter().map(|(node, link)| ((*node, Way::Clients), link.clients)).collect();
     for &node in nodes {
         for &(port, owner) in ports {
-            let out = between(wanted, node, owner);
-            let back = owner.map_or(out, |owner| between(wanted, owner, Some(node)));
+            let out = between(link_states, node, owner);
+            let back = owner.map_or(out, |owner| between(link_states, owner, Some(node)));
             ways.extend([((node, Way::Requests(port)), out), ((node, Way::Responses(port)), back)]);
         }
     }

@@ -32,7 +32,7 @@ const LONE_START_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the threads of a node may take to end.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an order waits until the cluster has noticed that a node has ended or come back.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The cluster and its nodes.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -142,7 +142,7 @@ impl Cluster {
 
     /// Starts all nodes, and waits until they are ready. The text says why one has failed.
     pub async fn start(self: &Arc<Self>, launcher: Arc<Launcher>) -> Result<(), String> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.turn.lock().await;
         self.launcher.get_or_init(|| launcher);
         self.slots.iter().try_for_each(|slot| self.launch(slot))?;
         let ready = async {
@@ -190,7 +190,7 @@ impl Cluster {
     /// The failover from a frozen node comes later, when its session expires.
     pub async fn set_state(self: &Arc<Self>, node: i32, state: NodeState) -> Result<NodeView, Problem> {
         let slot = self.slot(node)?;
-        let turn = self.turn.lock().await;
+        let guard = self.turn.lock().await;
         match (slot.state(), state) {
             (_, NodeState::Starting | NodeState::Failed) => {
                 return Err(Problem::invalid("state", "state must be running, frozen, killed or stopped"));
@@ -198,7 +198,7 @@ impl Cluster {
             // The failover of an earlier call may still be in progress.
             (NodeState::Killed, NodeState::Killed)
             | (NodeState::Stopped, NodeState::Killed | NodeState::Stopped) => {}
-            (now, wanted) if now == wanted => return Ok(view(slot)),
+            (now, requested) if now == requested => return Ok(view(slot)),
             (NodeState::Running, NodeState::Frozen) => {
                 self.links.network.note_fault();
                 slot.enter(NodeState::Frozen);
@@ -209,7 +209,7 @@ impl Cluster {
             }
             (_, NodeState::Frozen) => return Err(Problem::conflict("only a running node can be frozen")),
             // The fault of its disk was lifted while it was frozen.
-            (NodeState::Frozen, NodeState::Running) if has_lost_sound_disk(slot) => {
+            (NodeState::Frozen, NodeState::Running) if needs_restart_for_disk(slot) => {
                 self.end_node(slot, NodeState::Stopped).await?;
                 self.start_again(slot).await?;
             }
@@ -231,7 +231,7 @@ impl Cluster {
         }
         let ended = view(slot);
         // The node may need another one to start, such as that of the controller.
-        drop(turn);
+        drop(guard);
         if state != NodeState::Running {
             let other_end =
                 (ended.state != state).then(|| "the node had already ended in another way".to_owned());
@@ -292,7 +292,7 @@ impl Cluster {
             tracing::error!("Node {} has failed: {why}", slot.id());
             let (cluster, slot) = (self.clone(), slot.clone());
             self.runtime.spawn(async move {
-                let _turn = cluster.turn.lock().await;
+                let _guard = cluster.turn.lock().await;
                 cluster.arrange_ports(&slot).await
             });
         } else {
@@ -317,16 +317,16 @@ impl Cluster {
     /// Closes the ports of nodes that are down. If all are down, those of `last` stay open for HTTP.
     async fn arrange_ports(&self, last: &Slot) -> Result<(), Problem> {
         let are_all_down = self.slots.iter().all(|slot| slot.state().is_down());
-        let mut wanted = Vec::new();
+        let mut port_states = Vec::new();
         for slot in &self.slots {
             let is_last = are_all_down && slot.id() == last.id();
             for port in slot.ports.lock().iter() {
-                wanted.push((is_last && port.http().is_some() || !slot.state().is_down(), port.clone()));
+                port_states.push((is_last && port.http().is_some() || !slot.state().is_down(), port.clone()));
             }
         }
         // Open ports come first: at no moment may all be closed.
-        wanted.sort_by_key(|(is_open, _)| !is_open);
-        for (is_open, port) in wanted {
+        port_states.sort_by_key(|(is_open, _)| !is_open);
+        for (is_open, port) in port_states {
             let opened = port.set_open(is_open).await;
             opened.map_err(|error| {
                 Problem::conflict(format!("{} cannot be bound again: {error}", port.address))
@@ -389,12 +389,12 @@ impl Cluster {
         let is_up = !state.borrow().is_down();
         let is_known = |image: &MetadataImage| reflects(image, slot.id(), is_up);
         // A broker that is cut off never hears of it.
-        let teller = self.controller().map_or(slot.id(), |controller| controller.id());
-        let hearing = self.brokers().filter(|(other, _)| self.links.are_up(teller, other.id()));
-        let known = join_all(hearing.map(|(_, broker)| broker.wait_for_image(is_known)));
+        let source_node = self.controller().map_or(slot.id(), |controller| controller.id());
+        let reachable = self.brokers().filter(|(other, _)| self.links.are_up(source_node, other.id()));
+        let known = join_all(reachable.map(|(_, broker)| broker.wait_for_image(is_known)));
         if self.may_have_controller() {
             tokio::select! {
-                _ = tokio::time::timeout(SETTLE_TIMEOUT, known) => {}
+                _ = tokio::time::timeout(PROPAGATION_TIMEOUT, known) => {}
                 // A later order has undone it.
                 _ = state.wait_for(|state| state.is_down() == is_up) => {}
             }
@@ -433,7 +433,7 @@ fn process_of(slot: &Slot) -> Option<Arc<Process>> {
 }
 
 /// Whether the node has given up a log directory whose disk is neither full nor failing now.
-fn has_lost_sound_disk(slot: &Slot) -> bool {
+fn needs_restart_for_disk(slot: &Slot) -> bool {
     let disk = *slot.faults.disk.lock();
     !disk.is_full && !disk.is_failing && (disk.has_struck || has_offline_dir(slot))
 }

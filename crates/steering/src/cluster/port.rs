@@ -175,10 +175,10 @@ impl Dispatcher {
     }
 
     async fn accept(mut self, socket: TcpListener) {
-        let most = self.http.as_ref().map_or(INTERNAL_STAGE_MAX, |http| http.site.per_port);
-        let (mut tasks, unsorted) = (JoinSet::new(), Arc::new(Semaphore::new(most)));
+        let limit = self.http.as_ref().map_or(INTERNAL_STAGE_MAX, |http| http.site.per_port);
+        let (mut tasks, unclassified) = (JoinSet::new(), Arc::new(Semaphore::new(limit)));
         let held =
-            Arc::new(Held { hurry: Notify::new(), waiting: Semaphore::new(most), silent: Mutex::default() });
+            Arc::new(Held { hurry: Notify::new(), waiting: Semaphore::new(limit), silent: Mutex::default() });
         loop {
             let (stream, peer) = net::accept(&socket, &self.name).await;
             let peeks_first = self.http.as_ref().is_some_and(|http| {
@@ -196,18 +196,18 @@ impl Dispatcher {
                     continue;
                 }
             }
-            if unsorted.available_permits() == 0 {
+            if unclassified.available_permits() == 0 {
                 held.hurry.notify_one();
             }
-            let Ok(permit) = unsorted.clone().acquire_owned().await else { return };
+            let Ok(permit) = unclassified.clone().acquire_owned().await else { return };
             // An unused notification must not hit a later connection.
             held.hurry.notified().now_or_never();
-            tasks.spawn(self.clone().sort((stream, peer), permit, held.clone()));
+            tasks.spawn(self.clone().classify((stream, peer), permit, held.clone()));
         }
     }
 
     /// Tells HTTP from Kafka, and nodes from clients, by the first bytes. A client that is cut off gets no handshake either.
-    async fn sort(
+    async fn classify(
         mut self,
         (stream, peer): (TcpStream, SocketAddr),
         permit: OwnedSemaphorePermit,
@@ -230,9 +230,9 @@ impl Dispatcher {
         // Without room to wait, the connection keeps its place, so further ones stay in the system's backlog. That also
         // holds up HTTP, and is therefore only done while the node takes connections.
         let waiting = held.waiting.try_acquire();
-        let kept = waiting.is_err().then_some(permit);
+        let retained_permit = waiting.is_err().then_some(permit);
         if is_client {
-            if kept.is_some() && self.node.is_cut(links::Way::Clients) {
+            if retained_permit.is_some() && self.node.is_cut(links::Way::Clients) {
                 return Ok(());
             }
             self.node.gate(links::Way::Clients).pass(&stream).await?;
@@ -242,16 +242,16 @@ impl Dispatcher {
             let _queued = if peeked.is_err() { Some(held.silent.lock().await) } else { None };
             self.backlog.reserve().await
         };
-        let turn = tokio::select! {
+        let backlog_permit = tokio::select! {
             biased;
-            _ = self.state.wait_for(|state| state.is_down() || kept.is_some() && *state != NodeState::Running) => return Ok(()),
-            turn = reserved => turn,
+            _ = self.state.wait_for(|state| state.is_down() || retained_permit.is_some() && *state != NodeState::Running) => return Ok(()),
+            backlog_permit = reserved => backlog_permit,
         };
         // In a reset, a node is down too briefly for every waiting connection to notice. What the old nodes or a departed
         // client have sent must not reach the new node.
         let is_new_run = was_starting || *self.state.borrow() == NodeState::Starting;
         if !(is_new_run && peeked.is_ok() && stream.ready(Interest::READABLE).await?.is_read_closed()) {
-            turn.send((stream.into_std()?, peer));
+            backlog_permit.send((stream.into_std()?, peer));
         }
         Ok(())
     }

@@ -32,8 +32,8 @@ struct StyleQuery {
 }
 
 impl IntoParams for DecodedQuery {
-    fn into_params(place: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
-        [RecordQuery::into_params(&place), StyleQuery::into_params(&place)].concat()
+    fn into_params(location: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
+        [RecordQuery::into_params(&location), StyleQuery::into_params(&location)].concat()
     }
 }
 

@@ -157,7 +157,7 @@ pub(crate) fn parse_query<P: DeserializeOwned>(query: &str) -> Result<P, Problem
         return Err(Problem::new(400, "the query is not valid UTF-8"));
     }
     let pairs = serde_urlencoded::Deserializer::new(form_urlencoded::parse(query.as_bytes()));
-    serde_path_to_error::deserialize(pairs).map_err(|error| refusal(error.path(), &error.inner().to_string()))
+    serde_path_to_error::deserialize(pairs).map_err(|error| parse_problem(error.path(), &error.inner().to_string()))
 }
 
 /// Warns unless the body is empty. Some clients send an empty JSON value with every request.
@@ -181,7 +181,7 @@ fn warn_of_duplicate_keys(body: &[u8]) {
 fn parse_json<B: DeserializeOwned>(body: &[u8]) -> Result<B, Problem> {
     let mut text = serde_json::Deserializer::from_slice(if body.is_empty() { b"{}" } else { body });
     let parsed = serde_path_to_error::deserialize(&mut text);
-    let parsed = parsed.map_err(|error| refusal(error.path(), &error.inner().to_string()))?;
+    let parsed = parsed.map_err(|error| parse_problem(error.path(), &error.inner().to_string()))?;
     text.end().map_err(|error| Problem::new(400, error.to_string()))?;
     Ok(parsed)
 }
@@ -203,9 +203,9 @@ impl<'de, const MOST: usize, T: Deserialize<'de>> Visitor<'de> for AtMost<MOST, 
         f.write_str("an array")
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut given: A) -> Result<Vec<T>, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Vec<T>, A::Error> {
         let mut items = Vec::new();
-        while let Some(item) = given.next_element()? {
+        while let Some(item) = seq.next_element()? {
             if items.len() == MOST {
                 return Err(A::Error::custom(format!("the array may have at most {MOST} items")));
             }
@@ -215,7 +215,7 @@ impl<'de, const MOST: usize, T: Deserialize<'de>> Visitor<'de> for AtMost<MOST, 
     }
 }
 
-fn refusal(path: &serde_path_to_error::Path, message: &str) -> Problem {
+fn parse_problem(path: &serde_path_to_error::Path, message: &str) -> Problem {
     // Serde tells the unknown name and the known ones only in its text, each in backticks.
     let mut names = message.split('`').skip(1).step_by(2);
     let detail = match message.split('`').next() {

@@ -288,13 +288,13 @@ impl Cluster {
         let rules = self.rules.all();
         let spared: Vec<u64> =
             rules.iter().filter(|rule| rule.is_at_answer()).map(|rule| rule.number).collect();
-        let answered = async {
+        let completed = async {
             // One that has just missed the rule cannot be hurried yet.
             self.wait_until(HURRY_TIMEOUT, || self.rules.arriving_fetches.try_write().is_some()).await;
             let hurried = self.journal.hurry(selector, &running, &spared);
             self.wait_until(HURRY_TIMEOUT, || !self.journal.has_waiting(&hurried)).await;
         };
-        let _ = tokio::time::timeout(HURRY_TIMEOUT, answered).await;
+        let _ = tokio::time::timeout(HURRY_TIMEOUT, completed).await;
     }
 }
 

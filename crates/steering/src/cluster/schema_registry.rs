@@ -101,12 +101,12 @@ impl Topic for OwnTopic {
                 cluster.wait_until_started(slot).await.map_err(unavailable)?;
             }
 
-            let wish = TopicWish {
+            let spec = TopicWish {
                 partitions: Some(1),
                 replicas: Some(cluster.brokers().count().clamp(1, REPLICAS) as i16),
                 configs: Some([("cleanup.policy".to_owned(), "compact".to_owned())].into()),
             };
-            cluster.create_unless_exists(TOPIC, &wish).await.map_err(unavailable)
+            cluster.create_unless_exists(TOPIC, &spec).await.map_err(unavailable)
         };
         create.boxed()
     }

@@ -212,7 +212,7 @@ impl Cluster {
             let detail = format!("the name must have 1 to {NAME_MAX} characters and must not end in .tar");
             return Err(Problem::invalid("name", detail));
         }
-        let _turn = self.turn.lock().await;
+        let _guard = self.turn.lock().await;
         let others: Vec<u64> = self
             .snapshots()
             .snapshots

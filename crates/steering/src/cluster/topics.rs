@@ -45,8 +45,8 @@ pub(super) fn routes() -> Vec<Route> {
         Route::with_body(
             (Method::PUT, "/v1/topics/{topic}"),
             "Create or update a topic",
-            |cluster, path: TopicInPath, wish: TopicWish| async move {
-                cluster.set_topic(&path.topic, &wish).await
+            |cluster, path: TopicInPath, spec: TopicWish| async move {
+                cluster.set_topic(&path.topic, &spec).await
             },
         ),
         Route::new(
@@ -85,8 +85,8 @@ impl Cluster {
     }
 
     /// Creates a topic, or changes it until it is as wished.
-    pub async fn set_topic(&self, name: &str, wish: &TopicWish) -> Result<TopicView, Problem> {
-        self.shape_topic(name, wish).await?;
+    pub async fn set_topic(&self, name: &str, spec: &TopicWish) -> Result<TopicView, Problem> {
+        self.shape_topic(name, spec).await?;
         self.topic(name).await
     }
 

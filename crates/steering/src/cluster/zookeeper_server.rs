@@ -17,7 +17,7 @@ use super::route::{NoParameters, Route};
 use crate::problem::Problem;
 
 /// How long an order waits until the cluster has noticed the end of a session.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether the built-in ZooKeeper server is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
@@ -113,7 +113,7 @@ impl Cluster {
 
     /// Takes the built-in server down, or brings it up. The nodes then connect again by themselves.
     pub async fn set_zookeeper(&self, state: ZooKeeperState) -> Result<ZooKeeperView, Problem> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.turn.lock().await;
         self.switch_zookeeper(state).await?;
         self.note_event(if state == ZooKeeperState::Down { "ZooKeeper is down" } else { "ZooKeeper is up" });
         self.zookeeper()
@@ -141,7 +141,7 @@ impl Cluster {
         self.end_zookeeper_sessions(node).await;
         if let Some((controller, before)) = before.filter(|_| !self.zookeeper.is_down()) {
             // A controller that is cut off never hears of it.
-            let _ = tokio::time::timeout(SETTLE_TIMEOUT, self.wait_until_noticed(node, controller, &before))
+            let _ = tokio::time::timeout(PROPAGATION_TIMEOUT, self.wait_until_noticed(node, controller, &before))
                 .await;
         }
         self.zookeeper()
@@ -150,14 +150,14 @@ impl Cluster {
     /// Waits until the registration that `node` had in the metadata `before` has ended.
     async fn wait_until_noticed(&self, node: i32, controller: i32, before: &MetadataImage) {
         let has_ended = |now: &MetadataImage| epoch_of(now, node) != epoch_of(before, node);
-        self.wait_until(SETTLE_TIMEOUT, || {
+        self.wait_until(PROPAGATION_TIMEOUT, || {
             self.known_to_controller().is_some_and(|(_, now)| has_ended(&now))
         })
         .await;
         // A new controller may find the node registered again, and then changes no partition.
         if node != controller {
-            let hearing = self.brokers().filter(|(slot, _)| self.links.are_up(controller, slot.id()));
-            join_all(hearing.map(|(_, broker)| broker.wait_for_image(|now| has_left(node, before, now))))
+            let reachable = self.brokers().filter(|(slot, _)| self.links.are_up(controller, slot.id()));
+            join_all(reachable.map(|(_, broker)| broker.wait_for_image(|now| has_left(node, before, now))))
                 .await;
         }
     }

@@ -88,8 +88,8 @@ pub(super) fn check_client_view(is_local: bool) -> Result<(), Problem> {
 
 /// A form of a web page cannot send this type.
 pub(super) fn check_content_type(headers: &HeaderMap) -> Result<(), Problem> {
-    let given = text(headers, &CONTENT_TYPE).and_then(|given| given.split(';').next());
-    match given.is_some_and(|given| given.trim().eq_ignore_ascii_case(JSON)) {
+    let content_type = text(headers, &CONTENT_TYPE).and_then(|content_type| content_type.split(';').next());
+    match content_type.is_some_and(|content_type| content_type.trim().eq_ignore_ascii_case(JSON)) {
         true => Ok(()),
         false => Err(Problem::new(415, format!("send the header Content-Type: {JSON}"))),
     }

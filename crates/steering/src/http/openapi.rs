@@ -59,19 +59,19 @@ fn operation(route: &Route, components: &mut Components) -> Operation {
         };
         RequestBodyBuilder::new().content(JSON, Content::new(Some(schema))).required(Some(required)).build()
     });
-    let (content_type, answer) = route.answer;
-    let answer = Content::new(answer.map(|describe| describe(components)));
-    let refusal = Content::new(Some(Ref::from_schema_name("Problem")));
+    let (content_type, describe_response) = route.answer;
+    let content = Content::new(describe_response.map(|describe| describe(components)));
+    let problem_content = Content::new(Some(Ref::from_schema_name("Problem")));
     OperationBuilder::new()
         .summary(Some(route.summary))
         .parameters(Some(parameters))
         .request_body(body)
-        .response("200", ResponseBuilder::new().description("Success").content(content_type, answer))
+        .response("200", ResponseBuilder::new().description("Success").content(content_type, content))
         .response(
             "4XX",
             ResponseBuilder::new()
                 .description("The request was rejected")
-                .content("application/problem+json", refusal),
+                .content("application/problem+json", problem_content),
         )
         .build()
 }

@@ -10,7 +10,7 @@ pub(super) fn describe(
 ) -> Vec<(&'static str, String)> {
     let has_joined = changes.iter().any(|change| matches!(change, GroupChange::Joined { .. }));
     let has_left = changes.iter().any(|change| matches!(change, GroupChange::Left { .. }));
-    let given = match cause {
+    let reason_suffix = match cause {
         ChangeCause::Join(Some(reason)) | ChangeCause::Leave(Some(reason)) if !reason.is_empty() => {
             format!(", saying \"{reason:.256}\"")
         }
@@ -22,10 +22,10 @@ pub(super) fn describe(
         }
         GroupChange::Left { member, client } => {
             let why = match cause {
-                ChangeCause::Leave(_) if given.is_empty() => {
+                ChangeCause::Leave(_) if reason_suffix.is_empty() => {
                     "it closed, unsubscribed or exceeded max.poll.interval.ms"
                 }
-                ChangeCause::Leave(_) => &format!("it asked to leave{given}"),
+                ChangeCause::Leave(_) => &format!("it asked to leave{reason_suffix}"),
                 ChangeCause::Join(_) if has_joined => "a member with the same group.instance.id replaced it",
                 ChangeCause::Join(_) => "the group exceeds its maximum size",
                 ChangeCause::SessionTimeout => "it sent no heartbeat within its session timeout",
@@ -42,7 +42,7 @@ pub(super) fn describe(
         GroupChange::Rebalance => {
             let why = match cause {
                 ChangeCause::Join(_) if has_joined => "a member joined",
-                ChangeCause::Join(_) => &format!("a member rejoined{given}"),
+                ChangeCause::Join(_) => &format!("a member rejoined{reason_suffix}"),
                 ChangeCause::Subscription => "a subscription or a subscribed topic changed",
                 ChangeCause::AssignmentWrite => "its assignment could not be stored",
                 ChangeCause::ControlApi if !has_left => "requested through the control API",

@@ -45,7 +45,7 @@ impl Amount {
 
     fn has(self, number: i64) -> bool {
         u64::try_from(number).is_ok_and(|number| match self {
-            Self::Exactly(wanted) => number == wanted,
+            Self::Exactly(expected) => number == expected,
             Self::Between { at_least, at_most } => {
                 (at_least.unwrap_or(0)..=at_most.unwrap_or(u64::MAX)).contains(&number)
             }
@@ -176,23 +176,23 @@ impl Expectation {
             }
         };
         let fields = json!(self);
-        let given = fields.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
-        let given: Vec<&str> =
-            given.map(|(name, _)| name.as_str()).filter(|name| !naming.contains(name)).collect();
-        let takes = format!("a {} condition supports {}", naming[0], checks.join(", "));
-        if let Some(stray) = given.iter().find(|name| !checks.contains(name)) {
-            return Err(Problem::invalid(stray, takes));
+        let set_fields = fields.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
+        let set_fields: Vec<&str> =
+            set_fields.map(|(name, _)| name.as_str()).filter(|name| !naming.contains(name)).collect();
+        let supported = format!("a {} condition supports {}", naming[0], checks.join(", "));
+        if let Some(stray) = set_fields.iter().find(|name| !checks.contains(name)) {
+            return Err(Problem::invalid(stray, supported));
         }
-        if given.is_empty() {
-            return Err(Problem::new(400, format!("no expected value was given; {takes}")));
+        if set_fields.is_empty() {
+            return Err(Problem::new(400, format!("no expected value was given; {supported}")));
         }
-        if let Some(vague) = given.iter().find(|name| fields[name] == json!({})) {
+        if let Some(vague) = set_fields.iter().find(|name| fields[name] == json!({})) {
             return Err(Problem::invalid(vague, "a range needs atLeast or atMost"));
         }
         let is_empty = |bounds: &Value| {
             bounds["atMost"].as_u64().is_some_and(|most| Some(most) < bounds["atLeast"].as_u64())
         };
-        if let Some(empty) = given.iter().find(|name| is_empty(&fields[name])) {
+        if let Some(empty) = set_fields.iter().find(|name| is_empty(&fields[name])) {
             return Err(Problem::invalid(empty, "atLeast must not exceed atMost"));
         }
         if self.partition.is_some() && self.topic.is_none() {
@@ -214,7 +214,7 @@ impl Expectation {
     /// The values of the named fields, and a text for each that is not as expected.
     pub(super) fn compare(&self, found: &Found) -> (Value, Vec<String>) {
         let (mut values, mut misses) = (Map::new(), Vec::new());
-        let mut note = |name: &str, wanted: Value, value: Value, holds: bool| {
+        let mut record_field = |name: &str, expected: Value, value: Value, holds: bool| {
             if !holds {
                 let shown = if value.is_null() { "unknown".to_owned() } else { value.to_string() };
                 let why = match name {
@@ -223,11 +223,11 @@ impl Expectation {
                     _ => None,
                 };
                 let why = why.map(|why| format!(" ({why:.512})")).unwrap_or_default();
-                misses.push(format!("{name} is {shown:.256}{why}, expected {:.256}", wanted.to_string()));
+                misses.push(format!("{name} is {shown:.256}{why}, expected {:.256}", expected.to_string()));
             }
             values.insert(name.to_owned(), value);
         };
-        for (name, wanted, number) in [
+        for (name, expected, number) in [
             ("records", self.records, found.records),
             ("start", self.start, found.start),
             ("end", self.end, found.end),
@@ -237,29 +237,29 @@ impl Expectation {
             ("count", self.count, found.count),
             ("hits", self.hits, found.hits),
         ] {
-            if let Some(wanted) = wanted {
-                note(name, json!(wanted), json!(number), number.is_some_and(|number| wanted.has(number)));
+            if let Some(expected) = expected {
+                record_field(name, json!(expected), json!(number), number.is_some_and(|number| expected.has(number)));
             }
         }
-        if let Some(wanted) = self.leader {
-            note(
+        if let Some(expected) = self.leader {
+            record_field(
                 "leader",
-                json!(wanted),
+                json!(expected),
                 one_or_all(&found.leaders),
-                found.leaders.iter().all(|id| *id == wanted),
+                found.leaders.iter().all(|id| *id == expected),
             );
         }
-        if let Some(wanted) = &self.isr {
+        if let Some(expected) = &self.isr {
             let isrs: Vec<BTreeSet<i32>> =
                 found.isrs.iter().map(|isr| isr.iter().copied().collect()).collect();
-            note("isr", json!(wanted), one_or_all(&isrs), isrs.iter().all(|isr| isr == wanted));
+            record_field("isr", json!(expected), one_or_all(&isrs), isrs.iter().all(|isr| isr == expected));
         }
-        if let Some(wanted) = self.reading {
+        if let Some(expected) = self.reading {
             let is_reading = found.not_reading.is_none();
-            note("reading", json!(wanted), json!(is_reading), is_reading == wanted);
+            record_field("reading", json!(expected), json!(is_reading), is_reading == expected);
         }
-        if let Some(wanted) = &self.state {
-            note("state", json!(wanted), json!(found.state), found.state == self.state);
+        if let Some(expected) = &self.state {
+            record_field("state", json!(expected), json!(found.state), found.state == self.state);
         }
         (values.into(), misses)
     }

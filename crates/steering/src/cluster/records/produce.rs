@@ -97,9 +97,9 @@ enum Outcome {
 }
 
 impl Outcome {
-    fn place(&self) -> Option<RecordPlace> {
+    fn location(&self) -> Option<RecordPlace> {
         match self {
-            Self::Written(place) => Some(*place),
+            Self::Written(location) => Some(*location),
             Self::NotWritten | Self::Unknown => None,
         }
     }
@@ -115,13 +115,13 @@ impl Outcome {
 
 /// Adds the outcome of each record to the error of a request.
 fn with_outcomes(mut problem: Problem, outcomes: &[Outcome]) -> Problem {
-    let places: Vec<_> = outcomes.iter().map(Outcome::place).collect();
+    let locations: Vec<_> = outcomes.iter().map(Outcome::location).collect();
     let names: Vec<_> = outcomes.iter().map(Outcome::name).collect();
-    let written = places.iter().flatten().count();
+    let written = locations.iter().flatten().count();
     let unknown = outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Unknown)).count();
     let not_written = outcomes.len() - written - unknown;
     problem.detail += &format!(" (records: {written} written, {not_written} not written, {unknown} unknown)");
-    Problem { context: Some(serde_json::json!({"records": places, "outcomes": names}).into()), ..problem }
+    Problem { context: Some(serde_json::json!({"records": locations, "outcomes": names}).into()), ..problem }
 }
 
 /// A batch, and the positions of its records in the request.
@@ -132,13 +132,13 @@ fn bytes<'a>(
     text: Option<&'a String>,
     base64: Option<&String>,
 ) -> Result<Option<Cow<'a, [u8]>>, Problem> {
-    let refuse = |why: String| Problem::invalid(&format!("{field}Base64"), why);
+    let invalid = |why: String| Problem::invalid(&format!("{field}Base64"), why);
     match (text, base64) {
         (text, None) => Ok(text.map(|text| text.as_bytes().into())),
         (None, Some(base64)) => Ok(Some(
-            STANDARD.decode(base64).map_err(|error| refuse(format!("invalid base64: {error}")))?.into(),
+            STANDARD.decode(base64).map_err(|error| invalid(format!("invalid base64: {error}")))?.into(),
         )),
-        (Some(_), Some(_)) => Err(refuse("pass either text or base64, not both".to_owned())),
+        (Some(_), Some(_)) => Err(invalid("pass either text or base64, not both".to_owned())),
     }
 }
 
@@ -148,7 +148,7 @@ struct Batching<'a> {
     batch_bytes: usize,
     now_ms: i64,
     /// The number of records without a key so far.
-    turns: i32,
+    keyless_count: i32,
     batches: BTreeMap<i32, Vec<Batch>>,
 }
 
@@ -171,8 +171,8 @@ impl Batching<'_> {
             (Some(partition), _) => partition,
             (None, Some(key)) => client::partition_for_key(key, count),
             (None, None) => {
-                self.turns += 1;
-                (self.turns - 1) % count
+                self.keyless_count += 1;
+                (self.keyless_count - 1) % count
             }
         };
         check_partition(self.topic, partition)?;
@@ -209,14 +209,14 @@ impl Cluster {
             topic: &topic,
             batch_bytes,
             now_ms: net::wall_ms(),
-            turns: 0,
+            keyless_count: 0,
             batches: BTreeMap::new(),
         };
         for (position, record) in records.iter().enumerate() {
             let named = |field: String| format!("[{position}].{field}");
             batching
                 .add(position, record)
-                .map_err(|wrong| Problem { field: wrong.field.map(named), ..wrong })?;
+                .map_err(|error| Problem { field: error.field.map(named), ..error })?;
         }
         let written = batching
             .batches
@@ -228,7 +228,7 @@ impl Cluster {
             problem = problem.or(failure);
         }
         match problem {
-            None => Ok(Produced { records: outcomes.iter().filter_map(Outcome::place).collect() }),
+            None => Ok(Produced { records: outcomes.iter().filter_map(Outcome::location).collect() }),
             Some(problem) => Err(with_outcomes(problem, &outcomes)),
         }
     }
@@ -244,8 +244,8 @@ impl Cluster {
         for (batch, positions) in batches {
             match self.append_batch(topic, partition, batch).await {
                 Ok(first) => {
-                    let places = (first.offset..).map(|offset| RecordPlace { offset, ..first });
-                    done.extend(positions.into_iter().zip(places.map(Outcome::Written)));
+                    let locations = (first.offset..).map(|offset| RecordPlace { offset, ..first });
+                    done.extend(positions.into_iter().zip(locations.map(Outcome::Written)));
                 }
                 Err((outcome, problem)) => {
                     done.extend(positions.into_iter().map(|position| (position, outcome)));

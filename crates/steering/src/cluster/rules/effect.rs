@@ -225,12 +225,12 @@ impl Interceptor for Intercepted {
             }
         }
         let may_fail = self.matches.rules().any(|rule| matches!(rule.effect, Effect::Error(_)));
-        let refusal = may_fail.then(|| self.broker.refuse_later(connection, frame));
+        let error_response = may_fail.then(|| self.broker.refuse_later(connection, frame));
         let may_shorten = self.matches.rules().any(ActiveRule::shortens_fetches);
         let positions = if may_shorten { Positions::of(&self.broker, frame) } else { Positions::default() };
-        match self.observe(|| later(|out| self.broker.call(connection, frame, out))) {
-            Ok(answer) => {
-                RequestOutcome::Exclusive(Box::pin(self.at_answer(seq, answer, refusal, positions)))
+        match self.observe(|| into_pending(|out| self.broker.call(connection, frame, out))) {
+            Ok(response) => {
+                RequestOutcome::Exclusive(Box::pin(self.at_answer(seq, response, error_response, positions)))
             }
             Err(outcome) => outcome,
         }
@@ -245,11 +245,11 @@ impl Intercepted {
     async fn at_answer(
         self: Arc<Self>,
         seq: u64,
-        mut answer: PendingResponse,
-        refusal: Option<LateRefusal>,
+        mut response: PendingResponse,
+        error_response: Option<LateRefusal>,
         positions: Positions,
     ) -> Option<Outbox> {
-        let mut out = poll_fn(|cx| self.observe(|| answer.as_mut().poll(cx))).await?;
+        let mut out = poll_fn(|cx| self.observe(|| response.as_mut().poll(cx))).await?;
         if self.left.is_cancelled() {
             return Some(out);
         }
@@ -278,7 +278,7 @@ impl Intercepted {
                     let only = |topic: &str, index| taken.has_partition(topic, index);
                     fail_partitions(&self.header, out.buffer(), code, &only, &self.image).is_some()
                 };
-                if is_amended { Some(out) } else { refusal?(code).await }
+                if is_amended { Some(out) } else { error_response?(code).await }
             }
             Effect::Close | Effect::HttpStatus(_) => None,
             Effect::Cause(_) => {
@@ -384,11 +384,11 @@ impl Intercepted {
 }
 
 /// Turns what `serve` answers into a pending answer, whether it is ready or not. Any other outcome is the error.
-fn later(serve: impl FnOnce(&mut Outbox) -> RequestOutcome) -> Result<PendingResponse, RequestOutcome> {
+fn into_pending(serve: impl FnOnce(&mut Outbox) -> RequestOutcome) -> Result<PendingResponse, RequestOutcome> {
     let mut out = Outbox::new();
     match serve(&mut out) {
         RequestOutcome::Answered | RequestOutcome::Unanswered => Ok(Box::pin(ready(Some(out)))),
-        RequestOutcome::Pending(answer) | RequestOutcome::Exclusive(answer) => Ok(answer),
+        RequestOutcome::Pending(response) | RequestOutcome::Exclusive(response) => Ok(response),
         other => Err(other),
     }
 }

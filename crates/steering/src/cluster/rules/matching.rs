@@ -76,8 +76,8 @@ impl Match {
         })
     }
 
-    fn note_key(&mut self, topic: &str, index: i32, key: &[u8]) {
-        if self.rule.key.as_ref().is_some_and(|wanted| wanted.matches_bytes(key))
+    fn record_key(&mut self, topic: &str, index: i32, key: &[u8]) {
+        if self.rule.key.as_ref().is_some_and(|pattern| pattern.matches_bytes(key))
             && self.rule.selector.has_partition(topic, index)
             && !self.has_partition(topic, index)
         {
@@ -148,7 +148,7 @@ fn sender(rule: &ActiveRule, asked: Asked<'_>) -> Option<(String, String)> {
     let (mut group, mut sender) = (String::new(), None);
     (asked.subjects)(&mut |subject| match subject {
         Subject::Group(id) => id.clone_into(&mut group),
-        Subject::Member(id) if rule.selector.group.as_ref().is_none_or(|wanted| wanted.matches(&group)) => {
+        Subject::Member(id) if rule.selector.group.as_ref().is_none_or(|pattern| pattern.matches(&group)) => {
             sender.get_or_insert_with(|| (group.clone(), id.to_owned()));
         }
         _ => {}
@@ -172,7 +172,7 @@ impl Matches {
         let mut all: Vec<_> = rules.iter().filter_map(|rule| Match::new(rule, request)).collect();
         if all.iter().any(|found| found.with_key.is_some()) {
             request.broker.produced_keys(request.header, request.frame, &mut |topic, index, key| {
-                all.iter_mut().for_each(|found| found.note_key(topic, index, key));
+                all.iter_mut().for_each(|found| found.record_key(topic, index, key));
             })?;
             all.retain(|found| found.with_key.as_ref().is_none_or(|topics| !topics.is_empty()));
         }

@@ -61,11 +61,11 @@ pub(super) fn selects(rule: &Rule) -> bool {
 
 /// Returns a selector that matches none of Kafka's requests, and the effect.
 pub(super) fn validate(rule: &Rule) -> Result<(Selector, Effect), Problem> {
-    if let Some(wrong) =
+    if let Some(unknown_api) =
         patterns(rule).find(|pattern| !RegistryApi::ALL.iter().any(|api| api.matches(pattern)))
     {
         let detail =
-            unknown(wrong, "not an API of the Schema Registry", RegistryApi::ALL.map(RegistryApi::name));
+            unknown(unknown_api, "not an API of the Schema Registry", RegistryApi::ALL.map(RegistryApi::name));
         return Err(Problem::invalid("when.api", detail));
     }
     if rule.when != (When { api: rule.when.api.clone(), ..When::default() }) || rule.between {
@@ -106,7 +106,7 @@ impl Cluster {
         let Some(rule) = matching.find(|rule| !rule.is_used_up() && !rule.lets_pass() && rule.take()) else {
             return Some(respond.await);
         };
-        self.note_registry_hit(rule, api);
+        self.record_registry_hit(rule, api);
 
         match rule.rule.at {
             At::Arrival => match self.inject(rule).await {
@@ -120,7 +120,7 @@ impl Cluster {
         }
     }
 
-    fn note_registry_hit(&self, rule: &ActiveRule, api: RegistryApi) {
+    fn record_registry_hit(&self, rule: &ActiveRule, api: RegistryApi) {
         self.note_hit(&rule.id, "");
         match rule.hit() {
             1 => self.note_event(format!("Rule {} fired: {}", rule.id, api.name())),

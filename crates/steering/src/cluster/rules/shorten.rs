@@ -54,9 +54,9 @@ impl Positions {
             for partition in topic.partitions.iter_mut().filter(|p| is_selected(name, p.partition_index)) {
                 let from = self.0.get(&(name.to_string(), partition.partition_index)).copied().unwrap_or(0);
                 let records = partition.records.take().filter(|_| !has_record).unwrap_or_default();
-                let kept = up_to_first_record(&records, from);
-                has_record |= kept.is_some();
-                partition.records = Some(kept.map_or(records, Bytes::from));
+                let truncated = up_to_first_record(&records, from);
+                has_record |= truncated.is_some();
+                partition.records = Some(truncated.map_or(records, Bytes::from));
             }
         }
         if !has_record {

@@ -43,7 +43,7 @@ const ARCHIVE_MAX: u64 = 2 * BYTES_MAX;
 /// The size limit of the manifest, and of the headers of one entry, which the `tar` crate reads into memory.
 const HEADER_MAX: u64 = 1024 * 1024;
 
-type Refusal = Box<dyn Error>;
+type ArchiveError = Box<dyn Error>;
 
 /// Like [`Read::take`], with a limit that can be changed while an [`Archive`] owns the reader.
 struct Limited<'a, R>(R, &'a Cell<u64>);
@@ -83,8 +83,8 @@ impl Snapshot {
                 controller::kraft::format::encode_snapshot(&records, version, after, self.manifest.time)?;
             add(&format!("{CLUSTER_METADATA_DIR}/{name}"), &SavedFile::new(bytes))?;
         }
-        for (folder, log) in &self.logs {
-            log.files.iter().try_for_each(|(name, file)| add(&format!("{folder}/{name}"), file))?;
+        for (dir, log) in &self.logs {
+            log.files.iter().try_for_each(|(name, file)| add(&format!("{dir}/{name}"), file))?;
         }
         for kind in Checkpoint::ALL {
             add(kind.file_name(), &SavedFile::new(checkpoint(kind, self.logs.iter())))?;
@@ -102,7 +102,7 @@ impl Snapshot {
         Self::unpack(BufReader::new(file)).map_err(|error| error.to_string())
     }
 
-    fn unpack(archive: impl Read) -> Result<Self, Refusal> {
+    fn unpack(archive: impl Read) -> Result<Self, ArchiveError> {
         let mut files = files_of(archive)?;
         let mut take = |path: &str| {
             files
@@ -118,9 +118,9 @@ impl Snapshot {
         let znodes = znodes.transpose()?;
         let (mut image, mut logs) = (znodes.as_ref().map(topics_of), BTreeMap::<_, SavedLog>::new());
         for (path, file) in files {
-            let (folder, name) = path.split_once('/').unwrap_or_default();
-            match PartitionDir::parse(folder) {
-                _ if folder == CLUSTER_METADATA_DIR && image.is_none() => {
+            let (dir, name) = path.split_once('/').unwrap_or_default();
+            match PartitionDir::parse(dir) {
+                _ if dir == CLUSTER_METADATA_DIR && image.is_none() => {
                     let decoded = controller::kraft::format::decode_snapshot(&file.bytes);
                     image = Some(decoded.map_err(|error| format!("{path}: {error}"))?);
                 }
@@ -152,7 +152,7 @@ impl Snapshot {
 }
 
 /// All files of an archive that begins as ours do, by their paths.
-fn files_of(archive: impl Read) -> Result<BTreeMap<String, SavedFile>, Refusal> {
+fn files_of(archive: impl Read) -> Result<BTreeMap<String, SavedFile>, ArchiveError> {
     let foreign = || format!("this is not a minikafka snapshot: it does not begin with {MANIFEST}");
     let allowed = Cell::new(HEADER_MAX);
     let (mut archive, mut files) = (Archive::new(Limited(archive, &allowed)), BTreeMap::new());
@@ -188,7 +188,7 @@ fn files_of(archive: impl Read) -> Result<BTreeMap<String, SavedFile>, Refusal> 
     if files.is_empty() { Err(foreign().into()) } else { Ok(files) }
 }
 
-fn check_version(manifest: &[u8]) -> Result<(), Refusal> {
+fn check_version(manifest: &[u8]) -> Result<(), ArchiveError> {
     #[derive(serde::Deserialize)]
     struct Versioned {
         version: u32,
@@ -207,7 +207,7 @@ fn check(
     manifest: &Manifest,
     image: &MetadataImage,
     logs: &BTreeMap<TopicPartition, SavedLog>,
-) -> Result<(), Refusal> {
+) -> Result<(), ArchiveError> {
     if protocol::parse_base64_id(&manifest.cluster_id).is_none() {
         return Err(format!("{MANIFEST} has no valid cluster id").into());
     }
@@ -222,7 +222,7 @@ fn check(
 }
 
 /// Refuses a log whose records have changed or are missing. A node would not look, since it is told of a clean stop.
-fn check_records(log: &SavedLog) -> Result<(), Refusal> {
+fn check_records(log: &SavedLog) -> Result<(), ArchiveError> {
     let mut end = 0;
     for (name, file) in &log.files {
         match FileKind::parse(name) {
@@ -247,9 +247,9 @@ fn check_records(log: &SavedLog) -> Result<(), Refusal> {
 
 fn set_offsets(logs: &mut BTreeMap<TopicPartition, SavedLog>, kind: Checkpoint, text: &[u8]) -> Option<()> {
     for line in std::str::from_utf8(text).ok()?.lines().skip(2) {
-        let mut words = line.split(' ');
-        let log = logs.get_mut(&TopicPartition::new(words.next()?, words.next()?.parse().ok()?))?;
-        let offset = words.next()?.parse().ok()?;
+        let mut fields = line.split(' ');
+        let log = logs.get_mut(&TopicPartition::new(fields.next()?, fields.next()?.parse().ok()?))?;
+        let offset = fields.next()?.parse().ok()?;
         match kind {
             Checkpoint::RecoveryPoint | Checkpoint::HighWatermark => log.end = offset,
             Checkpoint::LogStart => log.start = offset,

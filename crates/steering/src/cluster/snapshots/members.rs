@@ -52,7 +52,7 @@ struct State {
     /// The members that a reset has removed, and that have not heard of it.
     former: HashMap<Ids, Seen>,
     /// Those that the last reset has told. Java sends further heartbeats before it reads the first response.
-    told: HashSet<Ids>,
+    rejected: HashSet<Ids>,
     /// For each group, the members for which the last reset waits, and until when.
     awaited: HashMap<String, HashMap<String, Instant>>,
     /// By group and connection, until the consumer joins again or leaves.
@@ -67,7 +67,7 @@ pub(super) struct Members {
 
 /// What a request says of its member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Sign {
+enum Activity {
     Joins,
     Stays,
     Commits,
@@ -77,10 +77,10 @@ enum Sign {
 impl Members {
     /// Notes a request of a member. Returns whether it must be refused, because a reset has removed that member.
     pub(super) fn hear(&self, peer: SocketAddr, frame: &[u8]) -> bool {
-        let Some((header, ids, sign)) = read(frame) else { return false };
+        let Some((header, ids, activity)) = read(frame) else { return false };
         let client = header.client_id(frame).unwrap_or_default();
         let client = client[..client.floor_char_boundary(ID_BYTES)].to_owned();
-        let is_former = self.state.lock().note(ids, sign, Seen { peer, client, at: Instant::now() });
+        let is_former = self.state.lock().record(ids, activity, Seen { peer, client, at: Instant::now() });
         self.changed.notify_waiters();
         is_former
     }
@@ -103,7 +103,7 @@ impl Members {
         }
         state.former.extend(state.current.drain());
         state.awaited.clear();
-        state.told.clear();
+        state.rejected.clear();
         state.stale.retain(|(_, peer), _| is_open(*peer));
         let living = state.former.iter().filter(|(_, seen)| is_open(seen.peer));
         for ((group, member), seen) in
@@ -132,10 +132,10 @@ impl Members {
 
 impl State {
     /// Returns whether the request takes its member for one of the group, although a reset has removed it.
-    fn note(&mut self, ids: Ids, sign: Sign, seen: Seen) -> bool {
-        if let Some(known) = self.current.get_mut(&ids).filter(|_| sign != Sign::Leaves) {
+    fn record(&mut self, ids: Ids, activity: Activity, seen: Seen) -> bool {
+        if let Some(known) = self.current.get_mut(&ids).filter(|_| activity != Activity::Leaves) {
             // Some clients commit on another connection than that of their heartbeats.
-            if sign != Sign::Commits {
+            if activity != Activity::Commits {
                 *known = seen;
             }
             return false;
@@ -145,25 +145,25 @@ impl State {
         if let Some(deadline) = awaited.filter(|_| was_former) {
             *deadline = seen.at + JOIN_TIMEOUT;
         }
-        if matches!(sign, Sign::Stays | Sign::Commits) && (was_former || self.told.contains(&ids)) {
+        if matches!(activity, Activity::Stays | Activity::Commits) && (was_former || self.rejected.contains(&ids)) {
             let until = seen.at + JOIN_TIMEOUT;
             self.mark_stale(&ids.0, seen, until);
-            self.told.insert(ids);
+            self.rejected.insert(ids);
             return true;
         }
-        if sign == Sign::Commits {
+        if activity == Activity::Commits {
             return ids.1.is_empty() && self.is_stale(&ids.0, &seen);
         }
         // A consumer that has forgotten its id may send one more heartbeat. It has not joined.
-        if sign == Sign::Stays && ids.1.is_empty() {
+        if activity == Activity::Stays && ids.1.is_empty() {
             return false;
         }
         self.stale.remove(&(ids.0.clone(), seen.peer));
-        let namesakes = self
+        let same_client = self
             .stale
             .iter_mut()
             .filter(|((group, _), stale)| *group == ids.0 && stale.client == seen.client);
-        namesakes.for_each(|(_, stale)| stale.until = seen.at);
+        same_client.for_each(|(_, stale)| stale.until = seen.at);
         // The connection had this member under another id.
         let is_other = |(group, _): &Ids, other: &mut Seen| *group != ids.0 || other.peer != seen.peer;
         self.former.retain(is_other);
@@ -171,7 +171,7 @@ impl State {
         if self.current.len() >= MEMBERS_MAX {
             self.current.retain(|_, other| seen.at < other.at + HEARTBEAT_TIMEOUT);
         }
-        if sign == Sign::Leaves {
+        if activity == Activity::Leaves {
             self.current.remove(&ids);
         } else if self.current.len() < MEMBERS_MAX && !ids.1.is_empty() {
             self.current.insert(ids, seen);
@@ -210,7 +210,7 @@ impl State {
 }
 
 /// `None` for a request of another API, or one that the broker will refuse as malformed.
-fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Sign)> {
+fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Activity)> {
     let is_classic = match i16::from_be_bytes(*frame.first_chunk()?) {
         ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP | ApiKey::LEAVE_GROUP | ApiKey::OFFSET_COMMIT => true,
         ApiKey::CONSUMER_GROUP_HEARTBEAT
@@ -225,20 +225,20 @@ fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Sign)> {
     let group = text(&mut body, form)?;
     if header.api_key == ApiKey::LEAVE_GROUP {
         // Its connection tells which member it is.
-        return Some((header, (group, String::new()), Sign::Leaves));
+        return Some((header, (group, String::new()), Activity::Leaves));
     }
     if is_classic {
         let _generation = body.array::<4>().ok()?;
-        let sign = if header.api_key == ApiKey::OFFSET_COMMIT { Sign::Commits } else { Sign::Stays };
-        return Some((header, (group, text(&mut body, form)?), sign));
+        let activity = if header.api_key == ApiKey::OFFSET_COMMIT { Activity::Commits } else { Activity::Stays };
+        return Some((header, (group, text(&mut body, form)?), activity));
     }
     let member = text(&mut body, form)?;
-    let sign = match body.i32().ok()? {
-        ..0 => Sign::Leaves,
-        0 => Sign::Joins,
-        1.. => Sign::Stays,
+    let activity = match body.i32().ok()? {
+        ..0 => Activity::Leaves,
+        0 => Activity::Joins,
+        1.. => Activity::Stays,
     };
-    Some((header, (group, member), sign))
+    Some((header, (group, member), activity))
 }
 
 fn text(body: &mut Reader<'_>, form: Form) -> Option<String> {

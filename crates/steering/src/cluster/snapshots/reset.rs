@@ -62,14 +62,14 @@ impl Cluster {
             // The options of `dev` take precedence.
             snapshot.manifest.settings = snapshot.manifest.settings.with(self.setup.settings);
             let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
-            let refused = match &snapshot.manifest.nodes {
-                _ if !self.setup.is_throw_away => Err(Problem::conflict(KEPT)),
+            let restored = match &snapshot.manifest.nodes {
+                _ if !self.setup.is_throw_away => Err(Problem::conflict(HAS_PERSISTENT_DATA)),
                 own if *own != nodes => Err(Problem::conflict(format!(
                     "the snapshot has nodes {own:?}, but the cluster has {nodes:?}"
                 ))),
                 _ => self.restore(snapshot).await,
             };
-            refused.map_err(|problem| format!("--from: {problem}"))?;
+            restored.map_err(|problem| format!("--from: {problem}"))?;
         }
         self.start(launcher).await?;
         self.snapshots.heard.all_started();
@@ -93,9 +93,9 @@ impl Cluster {
     /// a fault. Clients keep their connections, and living members have joined their groups again and fetch.
     pub async fn reset(self: &Arc<Self>, to: Option<&str>) -> Result<ClusterView, Problem> {
         if !self.setup.is_throw_away {
-            return Err(Problem::conflict(KEPT));
+            return Err(Problem::conflict(HAS_PERSISTENT_DATA));
         }
-        let turn = self.turn.lock().await;
+        let guard = self.turn.lock().await;
         let snapshot = match to {
             Some(name) => self.snapshots.find("to", name)?,
             None => self
@@ -145,7 +145,7 @@ impl Cluster {
             tracing::info!("{}", text.escape_debug());
             self.note_event(text);
         }
-        drop((paused, registry, turn));
+        drop((paused, registry, guard));
         self.changed.notify_waiters();
         replaced?;
         let groups = self.wait_for_members().await;
@@ -275,5 +275,5 @@ impl Cluster {
     }
 }
 
-const KEPT: &str = "this would destroy the cluster's persistent data. Start it without --data, log.dirs or an external \
+const HAS_PERSISTENT_DATA: &str = "this would destroy the cluster's persistent data. Start it without --data, log.dirs or an external \
                     ZooKeeper; to copy the data, take a snapshot and load it with --from";

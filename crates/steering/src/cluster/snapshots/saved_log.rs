@@ -62,9 +62,9 @@ impl SavedLog {
     }
 
     /// Reads a folder, without the snapshots of its producers. The offsets are not known.
-    fn read(folder: &Path) -> io::Result<Self> {
+    fn read(dir: &Path) -> io::Result<Self> {
         let mut saved = Self::default();
-        for entry in fs::read_dir(folder)? {
+        for entry in fs::read_dir(dir)? {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
             if is_file_of_log(&name) && !name.ends_with(FileKind::Snapshot.suffix()) {
@@ -80,8 +80,8 @@ impl SavedLog {
         for kind in [FileKind::Log, FileKind::Index, FileKind::TimeIndex] {
             self.files.entry(kind.name(self.end)).or_insert_with(|| SavedFile::new(""));
         }
-        let nobody = ProducerStates::new(self.end, i64::MAX).snapshot();
-        self.files.insert(FileKind::Snapshot.name(self.end), SavedFile::new(nobody));
+        let no_producers = ProducerStates::new(self.end, i64::MAX).snapshot();
+        self.files.insert(FileKind::Snapshot.name(self.end), SavedFile::new(no_producers));
     }
 
     /// The files with the batches, in their order.
@@ -150,10 +150,10 @@ impl SavedLog {
     }
 
     /// Writes a new folder.
-    pub(super) fn write(&self, folder: &Path) -> io::Result<()> {
-        fs::create_dir(folder)?;
+    pub(super) fn write(&self, dir: &Path) -> io::Result<()> {
+        fs::create_dir(dir)?;
         self.files.iter().try_for_each(|(name, saved)| {
-            let mut file = File::create(folder.join(name))?;
+            let mut file = File::create(dir.join(name))?;
             file.write_all(&saved.bytes)?;
             file.set_modified(saved.modified)
         })

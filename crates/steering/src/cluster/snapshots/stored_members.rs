@@ -14,12 +14,12 @@ type Leaves = BTreeMap<(u8, Vec<u8>), Option<Bytes>>;
 /// Appends the records in the epoch of the log's leader. Groups and their offsets stay.
 pub(super) fn remove(log: &mut SavedLog, leader_epoch: i32, now_ms: i64) -> Result<(), Box<dyn Error>> {
     let mut leaves = Leaves::new();
-    log.visit_records(|key, value| note(&mut leaves, key, value, now_ms))?;
+    log.visit_records(|key, value| track_record(&mut leaves, key, value, now_ms))?;
     log.append(leaves.into_iter().map(|((_, key), value)| (key, value)).collect(), leader_epoch, now_ms);
     Ok(())
 }
 
-fn note(leaves: &mut Leaves, key: &[u8], value: Option<&[u8]>, now_ms: i64) -> Result<(), Box<dyn Error>> {
+fn track_record(leaves: &mut Leaves, key: &[u8], value: Option<&[u8]>, now_ms: i64) -> Result<(), Box<dyn Error>> {
     use OffsetsRecord as R;
     // The coordinator skips such a record too.
     let Ok(record) = R::decode(key, value) else { return Ok(()) };
@@ -33,7 +33,7 @@ fn note(leaves: &mut Leaves, key: &[u8], value: Option<&[u8]>, now_ms: i64) -> R
         R::ConsumerGroupMember(..) | R::ShareGroupMember(..) | R::StreamsGroupMember(..) | R::Group(..) => 2,
         _ => return Ok(()),
     };
-    let place = (step, key.to_vec());
+    let entry_key = (step, key.to_vec());
     match record {
         R::Group(key, Some(group)) if !group.members.is_empty() => {
             let generation = group.generation.saturating_add(1);
@@ -45,11 +45,11 @@ fn note(leaves: &mut Leaves, key: &[u8], value: Option<&[u8]>, now_ms: i64) -> R
             };
             let (record, mut value) = (R::Group(key, Some(empty)), BytesMut::new());
             record.encode_value(record.value_version(), &mut value)?;
-            leaves.insert(place, Some(value.freeze()))
+            leaves.insert(entry_key, Some(value.freeze()))
         }
-        R::Group(..) => leaves.remove(&place),
-        _ if value.is_none() => leaves.remove(&place),
-        _ => leaves.insert(place, None),
+        R::Group(..) => leaves.remove(&entry_key),
+        _ if value.is_none() => leaves.remove(&entry_key),
+        _ => leaves.insert(entry_key, None),
     };
     Ok(())
 }

@@ -114,7 +114,7 @@ impl Cluster {
     ) -> Result<(), Problem> {
         let mut task = runtime.spawn(work);
         let mut state = self.slot(node)?.state.subscribe();
-        let answer = tokio::select! {
+        let result = tokio::select! {
             biased;
             done = &mut task => done.map_err(|_| not_running(node)),
             _ = state.wait_for(|state| *state != NodeState::Running) => Err(not_running(node)),
@@ -123,7 +123,7 @@ impl Cluster {
             ))),
         };
         task.abort();
-        answer
+        result
     }
 
     /// The logs of all partitions of these topics, from their leaders.
@@ -146,7 +146,7 @@ impl Cluster {
                 by_leader.entry(partition.leader).or_default().push((topic, index));
             }
         }
-        let asked = by_leader.into_iter().map(|(leader, partitions)| {
+        let queries = by_leader.into_iter().map(|(leader, partitions)| {
             self.ask_node(leader, QUERY_TIMEOUT, |broker| async move {
                 let logs = broker.led_logs(&partitions).await;
                 partitions
@@ -159,7 +159,7 @@ impl Cluster {
                     .collect::<Vec<_>>()
             })
         });
-        join_all(asked).await.into_iter().flatten().flatten().collect()
+        join_all(queries).await.into_iter().flatten().flatten().collect()
     }
 }
 

@@ -68,8 +68,8 @@ impl TopicWish {
         let partitions = topic.partitions.len();
         // After a reassignment, the partitions can have different numbers of replicas.
         let mut counts = topic.partitions.iter().map(|(index, partition)| (index, partition.replicas.len()));
-        let other = self.replicas.and_then(|wanted| counts.find(|(_, count)| *count != wanted as usize));
-        let (field, why) = if self.partitions.is_some_and(|wanted| (wanted as usize) < partitions) {
+        let other = self.replicas.and_then(|requested| counts.find(|(_, count)| *count != requested as usize));
+        let (field, why) = if self.partitions.is_some_and(|requested| (requested as usize) < partitions) {
             ("partitions", format!("the topic has {partitions} partitions, which cannot be reduced"))
         } else if let Some((index, replicas)) = other {
             ("replicas", format!("partition {index} has {replicas} replicas, which this call cannot change"))
@@ -84,12 +84,12 @@ impl TopicWish {
         // A creation trims the values.
         let plain =
             |(key, value): (&String, &String)| (key.clone(), value.trim_matches(|c| c <= ' ').to_owned());
-        self.configs.as_ref().is_none_or(|wanted| wanted.iter().map(plain).eq(set.iter().map(plain)))
+        self.configs.as_ref().is_none_or(|requested| requested.iter().map(plain).eq(set.iter().map(plain)))
     }
 
     fn has_partitions(&self, image: &MetadataImage, topic: &str) -> bool {
-        let wanted = self.partitions.unwrap_or(1) as usize;
-        image.topics.by_name(topic).is_some_and(|topic| topic.partitions.len() >= wanted)
+        let requested = self.partitions.unwrap_or(1) as usize;
+        image.topics.by_name(topic).is_some_and(|topic| topic.partitions.len() >= requested)
     }
 }
 
@@ -98,7 +98,7 @@ fn text(text: &str) -> StrBytes {
 }
 
 /// Groups and transactions would lose their state with another number of partitions.
-fn refuse_internal(topic: &str) -> Result<(), Problem> {
+fn reject_internal(topic: &str) -> Result<(), Problem> {
     if broker::reads::is_internal(topic) {
         return Err(Problem::invalid(
             "topic",
@@ -111,8 +111,8 @@ fn refuse_internal(topic: &str) -> Result<(), Problem> {
 /// The problem for an error code of Kafka, if there is one.
 pub(in crate::cluster) fn check_code(code: i16, message: Option<&StrBytes>) -> Result<(), Problem> {
     let error = ErrorCode(code);
-    let said: String = message.map_or(error.message(), StrBytes::as_str).chars().take(500).collect();
-    let detail = format!("{}: {said}", error.name());
+    let reason: String = message.map_or(error.message(), StrBytes::as_str).chars().take(500).collect();
+    let detail = format!("{}: {reason}", error.name());
     Err(match error {
         ErrorCode::NONE => return Ok(()),
         ErrorCode::INVALID_TOPIC_EXCEPTION => Problem::invalid("topic", detail),
@@ -127,17 +127,17 @@ pub(in crate::cluster) fn check_code(code: i16, message: Option<&StrBytes>) -> R
 }
 
 impl Cluster {
-    pub(super) async fn shape_topic(&self, name: &str, wish: &TopicWish) -> Result<(), Problem> {
-        wish.check()?;
+    pub(super) async fn shape_topic(&self, name: &str, spec: &TopicWish) -> Result<(), Problem> {
+        spec.check()?;
         let is_there = self.newest_metadata()?.topics.by_name(name).is_some();
-        if !is_there || wish.partitions.is_some() {
-            refuse_internal(name)?;
+        if !is_there || spec.partitions.is_some() {
+            reject_internal(name)?;
         }
-        if is_there || !self.create_after_deletion(name, wish).await? {
+        if is_there || !self.create_after_deletion(name, spec).await? {
             self.wait_for_metadata(|image| image.topics.by_name(name).is_some()).await;
-            self.change_topic(name, wish).await?;
+            self.change_topic(name, spec).await?;
         }
-        self.wait_for_metadata(|image| wish.has_partitions(image, name) && wish.has_configs(image, name))
+        self.wait_for_metadata(|image| spec.has_partitions(image, name) && spec.has_configs(image, name))
             .await;
         Ok(())
     }
@@ -146,17 +146,17 @@ impl Cluster {
     pub(in crate::cluster) async fn create_unless_exists(
         &self,
         name: &str,
-        wish: &TopicWish,
+        spec: &TopicWish,
     ) -> Result<(), Problem> {
-        self.create_after_deletion(name, wish).await?;
+        self.create_after_deletion(name, spec).await?;
         self.wait_for_metadata(|image| image.topics.by_name(name).is_some()).await;
         Ok(())
     }
 
     /// Like [`Cluster::create_topic`]. In ZooKeeper mode a deleted topic keeps its name until each of its brokers has answered.
-    async fn create_after_deletion(&self, name: &str, wish: &TopicWish) -> Result<bool, Problem> {
+    async fn create_after_deletion(&self, name: &str, spec: &TopicWish) -> Result<bool, Problem> {
         let deadline = tokio::time::Instant::now() + CHANGE_TIMEOUT;
-        while !self.create_topic(name, wish).await? {
+        while !self.create_topic(name, spec).await? {
             if !self.setup.has_zookeeper || self.newest_metadata()?.topics.by_name(name).is_some() {
                 return Ok(false);
             }
@@ -172,15 +172,15 @@ impl Cluster {
     }
 
     /// False if somebody else has just created it.
-    async fn create_topic(&self, name: &str, wish: &TopicWish) -> Result<bool, Problem> {
-        let configs = wish.configs.iter().flatten();
+    async fn create_topic(&self, name: &str, spec: &TopicWish) -> Result<bool, Problem> {
+        let configs = spec.configs.iter().flatten();
         let configs = configs.map(|(key, value)| {
             CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
         });
         let topic = CreatableTopic::default()
             .with_name(TopicName(text(name)))
-            .with_num_partitions(wish.partitions.unwrap_or(-1))
-            .with_replication_factor(wish.replicas.unwrap_or(-1))
+            .with_num_partitions(spec.partitions.unwrap_or(-1))
+            .with_replication_factor(spec.replicas.unwrap_or(-1))
             .with_configs(configs.collect());
         let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
         let results = self.change_metadata(7, request).await?.topics;
@@ -191,13 +191,13 @@ impl Cluster {
         Ok(true)
     }
 
-    async fn change_topic(&self, name: &str, wish: &TopicWish) -> Result<(), Problem> {
+    async fn change_topic(&self, name: &str, spec: &TopicWish) -> Result<(), Problem> {
         let image = self.newest_metadata()?;
         let topic =
             image.topics.by_name(name).ok_or_else(|| Problem::conflict("the topic is being deleted"))?;
-        wish.check_change(topic)?;
-        if !wish.has_configs(&image, name) {
-            let configs = wish.configs.iter().flatten();
+        spec.check_change(topic)?;
+        if !spec.has_configs(&image, name) {
+            let configs = spec.configs.iter().flatten();
             let configs = configs.map(|(key, value)| {
                 AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)))
             });
@@ -210,7 +210,7 @@ impl Cluster {
                 check_code(result.error_code, result.error_message.as_ref())?;
             }
         }
-        if let Some(count) = wish.partitions.filter(|_| !wish.has_partitions(&image, name)) {
+        if let Some(count) = spec.partitions.filter(|_| !spec.has_partitions(&image, name)) {
             let topic = CreatePartitionsTopic::default()
                 .with_name(TopicName(text(name)))
                 .with_count(count)
@@ -225,7 +225,7 @@ impl Cluster {
     }
 
     pub(super) async fn remove_topic(&self, topic: &TopicImage) -> Result<(), Problem> {
-        refuse_internal(&topic.name)?;
+        reject_internal(&topic.name)?;
         let names = vec![TopicName(topic.name.clone())];
         let request = DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(TIMEOUT_MS);
         for result in self.change_metadata(5, request).await?.responses {
@@ -246,9 +246,9 @@ impl Cluster {
         self.request_at(self.controller().ok_or_else(missing)?.id(), version, request).await
     }
 
-    /// Waits until the running brokers have metadata that `is_wanted`. One that is cut off never has.
-    async fn wait_for_metadata(&self, is_wanted: impl Fn(&MetadataImage) -> bool + Copy) {
-        let heard = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(is_wanted)));
-        let _ = tokio::time::timeout(CHANGE_TIMEOUT, heard).await;
+    /// Waits until the running brokers have metadata that `is_expected`. One that is cut off never has.
+    async fn wait_for_metadata(&self, is_expected: impl Fn(&MetadataImage) -> bool + Copy) {
+        let applied = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(is_expected)));
+        let _ = tokio::time::timeout(CHANGE_TIMEOUT, applied).await;
     }
 }
