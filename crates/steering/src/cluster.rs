@@ -1,4 +1,4 @@
-//! The cluster: its nodes, and the state of each area of the control API.
+//! The cluster: its nodes, and the state of each feature of the control API.
 
 mod access;
 mod changes;
@@ -67,61 +67,60 @@ use crate::problem::Problem;
 pub enum Steer {
     /// Programs on this machine.
     Loopback,
-    /// Everybody who reaches a port.
+    /// Anyone who can reach a port.
     All,
     /// Nobody.
     Off,
 }
 
-/// What does not change while a cluster runs.
+/// The configuration of a cluster, which does not change while it runs.
 #[derive(Clone, Debug, Default)]
 pub struct Setup {
     /// The id and the directory of each node, in the order in which they start.
     pub nodes: Vec<(i32, PathBuf)>,
-    /// The host at which the user has made the cluster listen. Browsers may call it so.
+    /// The host name that the user has configured for the cluster. It is accepted in the Host header of HTTP requests.
     pub host: String,
-    /// `None` if the user has not said it.
+    /// The value of `--steer`. `None` if the option is not set.
     pub steer: Option<Steer>,
-    /// The older release whose versions of the APIs clients are offered.
+    /// If set, clients are offered only the API versions of this older Kafka release.
     pub apis: Option<broker::refusals::Release>,
     /// The initial settings. They override the defaults, and those of a snapshot that the cluster starts from.
     pub settings: SettingsChange,
     /// Whether the cluster has TLS, SASL or an authorizer.
     pub is_protected: bool,
-    /// Whether every listener for clients asks for a login with SASL.
+    /// Whether every client listener requires SASL authentication.
     pub has_only_sasl: bool,
-    /// The secrets of `--security-protocol`.
+    /// The credentials generated for `--security-protocol`.
     pub access: Access,
-    /// How many of the first nodes are voters in KRaft mode.
+    /// The number of voters in KRaft mode. They are the first entries of `nodes`.
     pub controllers: usize,
     /// Whether the metadata is in ZooKeeper.
     pub has_zookeeper: bool,
-    /// Whether all data and metadata is deleted at the end. Only then may a reset delete it.
+    /// Whether all data and metadata is deleted when the cluster shuts down. Only such a cluster can be reset.
     pub is_throw_away: bool,
     /// The limits of the whole process.
     pub capacity: broker::Capacity,
 }
 
-/// Runs a node on the calling thread, until [`Slot::stop_signal`] is cancelled or its process is killed. The text says why
-/// it has failed.
+/// Runs a node on the calling thread, until [`Slot::stop_signal`] is cancelled or its process is killed. An error describes why the node failed.
 pub type Launcher = dyn Fn(&Arc<Slot>) -> Result<(), String> + Send + Sync;
 
 /// A cluster of nodes in this process.
 pub struct Cluster {
     pub(crate) setup: Setup,
     pub(crate) page: Arc<Page>,
-    /// The runtime that accepts connections, so it must only get light work. It belongs to no node.
+    /// The runtime that accepts connections, so it must only get light work. It is independent of the nodes.
     runtime: Handle,
     slots: Vec<Arc<Slot>>,
     site: Arc<port::Visits>,
     launcher: OnceLock<Arc<Launcher>>,
-    /// No node starts any more.
+    /// Set when the cluster shuts down. No node may start after that.
     is_ended: AtomicBool,
-    /// Held while nodes start or end, so that one order does not cross another.
+    /// Serializes the calls that start or stop nodes, and those that must not overlap with them, such as taking a snapshot.
     turn: Mutex<()>,
     /// Notified whenever something has happened that a test may wait for.
     changed: Arc<Notify>,
-    /// Why the cluster must end. Once a test has ordered a fault, a node that fails no longer ends it.
+    /// The failure of a node, which shuts the cluster down. It is not set for a node that fails after a test has injected a fault.
     failure: watch::Sender<Option<String>>,
     scram: ScramUsers,
     has_explained_localhost: AtomicBool,
@@ -172,7 +171,7 @@ impl Cluster {
         cluster
     }
 
-    /// Puts this mechanism into the client settings, instead of PLAIN. The brokers must have it enabled.
+    /// Uses this SCRAM mechanism instead of PLAIN in the client settings. The brokers must have it enabled.
     #[doc(hidden)]
     pub fn set_client_mechanism(&self, scram: Option<protocol::scram::ScramMechanism>) {
         if let Some(mechanism) = scram {
@@ -180,7 +179,7 @@ impl Cluster {
         }
     }
 
-    /// The places of the nodes, in the order of [`Setup::nodes`].
+    /// Returns the slots of the nodes, in the order of [`Setup::nodes`].
     pub fn slots(&self) -> &[Arc<Slot>] {
         &self.slots
     }
@@ -192,13 +191,13 @@ impl Cluster {
         })
     }
 
-    /// The brokers that are neither frozen nor down. A killed node keeps its directory locked while somebody holds its broker.
+    /// Returns the brokers that are neither frozen nor down. Do not hold on to them: a killed node's directory stays locked as long as a reference to its broker exists.
     fn brokers(&self) -> impl Iterator<Item = (&Arc<Slot>, Arc<BrokerService>)> {
         self.slots.iter().filter_map(|slot| Some((slot, slot.running()?.broker)))
     }
 }
 
-/// All routes. The first one that matches answers.
+/// Returns all routes. The first route that matches a request handles it.
 pub(crate) fn routes() -> Vec<Route> {
     let areas = [
         nodes::routes(),

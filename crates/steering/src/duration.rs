@@ -6,7 +6,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
-/// The longest duration: a hundred years. So a time with a duration added fits every type.
+/// The longest duration: a hundred years. This keeps the sum of a timestamp and a duration from overflowing.
 const LONGEST: Duration = Duration::from_secs(100 * 366 * 24 * 60 * 60);
 
 /// A duration with its unit, such as `250ms`, `10s` or `7d`.

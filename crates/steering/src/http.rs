@@ -4,8 +4,7 @@
 //! requests and returns 429 beyond that. Unless `--steer all` is set, other machines have a separate pool of 32
 //! connections and 24 requests per route, so they cannot crowd out local tests.
 //!
-//! One thread parses all requests and renders all responses, so only one response at a time exists outside the budgets of
-//! [`memory`]. Kafka's connections are accepted by another thread.
+//! One thread parses all requests and renders all responses, so at most one response at a time is not covered by the budgets in [`memory`]. Kafka connections are accepted on another thread.
 
 mod guard;
 mod memory;
@@ -35,23 +34,23 @@ use crate::cluster::route::{JSON, Route};
 use crate::cluster::{Cluster, NodeState, REGISTRY_PATH, Steer, routes};
 use crate::problem::{Problem, unknown};
 
-/// The connections and the memory for clients on this machine, or for all clients with `--steer all`.
+/// The connection and memory limits for local clients, or for all clients with `--steer all`.
 const CONNECTIONS_MAX: usize = 256;
 const MEMORY_BYTES: u32 = 96 * 1024 * 1024;
-/// Other machines get one part in this many on top.
+/// Clients on other machines have a separate pool, whose limits are the local ones divided by this number.
 const REMOTE_SHARE: u32 = 8;
-/// The longest time until the headers of the next request are complete.
+/// How long a client may take to send the complete headers of its next request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
-/// The most bytes of a request's first line and headers.
+/// The maximum size of the request line and headers.
 const HEADER_BYTES: usize = 16 * 1024;
-/// The most bytes of a body.
+/// The maximum size of a request body.
 const BODY_BYTES: usize = 4 * 1024 * 1024;
-/// The same for a route that ignores its body.
+/// The maximum body size for a route that ignores its body.
 const IGNORED_BODY_BYTES: usize = 1024;
 /// A parsed body can be this many times as large as its text. The limits on arrays keep large bodies below that ratio.
 const PARSED_RATIO: usize = 64;
 const PARSED_BYTES_MAX: usize = 10 * BODY_BYTES;
-/// How long the rest of a refused body is read. Many clients see the answer only when they have sent everything.
+/// How long the rest of a rejected body is read and discarded. Many clients read the response only after they have sent the whole request.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 const PROBLEM: &str = "application/problem+json";
@@ -61,7 +60,7 @@ const OPENAPI: &str = "/v1/openapi.json";
 
 static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(routes);
 
-/// What the requests of one connection share.
+/// The state shared by the requests of one connection.
 struct Connection {
     cluster: Arc<Cluster>,
     /// Whether the client runs on this machine.
@@ -69,10 +68,10 @@ struct Connection {
     entry: Arc<PoolEntry>,
 }
 
-/// The memory of a request's body, as received and as parsed. It also covers the response until that has its own.
+/// The memory reserved for a request's body, as received and as parsed. The leases are held until the response has its own lease.
 type BodyLeases = [Lease; 2];
 
-/// Serves the visits of all ports, each in a task of its own.
+/// Serves the HTTP connections of all ports, each in its own task.
 pub(crate) async fn serve(cluster: Arc<Cluster>, mut visits: mpsc::Receiver<Visit>) {
     let most = CONNECTIONS_MAX.min(visits.max_capacity());
     let [local_pool, remote_pool] = [1, REMOTE_SHARE]
@@ -80,7 +79,7 @@ pub(crate) async fn serve(cluster: Arc<Cluster>, mut visits: mpsc::Receiver<Visi
     while let Some(visit) = visits.recv().await {
         let is_local = visit.visitor().is_local();
         let pool = if is_local || cluster.setup.steer == Some(Steer::All) { &local_pool } else { &remote_pool };
-        // Any more are closed at once.
+        // If the pool is full and no connection in it is idle, the new connection is dropped, which closes it.
         let Some(entry) = visit.on_this_runtime().ok().and_then(|visit| pool.take(visit)) else { continue };
         let connection = Connection { cluster: cluster.clone(), is_local, entry };
         tokio::spawn(net::tasks::contained(async move {
@@ -108,10 +107,12 @@ async fn serve_connection(connection: &Connection) {
     }
 }
 
-/// Produces the response, and waits until the budget has room for it.
+/// Produces the response to a request, and waits until the response budget has room for it.
 async fn handle(connection: &Connection, request: Request<Incoming>) -> Response<Bytes> {
     let (mut head, mut body) = request.into_parts();
     let (budget, mut reserved) = (&connection.entry.memory().responses, Lease::default());
+
+    // If the response does not fit into the budget, wait for memory. A write must not be repeated, so it keeps its response while it waits.
     let (response, lease) = loop {
         let mut leases = BodyLeases::default();
         let handled = dispatch(connection, &mut head, &mut body, &mut leases).await;
@@ -120,15 +121,18 @@ async fn handle(connection: &Connection, request: Request<Incoming>) -> Response
         match budget.try_resize(reserved, bytes) {
             Some(lease) => break (response, lease),
             None if !head.method.is_safe() => break (response, budget.take(bytes).await),
-            // A read can be repeated, so it holds nothing while it waits. The margin allows the data to grow meanwhile.
+            // A read can be repeated, so it frees its response and is handled again after the wait. The extra quarter reserved below allows the data to grow in the meantime.
             None => drop((response, leases)),
         }
         reserved = budget.take(bytes + bytes / 4).await;
     };
+
+    // Discard any unread part of the body, so that a client that is still sending gets to read the response.
     if !body.is_end_stream() {
         let discard = async move { while let Some(Ok(_)) = body.frame().await {} };
         tokio::spawn(tokio::time::timeout(DISCARD_TIMEOUT, discard));
     }
+
     response.map(|bytes| lease.attach(bytes))
 }
 
@@ -144,6 +148,7 @@ fn problem_response(problem: &Problem, path: &str) -> Response<Bytes> {
     response
 }
 
+/// Passes a request to the Schema Registry, the dashboard, the readiness check or the control API, depending on its path.
 async fn dispatch(
     connection: &Connection,
     head: &mut Parts,
@@ -152,7 +157,8 @@ async fn dispatch(
 ) -> Result<Response<Bytes>, Problem> {
     guard::settle_host(head)?;
     let path = head.uri.path();
-    // Some clients drop the path of the registry's URL.
+
+    // Some clients drop the path of the registry's URL, so its routes are also recognized without the prefix. Errors use the registry's own format.
     if path.strip_prefix(REGISTRY_PATH).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         || registry::has_path(path)
     {
@@ -162,6 +168,7 @@ async fn dispatch(
         let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         return Ok(page::response(status, registry::MEDIA_TYPE, response.body));
     }
+
     if let Some(route) = path.strip_prefix(page::api::PATH) {
         return Ok(page::response(
             StatusCode::OK,
@@ -175,11 +182,12 @@ async fn dispatch(
     if path != "/v1" && !path.starts_with("/v1/") {
         return serve_dashboard(connection, head).await;
     }
+
     let (content_type, body) = handle_control_api(connection, head, body, leases).await?;
     Ok(page::response(StatusCode::OK, content_type, body))
 }
 
-/// The cluster is ready if all its nodes are running. Anyone may ask, so the response names no node.
+/// The cluster is ready if all its nodes are running. This endpoint has no access control, so the response does not name any node.
 fn readiness(cluster: &Cluster) -> Response<Bytes> {
     let (status, body) = match cluster.view().nodes.iter().all(|node| node.state == NodeState::Running) {
         true => (StatusCode::OK, r#"{"status":"ready","reasons":[]}"#),
@@ -213,7 +221,7 @@ async fn handle_registry(
         return Ok(response);
     }
 
-    // This ends the connection's task.
+    // A rule wants the connection closed without a response. Cancelling the token ends the connection's task, which drops this future.
     entry.lost.cancel();
     std::future::pending().await
 }
@@ -227,6 +235,8 @@ async fn handle_dashboard_api(
 ) -> Result<Bytes, Problem> {
     let Connection { cluster, is_local, entry } = connection;
     guard::check_origin(&head.headers, |host| cluster.page.is_own_host(host))?;
+
+    // A client that may not read through the control API gets the view of an anonymous Kafka client instead, so that the dashboard cannot bypass the cluster's security.
     let [refusal, read_only] = [false, true]
         .map(|is_write| guard::check_access(&cluster.setup, *is_local, is_write).err().map(|why| why.detail));
     let source: Arc<dyn page::source::Source> = match refusal {
@@ -280,31 +290,36 @@ async fn handle_control_api(
     if (&method, path) == (&Method::GET, OPENAPI) {
         return Ok((JSON, openapi::file(&ROUTES).into()));
     }
+
+    // Check access before reading the body. Downloading a snapshot archive exposes all of the cluster's data, so it needs the same permission as a write.
     let (route, in_path) = find(&method, path)?;
-    // A file has all that the cluster keeps, so it is no mere look.
     let is_write = method != Method::GET || route.answer.0 != JSON;
     guard::check_access(&cluster.setup, *is_local, is_write)?;
+
     let limit = match route.body {
         Some(_) => guard::check_content_type(&head.headers).map(|()| BODY_BYTES)?,
         None => IGNORED_BODY_BYTES,
     };
     let (body, received) = read_body(entry, body, limit).await?;
+
+    // Apply the route's concurrency limit, and reserve memory for the parsed body before parsing it.
     let (_busy, under_way) = entry.begin((route.method.as_str(), route.path)).await?;
     let parsed = entry.memory().parsed.take(PARSED_BYTES_MAX.min(PARSED_RATIO * body.len())).await;
     route.narrowing.as_ref().map_or(Ok(()), |narrowing| narrowing.check(cluster, &body))?;
     let work = (route.call)(cluster.clone(), &format!("{in_path}&{query}"), &body)?;
     drop(body);
     cluster.note_call(route);
+
     let result;
     if is_write && !route.path.ends_with("/expect") {
-        // An order is carried out to its end, even if its sender leaves.
+        // A write runs in its own task, so that it completes even if the client disconnects.
         let task = tokio::spawn(net::tasks::contained(async move {
             let _under_way = under_way;
             (work.await, [received, parsed])
         }));
         (result, *leases) = task.await.map_err(|error| Problem::new(500, error.to_string()))?;
     } else {
-        // A wait may take minutes, but its conditions are few and so hardly larger than their text.
+        // A read or an `expect` may wait for minutes, so it does not hold on to the parsing budget. It has few conditions, which take little more memory than their text.
         drop(parsed);
         result = tokio::select! {
             biased;
@@ -318,7 +333,7 @@ async fn handle_control_api(
     Ok((route.answer.0, result?))
 }
 
-/// The routes of the first path template that matches, each with the parameters in `path`.
+/// Returns the routes of the first path template that matches `path`, each with its path parameters encoded as a query.
 fn routes_at(path: &str) -> impl Iterator<Item = (&'static Route, String)> {
     let template = ROUTES.iter().find(|route| route.matches(path).is_some()).map(|route| route.path);
     let routes = ROUTES.iter().filter(move |route| Some(route.path) == template);

@@ -5,11 +5,9 @@
 //!   Kafka's clients ─▶ port ─▶ service (rules, request log) ─▶ the broker's own handlers
 //! ```
 //!
-//! Each area is a module with its types, its methods of [`Cluster`], and its rows of the table of routes. The types parse
-//! the requests and generate the OpenAPI file.
+//! Each feature is a module with its own types, [`Cluster`] methods and routes. The same types parse the requests and generate the OpenAPI document.
 //!
-//! Invariants: when a call returns, its change has taken effect on every running broker. Nothing in a request is ignored. The
-//! control API has its own runtime, so a node that hangs or is frozen does not stop it.
+//! Invariants: when a call returns, its change has taken effect on every running broker. Nothing in a request is ignored. The control API has its own runtime, so it keeps working while a node hangs or is frozen.
 
 mod cluster;
 mod duration;
@@ -25,12 +23,12 @@ pub use self::cluster::*;
 pub use self::duration::Span;
 pub use self::problem::Problem;
 
-/// A cluster whose nodes have not started. It accepts connections and serves HTTP on `runtime`, which has one thread.
+/// Creates a cluster without starting its nodes. It accepts connections and serves HTTP on `runtime`, which has one thread.
 pub fn cluster(setup: Setup, runtime: &Handle) -> Arc<Cluster> {
     cluster_with_runtimes(setup, runtime, runtime)
 }
 
-/// Like [`cluster()`], but with a separate runtime for HTTP, so that a slow response delays no Kafka client.
+/// Like [`cluster()`], but with a separate runtime for HTTP, so that a slow response does not delay Kafka clients.
 pub fn cluster_with_runtimes(setup: Setup, ports: &Handle, http: &Handle) -> Arc<Cluster> {
     let (sender, visits) = mpsc::channel(setup.connections_per_stage());
     let cluster = Cluster::new(setup, ports.clone(), sender);

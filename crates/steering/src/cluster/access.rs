@@ -16,9 +16,9 @@ const SCRAM_ITERATIONS: i32 = 4096;
 /// A generated SASL user.
 #[derive(Clone)]
 pub struct Login {
-    /// Its name.
+    /// The username.
     pub username: String,
-    /// Its password. It needs no escape in a JAAS text.
+    /// The password. It contains no characters that need escaping in a JAAS configuration.
     pub password: String,
 }
 
@@ -38,7 +38,7 @@ impl Login {
     }
 }
 
-/// What the cluster has made for its clients. Nothing, if it is plain or its user has set the keys of security.
+/// The credentials that the cluster has generated for its clients. Empty if the cluster uses plaintext, or if the user has set the security properties.
 #[derive(Clone, Default)]
 pub struct Access {
     /// The certificate that clients must trust, as PEM.
@@ -83,7 +83,7 @@ impl Access {
         }
     }
 
-    /// The settings of a client, and those of one that is the super user.
+    /// Returns the client settings for the ordinary user and for the super user.
     pub(super) fn settings(
         &self,
         bootstrap: &str,
@@ -104,6 +104,8 @@ impl Access {
         let username = login.map(|login| login.username.clone());
         let password = login.map(|login| login.password.clone());
         let ca_pem = self.authority.clone();
+
+        // Properties without a value are omitted, so a plaintext cluster has only `bootstrap.servers`.
         let common = [
             ("bootstrap.servers", Some(bootstrap.to_owned())),
             ("security.protocol", (security_protocol != "PLAINTEXT").then(|| security_protocol.to_owned())),
@@ -122,16 +124,17 @@ impl Access {
             ("sasl.password", password.clone()),
             ("ssl.ca.pem", ca_pem.clone()),
         ]);
+
         ClientSettings { security_protocol, sasl_mechanism, username, password, ca_pem, java, librdkafka }
     }
 }
 
-/// The SCRAM credentials of the generated users. They stay out of the metadata, so that no data directory or snapshot has them.
+/// The SCRAM credentials of the generated users. They are not stored in the metadata, so that they never end up in a data directory or snapshot.
 #[derive(Default)]
 pub(super) struct ScramUsers {
-    /// The mechanism in the client settings, unless that is PLAIN.
+    /// The SCRAM mechanism in the client settings. Unset if they use PLAIN.
     pub(super) mechanism: OnceLock<ScramMechanism>,
-    /// By user and mechanism. Each is derived at its first login.
+    /// Indexed by user, and then by mechanism. Each credential is derived when it is first used to log in.
     credentials: [[OnceLock<Arc<UserScramCredentialRecord>>; 2]; 2],
 }
 
@@ -146,7 +149,7 @@ impl ScramUsers {
         let (login, [sha256, sha512]) =
             [user, admin].into_iter().zip(&self.credentials).find(|(login, _)| login.username == name)?;
 
-        // The password is random and never reused, so the salt need not be.
+        // The password is random and never reused, so a fixed salt is safe.
         let derive = || {
             let salt = Bytes::from(format!("minikafka dev user {name}"));
             let salted = mechanism.salted_password(login.password.as_bytes(), &salt, SCRAM_ITERATIONS);

@@ -14,7 +14,7 @@ use super::Cluster;
 /// The bounds of the pause between two checks.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(1);
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// How soon a wait notices what nobody reports: a stalled disk responds again, or an elected controller becomes active.
+/// The polling interval for changes that are not reported, such as a stalled disk that responds again, or an elected controller that becomes active.
 const UNREPORTED_CHANGE_DELAY: Duration = Duration::from_millis(100);
 
 impl Cluster {
@@ -30,7 +30,7 @@ impl Cluster {
     }
 }
 
-/// A subscription to changes: check the state, and then call [`Changes::next`]. No change after its creation is missed.
+/// A subscription to changes. Check the state, call [`Changes::next`], and repeat. No change after the creation of the subscription is missed.
 pub(super) struct Changes<'a> {
     cluster: &'a Cluster,
     listener: ChangeListener,
@@ -47,12 +47,12 @@ impl<'a> Changes<'a> {
         Self { cluster, listener, coming, check_began: now, deadline: now + timeout }
     }
 
-    /// Waits until another check is worthwhile. The last one is at the deadline, and after it this returns false.
+    /// Waits until the state should be checked again. Returns true one last time at the deadline, and false after it.
     pub(super) async fn next(&mut self) -> bool {
         self.next_by(self.deadline).await
     }
 
-    /// Like [`Self::next`], for a state that also depends on a disk or on the controller.
+    /// Like [`Self::next`], but also polls. Use it for a state that depends on a disk or on the controller.
     pub(super) async fn next_or_unreported(&mut self) -> bool {
         self.next_by(self.deadline.min(Instant::now() + UNREPORTED_CHANGE_DELAY)).await
     }
@@ -62,7 +62,8 @@ impl<'a> Changes<'a> {
         if now >= self.deadline {
             return false;
         }
-        // Under load something always changes. Checks then take at most a quarter of the time.
+
+        // Under load, changes arrive constantly. Pause for three times as long as the last check took, so that checks use at most a quarter of the time.
         let earliest = now + (3 * (now - self.check_began)).clamp(MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL);
         let [of_brokers, of_cluster] = &mut self.coming;
         tokio::select! {
@@ -71,6 +72,8 @@ impl<'a> Changes<'a> {
             () = sleep_until(latest) => {}
         }
         sleep_until(earliest.min(latest)).await;
+
+        // Subscribe again before the caller checks, so that a change during the check is not missed.
         self.coming = [self.listener.coming(), self.cluster.changed.notified()].map(Box::pin);
         self.check_began = Instant::now();
         true

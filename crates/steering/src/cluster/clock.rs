@@ -3,8 +3,7 @@
 //! Heartbeats and timestamps are unaffected, because clients keep their own clocks. Ages are kept in memory, and are lost
 //! when the process exits unless they were saved in a snapshot.
 //!
-//! One timeout can start another: a group's offsets age once its last member has timed out, and a transactional id once its
-//! transaction is aborted. So an advance moves in steps, and stops wherever a session or a transaction times out.
+//! One timeout can start another: a group's offsets begin to age once its last member has timed out, and a transactional id begins to age once its transaction is aborted. An advance therefore moves in steps, and pauses wherever a session or a transaction times out.
 
 mod compact;
 
@@ -29,19 +28,19 @@ use super::route::{NoParameters, Route};
 use crate::duration::Span;
 use crate::problem::Problem;
 
-/// The most steps of advances between two resets. Each may leave a note for each partition.
+/// The maximum number of advance steps between two resets. Each step may store an entry for every partition.
 const ADVANCES_MAX: usize = 10_000;
 /// How long an advance waits for its jobs.
 const ADVANCE_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long an order waits for the jobs of a node that is back, or for a broker that may be cut off.
+/// How long a call waits for a node that has just come back to catch up, or for a broker that may be disconnected.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long an advance waits for group members to reconnect. It exceeds the default heartbeat interval of every protocol.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The jobs that start other timers. They run before each step.
+/// The jobs that can start other timers. They run before each step of an advance.
 const STEP_JOBS: [AgeJob; 3] = [AgeJob::Transactions, AgeJob::Compaction, AgeJob::Sessions];
-/// The jobs at the end of an advance, in their order.
+/// The jobs that run at the end of an advance, in this order.
 const JOBS: [AgeJob; 8] = [
     AgeJob::Retention,
     AgeJob::ShareLocks,
@@ -58,7 +57,7 @@ type Report = Arc<Mutex<AgeReport>>;
 #[derive(Default)]
 pub(super) struct Clock {
     pub(super) of_brokers: Arc<ClusterClock>,
-    /// Held while the jobs run, so that an answer counts what its own advance has done.
+    /// Held while the jobs run, so that each response counts only the effects of its own advance.
     jobs_lock: tokio::sync::Mutex<()>,
 }
 
@@ -155,7 +154,7 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Cluster {
-    /// The clock.
+    /// Returns the state of the clock.
     pub fn clock(&self) -> ClockView {
         let clock = &self.clock.of_brokers;
         let (_, advanced_ms) = clock.advanced();
@@ -163,14 +162,14 @@ impl Cluster {
         ClockView { advanced: Span(Duration::from_millis(advanced_ms.unsigned_abs())), advanced_ms, sessions }
     }
 
-    /// Holds the sessions of the members of all groups, or lets them run.
+    /// Suspends or resumes the session timeouts of all group members.
     pub fn set_sessions(&self, sessions: Sessions) -> ClockView {
         self.clock.of_brokers.hold_sessions(sessions == Sessions::Held);
         self.changed.notify_waiters();
         self.clock()
     }
 
-    /// Makes all that exists older, and runs the jobs that depend on ages. An advance by zero only runs the jobs.
+    /// Ages all existing data by `by`, and runs the jobs that depend on age. An advance by zero only runs the jobs.
     pub async fn advance(&self, by: Duration) -> Result<Advanced, Problem> {
         self.advance_with(by, IdleProducers::Keep).await
     }
@@ -180,28 +179,34 @@ impl Cluster {
         let by_ms =
             i64::try_from(by.as_millis()).ok().filter(|_| by.subsec_nanos().is_multiple_of(1_000_000));
         let by_ms = by_ms.ok_or_else(|| Problem::invalid("by", "must be a whole number of milliseconds"))?;
+
         let deadline = Instant::now() + ADVANCE_TIMEOUT;
         let is_busy =
             |_| Problem::conflict("the clock was not advanced: an earlier call is still in progress");
         let _jobs = timeout_at(deadline, self.clock.jobs_lock.lock()).await.map_err(is_busy)?;
+
         let (clock, report) = (&self.clock.of_brokers, Report::default());
         if by_ms > 0 && clock.advanced().0 >= ADVANCES_MAX {
             let detail = format!("the limit of {ADVANCES_MAX} clock advances is reached. Reset the cluster");
             return Err(Problem::conflict(detail));
         }
-        // An advance by zero finishes the work of the previous one, so it keeps that one's choice.
+
+        // An advance by zero finishes the work of the previous advance, so it keeps that advance's `producers` option unless it asks for expiry.
         if by_ms > 0 || producers == IdleProducers::Expire {
             clock.expire_producers(producers == IdleProducers::Expire);
         }
-        // After a job has timed out, the clock still moves all the way, and the last jobs report what is stuck.
+
+        // Ignore job timeouts until the end, so that the clock still advances by the full amount. The final jobs then report what is stuck.
         let _ = self.run_age_jobs(&[AgeJob::Prepare(by.min(RECONNECT_TIMEOUT))], &report, deadline).await;
         let mut passed_ms = 0;
         while passed_ms < by_ms {
+            // Step to the next session or transaction timeout that the jobs report.
             let done = self.run_age_jobs(&STEP_JOBS, &report, deadline).await;
             let timeout_ms = report.lock().timeouts_ms.drain(..).min().filter(|_| done.is_ok());
             let step_ms = next_step_ms(passed_ms, by_ms, timeout_ms);
+
+            // Hold the cluster's lock, so that no node restarts while the step records the ages of its replicas.
             let (clock, limit) = (clock.clone(), deadline.max(Instant::now() + CATCH_UP_TIMEOUT));
-            // A node cannot start again while the advance looks at its replicas.
             let _nodes = timeout_at(limit, self.turn.lock()).await.map_err(|_| {
                 Problem::conflict(format!(
                     "the clock was advanced by only {passed_ms}ms: another call is still in progress"
@@ -213,6 +218,8 @@ impl Cluster {
                 return Err(unfinished(AgeJob::Retention));
             }
         }
+
+        // The final jobs get some time even if the steps have used up the deadline.
         self.run_age_jobs(&JOBS, &report, deadline.max(Instant::now() + CATCH_UP_TIMEOUT)).await?;
         let report = report.lock();
         Ok(Advanced {
@@ -227,10 +234,10 @@ impl Cluster {
         })
     }
 
-    /// Runs the jobs that a node may have missed while it was down or frozen. Otherwise they would wait for their timers.
+    /// Runs the jobs that a node may have missed while it was down or frozen. Otherwise they would run only at their next regular interval.
     pub(super) async fn catch_up_with_clock(&self) {
         if self.clock.of_brokers.advanced().0 > 0 {
-            // Only a leader knows which records are committed, and may be deleted.
+            // Wait for leaders first, because only a leader knows which records are committed and may be deleted.
             let is_up = |node: &i32| self.slot(*node).is_ok_and(|slot| slot.state() == NodeState::Running);
             let has_leaders = |image: &MetadataImage| {
                 let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
@@ -238,17 +245,19 @@ impl Cluster {
             };
             let leaders_elected = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(has_leaders)));
             let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, leaders_elected).await;
+
             let deadline = Instant::now() + 2 * CATCH_UP_TIMEOUT;
             if let Ok(_jobs) = timeout_at(deadline, self.clock.jobs_lock.lock()).await {
-                // The node runs, even if the jobs wait for another one.
+                // Ignore errors: the node has started, even if the jobs are stuck waiting for another node.
                 let _ = self.run_age_jobs(&JOBS, &Report::default(), deadline).await;
             }
         }
     }
 
+    /// Runs the jobs in order. All running brokers finish one job before the next one begins.
     async fn run_age_jobs(&self, jobs: &[AgeJob], report: &Report, deadline: Instant) -> Result<(), Problem> {
         for &job in jobs {
-            // One broker changes the tokens. That of the controller cannot be cut off from it.
+            // Only one broker changes the delegation tokens. Prefer the one on the controller's node, which cannot be disconnected from the controller.
             let slots = match self.controller().filter(|_| job == AgeJob::Tokens) {
                 Some(slot) => std::slice::from_ref(slot),
                 None => &self.slots,
@@ -267,23 +276,23 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until the running brokers know the tokens as the broker of the controller does.
+    /// Waits until the running brokers have the same delegation tokens as the broker on the controller's node.
     async fn wait_for_tokens(&self) {
         let Some(image) = self.controller().and_then(|slot| Some(slot.running()?.broker.image())) else {
             return;
         };
         let is_known = |other: &MetadataImage| other.tokens == image.tokens;
         let known = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(is_known)));
-        // A broker that is cut off never hears of it.
+        // A disconnected broker never receives the change, so a timeout is not an error.
         let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, known).await;
     }
 
-    /// The ages of all that is stored, for a snapshot.
+    /// Serializes the ages of all stored data, for a snapshot.
     pub fn saved_clock(&self) -> Vec<u8> {
         serde_json::to_vec(&self.clock.of_brokers.saved()).expect("ages are numbers, texts and maps of them")
     }
 
-    /// Goes back to the ages of [`Cluster::saved_clock`], and lets sessions run. All nodes are down.
+    /// Restores the ages from [`Cluster::saved_clock`], and resumes session timeouts. All nodes must be down.
     pub fn restore_clock(&self, saved: &[u8]) -> Result<(), Problem> {
         let saved = serde_json::from_slice(saved)
             .map_err(|error| Problem::conflict(format!("cannot read the snapshot's clock: {error}")))?;
@@ -292,7 +301,7 @@ impl Cluster {
     }
 }
 
-/// The length of the next step: up to the next timeout, if there is one. A growing minimum keeps the number of steps small.
+/// Returns the length of the next step, which ends at the next timeout if there is one. The minimum length grows as the advance proceeds, which keeps the number of steps small.
 fn next_step_ms(passed_ms: i64, by_ms: i64, timeout_ms: Option<i64>) -> i64 {
     timeout_ms.unwrap_or(i64::MAX).max(passed_ms / 8).max(1_000).min(by_ms - passed_ms)
 }

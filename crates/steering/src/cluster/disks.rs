@@ -56,14 +56,13 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Cluster {
-    /// The faults of a node's disk.
+    /// Returns the faults of a node's disk.
     pub fn disk(&self, node: i32) -> Result<Disk, Problem> {
         let faults = *self.slot(node)?.faults.disk.lock();
         Ok(Disk { full: faults.is_full, failing: faults.is_failing, latency: Span(faults.latency) })
     }
 
-    /// Gives a node's disk faults, or lifts them. If it is neither full nor failing now, and the node has lost a log directory
-    /// to an earlier fault, the node is restarted.
+    /// Injects or clears the faults of a node's disk. If the disk ends up neither full nor failing, and an earlier fault has taken a log directory offline, the node is restarted.
     pub async fn set_disk(self: &Arc<Self>, node: i32, change: DiskChange) -> Result<Disk, Problem> {
         let slot = self.slot(node)?;
         let before = {
@@ -73,34 +72,36 @@ impl Cluster {
             faults.is_failing = change.failing.unwrap_or(before.is_failing);
             faults.latency = change.latency.map_or(before.latency, |latency| latency.0);
             if !faults.is_healthy() {
-                // No write meets the fault before this, because the lock is held.
+                // The lock is still held, so the fault is recorded before any write can encounter it.
                 self.links.network.note_fault();
-                // Without a controller, the others could not go on as they do when any other disk fails.
+                // If this node is the only controller, keep it alive when its log directories fail. Otherwise the other nodes could not fail over as they do for any other disk.
                 faults.spares_node = self.is_only_controller_of_others(node);
             }
             before
         };
+
         slot.faults.wake_writers();
         let disk = self.disk(node)?;
         self.note_event(format!("The disk of node {node} is {}", serde_json::json!(disk)));
         if disk.full || disk.failing {
             return Ok(disk);
         }
-        // A disk that was too slow has been given up without an error from here.
+
+        // A failed log directory recovers only after a restart. The broker can also give up on a disk that is too slow, which `has_struck` does not show because no error was injected.
         let is_damaged = before.has_struck
             || match slot.running() {
                 Some(running) => running.broker.has_offline_dir(),
                 None => !before.latency.is_zero(),
             };
         if is_damaged && matches!(slot.state(), NodeState::Running | NodeState::Failed) {
-            // This is refused if the node has failed already. Any other reason keeps it from starting too.
+            // Stopping is rejected if the node has already failed. Any other error also makes the start fail, which reports it.
             let _ = self.set_state(node, NodeState::Stopped).await;
             self.set_state(node, NodeState::Running).await?;
         }
         Ok(disk)
     }
 
-    /// Lifts the faults of all disks. It starts no node.
+    /// Clears the faults of all disks, without restarting any node.
     pub fn reset_disks(&self) {
         for slot in &self.slots {
             *slot.faults.disk.lock() = DiskFaults::default();

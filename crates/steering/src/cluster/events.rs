@@ -25,7 +25,7 @@ use super::route::Route;
 
 /// The number of events that are kept.
 const MAX_EVENTS: usize = 1000;
-/// A longer text is cut.
+/// The maximum length of an event's text. Longer texts are truncated.
 const TEXT_BYTES: usize = 2048;
 
 /// A cluster event, such as a leader change.
@@ -79,7 +79,7 @@ pub(super) fn routes() -> Vec<Route> {
 pub(super) struct Events {
     newest: Arc<Mutex<Ring>>,
     pub(super) subscriptions: Arc<Mutex<Subscriptions>>,
-    /// The last image whose changes were told, and the node that it is from.
+    /// The last metadata image whose changes were reported, and the node that it came from.
     last_reported: Mutex<Option<(i32, MetadataImage)>>,
 }
 
@@ -88,7 +88,7 @@ struct Ring {
     events: VecDeque<Event>,
     next: u64,
     is_muted: bool,
-    /// The nodes that began to start while events were muted. They may report that they run only afterwards.
+    /// The nodes that began to start while events were muted. Their "is running" event is dropped too, even if it comes after unmuting.
     muted_starts: BTreeSet<i32>,
 }
 
@@ -127,7 +127,7 @@ impl GroupObserver for Observer {
 }
 
 impl Cluster {
-    /// The events from this `seq` on.
+    /// Returns the events whose `seq` is at least `since`.
     pub fn events(&self, since: u64) -> EventList {
         let newest = self.events.newest.lock();
         let events = newest.events.iter().filter(|event| event.seq >= since).cloned().collect();
@@ -145,7 +145,7 @@ impl Cluster {
         self.changed.notify_waiters();
     }
 
-    /// Removes all events and drops new ones, until it is called with `false`. Sequence numbers are not reused.
+    /// With `true`, removes all events and drops new ones until it is called with `false`. Sequence numbers are not reused.
     pub fn mute_events(&self, is_muted: bool) {
         let mut newest = self.events.newest.lock();
         newest.is_muted = is_muted;
@@ -154,7 +154,7 @@ impl Cluster {
         }
     }
 
-    /// The topics of the members that have left a group since the last one joined.
+    /// Returns the subscribed topics of the members that have left a group since a member last joined it.
     pub(super) fn former_topics(&self, group: &str) -> BTreeSet<String> {
         self.events.subscriptions.lock().former(group)
     }
@@ -168,9 +168,10 @@ impl Cluster {
         }));
     }
 
-    /// A node is about to apply a change of the metadata.
+    /// Turns a metadata change that `node` is about to apply into events, unless another node has already reported it.
     pub(super) fn hear(&self, node: i32, delta: &MetadataDelta) {
         let mut last_reported = self.events.last_reported.lock();
+
         let offset = |image: &MetadataImage| image.provenance.last_offset;
         let is_new = if self.setup.has_zookeeper {
             self.is_reporter(node, last_reported.as_ref().map(|(reporter, _)| *reporter))
@@ -180,6 +181,8 @@ impl Cluster {
         if !is_new {
             return;
         }
+
+        // If this delta does not start at the last reported image, compute the difference from that image instead, so that no change is skipped or reported twice.
         let is_contiguous = |(reporter, image): &(i32, MetadataImage)| {
             offset(image) == offset(delta.before()) && (*reporter == node || !self.setup.has_zookeeper)
         };
@@ -193,15 +196,16 @@ impl Cluster {
         page::told(step).into_iter().for_each(|(_, text)| self.note_event(text));
     }
 
-    /// In ZooKeeper mode, the offsets of two nodes cannot be compared. The broker beside the controller misses nothing, so
-    /// only it is heard. Without a controller, the last node that was heard goes on while it runs.
+    /// Returns whether the metadata changes of `node` are the ones to report in ZooKeeper mode, where the offsets of different nodes cannot be compared.
+    ///
+    /// The broker on the controller's node misses no change, so it is the reporter. Without a controller, the `last` reporter continues as long as it runs.
     fn is_reporter(&self, node: i32, last: Option<i32>) -> bool {
         let runs = |node| self.slot(node).is_ok_and(|slot| slot.state() == NodeState::Running);
         let reporter = self.controller().map(|slot| slot.id()).or(last.filter(|last| runs(*last)));
         reporter.map_or(runs(node), |reporter| reporter == node)
     }
 
-    /// A node has a new state.
+    /// Reports that a node has entered a new state.
     pub(super) fn node_entered(&self, node: i32, state: NodeState) {
         let description = match state {
             NodeState::Running => "is running",
@@ -211,6 +215,8 @@ impl Cluster {
             NodeState::Starting => "is starting",
             NodeState::Failed => "has failed",
         };
+
+        // Do not report the end of a start whose beginning was muted, such as the restart in a reset.
         let mut newest = self.events.newest.lock();
         if !(newest.muted_starts.remove(&node) && state == NodeState::Running) {
             newest.push(&format!("Node {node} {description}"), None, None);
@@ -219,8 +225,9 @@ impl Cluster {
             newest.muted_starts.insert(node);
         }
         drop(newest);
+
         if self.slots.iter().all(|slot| slot.state().is_down()) {
-            // The nodes may come back with other files, and lower offsets.
+            // The nodes may restart with different files, and therefore with lower metadata offsets.
             *self.events.last_reported.lock() = None;
         }
     }

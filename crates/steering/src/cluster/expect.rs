@@ -27,7 +27,7 @@ use super::topics::asking::{check_partition, topic_in};
 use crate::duration::Span;
 use crate::problem::Problem;
 
-/// The most expectations of a request, and its longest wait.
+/// The maximum number of expectations in a request, and its maximum wait.
 const EXPECTATIONS_MAX: usize = 100;
 const WITHIN_MAX: Duration = Duration::from_secs(600);
 
@@ -52,11 +52,11 @@ pub struct Met {
     pub found: Vec<Value>,
 }
 
-/// One look at all subjects.
+/// The result of checking all expectations once.
 #[derive(Default)]
 struct Check {
     found: Vec<Value>,
-    /// The places of the expectations that do not hold, and a text for each.
+    /// The indexes of the expectations that do not hold. `reasons` has a message for each.
     failed: Vec<usize>,
     reasons: Vec<String>,
 }
@@ -70,14 +70,17 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Cluster {
-    /// Waits until all expectations hold. Otherwise the `context` of the problem has what was found.
+    /// Waits until all expectations hold. On failure, the `context` of the problem has the actual values.
     pub async fn expect(&self, expect: &Expect) -> Result<Met, Problem> {
         let subjects = self.subjects_of(expect)?;
+
+        // Check again after each change, until the conditions hold or `within` has passed.
         let mut changes = Changes::within(self, expect.within.unwrap_or_default().0);
         let mut check = self.check(&subjects, expect).await;
         let mut may_extend = expect.within.is_some_and(|within| !within.0.is_zero());
         while !check.failed.is_empty() {
             if !changes.next().await {
+                // If `minikafka explore` has injected a fault, extend the wait once, so that the application can recover.
                 if let Some(extra) = self.recovery_time().filter(|_| may_extend) {
                     (changes, may_extend) = (Changes::within(self, extra), false);
                     continue;
@@ -90,6 +93,7 @@ impl Cluster {
         }
         self.let_explored_rules_fire().await;
 
+        // With `stays`, keep checking for that long, and fail as soon as a condition is false.
         let Some(stays) = expect.stays else { return Ok(Met { found: check.found }) };
         let (mut changes, began) = (Changes::within(self, stays.0), Instant::now());
         loop {
@@ -104,8 +108,9 @@ impl Cluster {
         }
     }
 
-    /// Conditions are checked one after another, so the first may have become false before the last became true. If two passes
-    /// succeed, all were true between them, unless a value has changed and changed back.
+    /// Checks all conditions, twice if there are several.
+    ///
+    /// They are checked one after another, so the first may become false before the last becomes true. If two passes succeed, all conditions were true between the passes, unless a value changed and changed back.
     async fn check(&self, subjects: &[Subject<'_>], expect: &Expect) -> Check {
         let first = self.check_once(subjects, expect).await;
         if first.failed.is_empty() && subjects.len() > 1 {
@@ -140,7 +145,7 @@ impl Cluster {
         }
     }
 
-    /// Refuses what can never hold. A topic, a group or a transactional id may still come.
+    /// Validates the request, and returns the subject of each expectation. Rejects conditions that can never hold, but accepts unknown topics, groups and transactional ids, which may be created later.
     fn subjects_of<'a>(&self, expect: &'a Expect) -> Result<Vec<Subject<'a>>, Problem> {
         if !(1..=EXPECTATIONS_MAX).contains(&expect.that.len()) {
             return Err(Problem::invalid("that", format!("must contain 1 to {EXPECTATIONS_MAX} conditions")));
@@ -150,6 +155,7 @@ impl Cluster {
                 return Err(Problem::invalid(field, "the duration must not exceed 10 minutes"));
             }
         }
+
         let checked = |expectation: &'a Expectation| {
             let subject = expectation.subject()?;
             match subject {
@@ -169,6 +175,8 @@ impl Cluster {
             }
             Ok(subject)
         };
+
+        // Prefix the field in an error with the position of its condition.
         let subjects = expect.that.iter().map(checked).enumerate().map(|(at, subject)| {
             subject.map_err(|problem: Problem| {
                 let field = problem.field.as_ref().map(|field| format!(".{field}")).unwrap_or_default();
@@ -199,6 +207,7 @@ impl Cluster {
         self.note_check(name);
         let topic = topic_in(&*self.newest_metadata()?, name)?;
         expectation.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
+
         let mut all = self.logs_of(std::slice::from_ref(&topic)).await;
         let selected =
             topic.partitions.iter().filter(|(index, _)| expectation.partition.is_none_or(|one| one == **index));
@@ -207,6 +216,8 @@ impl Cluster {
                 (all.remove(&(topic.id, *index)), (partition.leader, partition.isr.clone()))
             })
             .unzip();
+
+        // Counting the records requires reading the logs, so do it only if the expectation has `records`.
         let start = total(logs.iter().map(|log| Some(log.as_ref()?.start)));
         let end = total(logs.iter().map(|log| Some(log.as_ref()?.end)));
         let records = match expectation.records {
@@ -215,6 +226,7 @@ impl Cluster {
             }
             None => None,
         };
+
         let (leaders, isrs) = roles.into_iter().unzip();
         Ok(Found { records, start, end, leaders, isrs, ..Found::default() })
     }
@@ -226,10 +238,11 @@ impl Cluster {
             expectation.topic.as_ref().is_none_or(|topic| *topic == offset.topic)
                 && expectation.partition.is_none_or(|partition| partition == offset.partition)
         });
+
         if let Some(name) = &expectation.topic {
             let topic = topic_in(&*self.newest_metadata()?, name)?;
             expectation.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
-            // Consumers that choose their partitions are known only by their commits. The test has named the others too.
+            // Consumers that use `assign()` are known only by their commits. If the group reads this topic, also count the selected partitions without a commit, because the test has named them.
             let is_left_out = |index: &&i32| {
                 reads_topic
                     && expectation.partition.is_none_or(|one| one == **index)
@@ -238,6 +251,7 @@ impl Cluster {
             let left_out: Vec<i32> = topic.partitions.keys().filter(is_left_out).copied().collect();
             group.offsets.extend(self.without_commits(topic, left_out).await?);
         }
+
         let committed = total(group.offsets.iter().filter_map(|offset| offset.committed).map(Some));
         let not_reading = match expectation.reading {
             Some(_) => match self.reading(id, expectation.topic.as_deref(), expectation.partition).await? {
@@ -248,6 +262,7 @@ impl Cluster {
             },
             None => None,
         };
+
         Ok(Found {
             state: Some(group.state),
             members: i64::try_from(group.members.len()).ok(),
@@ -255,12 +270,13 @@ impl Cluster {
             lag: total(group.offsets.iter().map(|offset| offset.lag.filter(|lag| *lag >= 0))),
             unknown_lag: group.offsets.iter().find_map(why_lag_is_unknown),
             not_reading,
-            // The offsets of a share group are at other nodes, which may be away.
+            // No commits count as 0, except in a share group, whose offsets are stored on other nodes that may be unavailable.
             committed: committed.or((group.kind != "share").then_some(0)),
             ..Found::default()
         })
     }
 
+    /// Returns the end offset and the lag of partitions for which the group has no committed offset.
     async fn without_commits(
         &self,
         topic: Arc<TopicImage>,

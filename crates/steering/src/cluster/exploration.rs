@@ -1,6 +1,6 @@
 //! The cluster's part in `minikafka explore`: it adds the planned rule when a test begins, and logs what the test did.
 //!
-//! Invariant: none of this has any effect unless the environment names an exploration.
+//! Invariant: this module has no effect unless the environment variable [`VARIABLE`] names the directory of an exploration.
 
 #[doc(hidden)]
 pub mod exchange;
@@ -47,7 +47,7 @@ const FAULT_ROUTES: [&str; 12] = [
     "/v1/zookeeper",
     "/v1/zookeeper/expire",
 ];
-/// A test that fails sooner than this after its fault was not waiting for a recovery.
+/// If a test fails sooner than this after its fault, it cannot have timed out waiting for a recovery.
 const SHORTEST_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The beginning or the end of a test.
@@ -98,7 +98,7 @@ pub(super) fn routes() -> Vec<Route> {
 
 pub(super) struct Exploration {
     plan: Plan,
-    /// Whether the tests that share the cluster count as the whole command.
+    /// Whether tests that share the cluster are ignored, so that the whole command counts as one test.
     ignores_shared_tests: bool,
     log: Mutex<File>,
     /// Held while a test begins or ends.
@@ -120,6 +120,8 @@ struct Test {
 impl Exploration {
     fn open(dir: &Path) -> io::Result<Self> {
         let plan = serde_json::from_slice(&fs::read(dir.join(PLAN_FILE))?)?;
+
+        // One process can run several clusters, so take the first unused number. The lock shows that the cluster is running.
         let mut number = 0;
         let log = loop {
             match File::create_new(dir.join(format!("{}-{number}.{LOG_EXTENSION}", std::process::id()))) {
@@ -159,6 +161,7 @@ impl Exploration {
             _ => {}
         }
 
+        // `passed` is absent when a test begins, and set when it ends.
         let running = self.current().filter(|test| test.name != WHOLE_COMMAND);
         match (running, passed) {
             (None, None) => {
@@ -174,7 +177,7 @@ impl Exploration {
                     &if passed { Event::Passed } else { Event::Failed(message.unwrap_or_default()) },
                 );
             }
-            // A subtest or a second handle belongs to the test that is running.
+            // Two tests overlap. A subtest, or a second handle with the same name, is part of the running test and does not count.
             (Some(test), None) if !format!("{name}/").starts_with(&format!("{}/", test.name)) => {
                 self.write(&test.name, &Event::Overlapped);
                 self.write(&name, &Event::Overlapped);
@@ -184,11 +187,12 @@ impl Exploration {
         Ok(())
     }
 
+    /// Makes `name` the running test, and adds its planned rule, if it has one.
     async fn arm(&self, cluster: &Cluster, name: String) -> Result<(), Problem> {
         self.disarm(cluster);
         let origin = cluster.origin().await;
         let injection = self.plan.get(&name);
-        // The rule can fire before the call that adds it returns.
+        // Store the rule's id in advance, because the rule can fire before the call that adds it returns.
         let rule = injection.map(|_| cluster.rules.next_id());
         *self.test.lock() = Some(Test { name, origin, rule, ..Test::default() });
         match injection {
@@ -205,8 +209,7 @@ impl Exploration {
         drop(rule.map(|id| cluster.delete_rule(&id)));
     }
 
-    /// Gives an application that is behind the baseline time to catch up. This tells a late record from a lost one, and a
-    /// slow consumer from one that has stopped.
+    /// Gives an application that is behind the baseline time to catch up. This distinguishes a late record from a lost one, and a slow consumer from one that has stopped.
     async fn await_recovery(&self, cluster: &Cluster, test: &Test, has_passed: bool) {
         let Some((fired, injection)) = test.fired.zip(self.plan.get(&test.name)) else { return };
         let Injection { recovery, baseline, running, .. } = *injection;
@@ -234,7 +237,7 @@ impl Exploration {
     }
 }
 
-/// Waits until a test has reached `goal`. Returns whether it was behind, and has then reached it in time.
+/// Waits until a test has reached `goal`. Returns true only if it was behind at first and caught up in time.
 async fn catch_up(cluster: &Cluster, test: &Test, goal: Progress, timeout: Duration) -> bool {
     let (mut changes, mut was_behind) = (Changes::within(cluster, timeout), false);
     while cluster.observe_since(&test.origin, test.before_deletions.clone()).await.progress().is_behind(goal)
@@ -248,7 +251,7 @@ async fn catch_up(cluster: &Cluster, test: &Test, goal: Progress, timeout: Durat
 }
 
 impl Cluster {
-    /// Joins the exploration that the environment names, if any. The nodes are ready.
+    /// Joins the exploration that the environment names, if any. Call it once the nodes are ready.
     pub(super) async fn join_exploration(&self) -> Result<(), String> {
         let Some(dir) = std::env::var_os(VARIABLE).filter(|dir| !dir.is_empty()) else { return Ok(()) };
         let opened = Exploration::open(dir.as_ref())
@@ -258,14 +261,14 @@ impl Cluster {
         exploration.arm(self, WHOLE_COMMAND.to_owned()).await.map_err(|problem| problem.detail)
     }
 
-    /// Logs what the running test has done, before a reset or the end of the cluster discards it.
+    /// Logs what the running test has done, before a reset or a shutdown discards the data.
     pub(super) async fn observe_test(&self) {
         if let Some(exploration) = self.exploration.get() {
             Box::pin(exploration.observe(self)).await;
         }
     }
 
-    /// Counts the work of the running test, because many tests delete their topics and groups before they end.
+    /// Counts the work of the running test before a deletion. Many tests delete their topics and groups before they end.
     pub(super) async fn observe_before_deletion(&self) {
         let Some(exploration) = self.exploration.get() else { return };
         let Some(Test { name, origin, .. }) = exploration.current() else { return };
@@ -275,7 +278,7 @@ impl Cluster {
         }
     }
 
-    /// Makes a deletion wait for [`Self::observe_before_deletion`], unless its correlation id shows that it has waited.
+    /// Delays a DeleteTopics or DeleteGroups request until [`Self::observe_before_deletion`] has run. The request is then passed in again, and `last_held` recognizes it by its correlation id.
     pub(super) fn hold_deletion(
         self: &Arc<Self>,
         frame: &[u8],
@@ -298,7 +301,7 @@ impl Cluster {
         Box::pin(exploration.arm(self, test.name)).await
     }
 
-    /// Logs a hit of a rule, if it is the first hit of the planned one.
+    /// Logs that a rule has fired, if it is the planned rule and this is its first hit.
     pub(super) fn note_hit(&self, rule: &str, client: &str) {
         if let Some(exploration) = self.exploration.get()
             && let Some(test) = &mut *exploration.test.lock()
@@ -321,8 +324,7 @@ impl Cluster {
         }
     }
 
-    /// Logs that the test looks at a topic through the control API, after the planned fault has fired for that topic or for
-    /// a whole transaction.
+    /// Logs that the test has inspected a topic through the control API after the planned fault fired. This counts only if the fault's rule selects that topic, or has no topic, as for a whole transaction.
     pub(super) fn note_check(&self, topic: &str) {
         if let Some(exploration) = self.exploration.get()
             && let Some(test) = &mut *exploration.test.lock()

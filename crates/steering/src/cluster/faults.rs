@@ -10,7 +10,7 @@ use parking_lot::{Condvar, Mutex};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-/// The errors of a disk, which have the same numbers on Linux and macOS.
+/// The `errno` values of disk errors, which are the same on Linux and macOS.
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;
 
@@ -20,7 +20,7 @@ pub(super) struct NodeFaults {
     pub(super) disk: Mutex<DiskFaults>,
     /// Writes to a slow disk wait here.
     writers: Condvar,
-    /// The nodes that are kept out of the ISR, by topic id and partition. All slots have the same.
+    /// The nodes that are kept out of the ISR, by topic id and partition. Every slot has an identical copy.
     pub(super) kept_out: Mutex<HashMap<(Uuid, i32), Vec<i32>>>,
 }
 
@@ -29,7 +29,7 @@ pub(super) struct DiskFaults {
     pub(super) is_full: bool,
     pub(super) is_failing: bool,
     pub(super) latency: Duration,
-    /// The last run of the node has got an error from here. So it has failed, or is about to.
+    /// Whether an error was injected into the node's latest run. If so, its log directory has failed or is about to.
     pub(super) has_struck: bool,
     /// See [`broker::Faults::spares_node`].
     pub(super) spares_node: bool,
@@ -55,12 +55,12 @@ impl NodeFaults {
         self.writers.notify_all();
     }
 
-    /// Whether the node may lose its log directories, and end by itself.
+    /// Whether a disk fault is active, which can make the node lose its log directories and exit.
     pub(super) fn may_end_node(&self) -> bool {
         !self.disk.lock().is_healthy()
     }
 
-    /// The faults for the node that starts on this thread. `stop` tells it to stop in order.
+    /// Returns the faults for the node that is starting on this thread. `stop` is its signal for a graceful shutdown.
     pub(super) fn of_run(self: &Arc<Self>, stop: CancellationToken) -> Arc<dyn broker::Faults> {
         self.disk.lock().has_struck = false;
         Arc::new(Run { faults: self.clone(), process: Process::current(), stop })
@@ -68,6 +68,7 @@ impl NodeFaults {
 }
 
 impl Run {
+    /// Blocks for the injected latency. The wait ends early if the latency is lowered, or if the node is stopped or killed.
     fn wait_for_disk(&self) {
         let began = Instant::now();
         let mut disk = self.faults.disk.lock();

@@ -1,7 +1,6 @@
 //! Delays client requests until the first group or transaction coordinators are ready.
 //!
-//! One broker names the coordinator as soon as it knows the new internal topic. The coordinator may get that metadata later,
-//! and would return NOT_COORDINATOR. This is part of the setting `waitForAutoCreatedTopics`.
+//! A broker returns the coordinator in FindCoordinator as soon as it knows the new internal topic. The coordinator itself may receive that metadata later, and would respond with NOT_COORDINATOR until then. The delay is controlled by the setting `waitForAutoCreatedTopics`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +15,7 @@ use tokio::time::Instant;
 
 use super::Cluster;
 
-/// The APIs with which a client begins at a coordinator.
+/// The APIs of the first request that a client sends to a coordinator.
 const FIRST_REQUESTS: [i16; 7] = [
     ApiKey::JOIN_GROUP,
     ApiKey::CONSUMER_GROUP_HEARTBEAT,
@@ -29,9 +28,9 @@ const FIRST_REQUESTS: [i16; 7] = [
 
 #[derive(Default)]
 struct State {
-    /// The internal topics that some node has heard of.
+    /// The internal topics that are in the metadata of at least one node.
     topics: BTreeSet<&'static str>,
-    /// When the last of them was heard of. `None` when no request waits.
+    /// When the latest of these topics appeared. `None` while requests are not being delayed.
     since: Option<Instant>,
 }
 
@@ -43,7 +42,7 @@ pub(super) struct FirstCoordinators {
 }
 
 impl FirstCoordinators {
-    /// A node tells a change of its metadata, before it shows it to a client.
+    /// Starts delaying requests if this change creates an internal topic. A node calls it before clients can see the change.
     pub(super) fn note(&self, delta: &MetadataDelta) {
         let mut state = self.state.lock();
         for topic in [GROUPS_TOPIC, TRANSACTIONS_TOPIC] {
@@ -54,14 +53,14 @@ impl FirstCoordinators {
         }
     }
 
-    /// The topics may be gone. All nodes are down.
+    /// Forgets the internal topics, which a reset may remove. All nodes must be down.
     pub(super) fn reset(&self) {
         *self.state.lock() = State::default();
     }
 }
 
 impl Cluster {
-    /// Holds the request of a client if it may be too early for its coordinator.
+    /// Delays a client's request if its coordinator may not be ready yet.
     pub(super) fn hold_for_coordinators(self: &Arc<Self>, frame: &[u8]) -> Option<RequestOutcome> {
         let is_early = self.first_coordinators.is_holding.load(Ordering::Acquire)
             && FIRST_REQUESTS.iter().any(|api| frame.starts_with(&api.to_be_bytes()))
@@ -77,11 +76,12 @@ impl Cluster {
 
     fn are_coordinators_up(&self) -> bool {
         let first = &self.first_coordinators;
-        // A broker tells its news under its own locks, so it is asked without this one.
+        // Release this lock before querying the brokers. They call `note` while holding their own locks, so keeping it could deadlock.
         let (topics, since) = {
             let state = first.state.lock();
             (state.topics.clone(), state.since)
         };
+
         let leniency = self.links.network.leniency();
         let is_up = leniency.waits_for_auto_created_topics() == Some(false)
             || since.is_none_or(|since| since.elapsed() >= leniency.request_wait())
@@ -90,6 +90,8 @@ impl Cluster {
                 topics.iter().all(|topic| image.topics.by_name(topic).is_some())
                     && broker.serves_all_it_leads()
             });
+
+        // Stop delaying requests, unless another internal topic has appeared in the meantime.
         let mut state = first.state.lock();
         if is_up && state.since == since {
             state.since = None;

@@ -35,7 +35,7 @@ use super::topics::asking::{QUERY_TIMEOUT, WRITE_TIMEOUT};
 use super::topics::check_code;
 use crate::problem::{Problem, unknown};
 
-/// How long a look waits for a coordinator that loads its log.
+/// How long a query waits for a coordinator that is loading its log.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(1);
 const NO_MEMBERS: &str = "the group has no members; wait for one with /v1/expect";
 
@@ -147,12 +147,12 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Cluster {
-    /// The groups whose coordinator runs.
+    /// Returns the groups whose coordinator is running.
     pub async fn groups(&self) -> GroupList {
         page::views::groups::list(self).await.unwrap_or(GroupList { groups: Vec::new() })
     }
 
-    /// A group.
+    /// Returns the group with this id.
     pub async fn group(&self, id: &str) -> Result<GroupView, Problem> {
         Ok(describe(self, vec![self.group_state(id).await?]).await?.remove(0))
     }
@@ -213,13 +213,14 @@ impl Cluster {
         Ok(group)
     }
 
-    /// Removes members from a group, as if their sessions had ended. See [`MemberChoice`].
+    /// Removes members from a group, as if their sessions had timed out. See [`MemberChoice`].
     pub async fn expire(&self, group: &str, member: Option<&str>) -> Result<ExpiredMembers, Problem> {
         let (coordinator, seen) = self.seen_group(group).await?;
         let pattern = member.unwrap_or("*");
         let selected = NamePattern(pattern.to_owned());
         let matching = seen.members.iter().filter(|member| names(member).any(|name| selected.matches(name)));
         let expired: Vec<String> = matching.map(|member| member.id.clone()).collect();
+
         if seen.members.is_empty() {
             return Err(Problem::conflict(NO_MEMBERS));
         }
@@ -229,6 +230,8 @@ impl Cluster {
                 unknown(pattern, "not a member of the group", seen.members.iter().flat_map(names)),
             ));
         }
+
+        // Notify waiters before returning any error, because some members may have been removed.
         let (group, ids) = (group.to_owned(), expired.clone());
         let pending = self.ask_node(coordinator, WRITE_TIMEOUT, |broker| async move {
             broker.expire_members(&group, &ids).await
@@ -239,12 +242,14 @@ impl Cluster {
         Ok(ExpiredMembers { expired })
     }
 
-    /// Does what a second producer with this transactional id does: an open transaction is aborted, and the epoch rises.
+    /// Fences a producer as a second producer with its transactional id would: aborts any open transaction, and bumps the epoch.
     pub async fn fence(&self, transactional_id: &str) -> Result<FencedProducer, Problem> {
         let (coordinator, seen) = self.seen_transaction("transactionalId", transactional_id).await?;
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(TransactionalId(StrBytes::from_string(transactional_id.to_owned()))))
             .with_transaction_timeout_ms(seen.timeout_ms);
+
+        // The coordinator returns CONCURRENT_TRANSACTIONS until the open transaction has been completed, so retry.
         let mut changes = Changes::within(self, WRITE_TIMEOUT);
         loop {
             let response = self.request_at(coordinator, 4, request.clone()).await?;
@@ -269,7 +274,7 @@ impl Cluster {
         join_all(pending).await.into_iter().flatten().flatten().collect()
     }
 
-    /// The coordinator of a group, and what it knows.
+    /// Returns the node id of a group's coordinator, and the group's state there.
     async fn seen_group(&self, id: &str) -> Result<(i32, SeenGroup), Problem> {
         let seen =
             self.ask_coordinator(GROUPS_TOPIC, id, |broker, id| async move { broker.seen_group(&id).await });
@@ -281,7 +286,7 @@ impl Cluster {
         }
     }
 
-    /// The coordinator of a transactional id, and what it knows.
+    /// Returns the node id of a transactional id's coordinator, and the transaction's state there.
     pub(super) async fn seen_transaction(
         &self,
         field: &str,
@@ -294,12 +299,12 @@ impl Cluster {
                 |broker, id| async move { broker.seen_transaction(&id) },
             );
         let missing = || unknown(id, "not a transactional id that a producer has initialized", [""; 0]);
-        // An id has no timeout until its first InitProducerId is committed.
+        // An id has no timeout until its first InitProducerId is committed. Treat it as unknown until then.
         let begun = seen.await?.filter(|(_, seen)| seen.timeout_ms > 0);
         begun.ok_or_else(|| Problem::not_found(field, missing()))
     }
 
-    /// Asks the leader of the partition of `topic` that has `id`. `None` if it does not know the id.
+    /// Runs `query` on the coordinator of `id`: the leader of the partition of `topic` that `id` maps to. Returns `None` if the topic does not exist, or the coordinator does not know the id.
     async fn ask_coordinator<T, F>(
         &self,
         topic: &str,
@@ -322,6 +327,8 @@ impl Cluster {
             };
             let node = topic.partition(index).and_then(metadata::PartitionRegistration::leader);
             let node = node.ok_or_else(|| missing("start a node that is in the ISR"))?;
+
+            // The coordinator may still be loading or may have moved, so look it up again after an error code.
             let seen = self.ask_node(node, QUERY_TIMEOUT, |broker| query(broker, id.to_owned())).await;
             match seen.map_err(|problem| missing(&problem.detail))? {
                 Ok(seen) => return Ok(seen.map(|seen| (node, seen))),
@@ -331,7 +338,7 @@ impl Cluster {
         }
     }
 
-    /// Adds the start offsets of a share group. Returns the lags that are known, or `None` if the share coordinators are silent.
+    /// Adds the start offsets of a share group to `seen`. Returns the known lags, or `None` if the share coordinators are unavailable.
     async fn share_offsets(
         &self,
         node: i32,

@@ -25,7 +25,7 @@ use super::Cluster;
 use super::route::Route;
 use crate::problem::{Problem, unknown};
 
-/// Requests of these APIs end before a listener with SASL passes anything to its broker.
+/// On a SASL listener, these requests are handled during authentication and never reach the broker.
 const LOGIN: [i16; 2] = [ApiKey::SASL_HANDSHAKE, ApiKey::SASL_AUTHENTICATE];
 
 /// A request log filter. Every field that is set must match, and a trailing `*` matches a prefix.
@@ -95,7 +95,7 @@ impl RequestFilter {
     }
 }
 
-/// The journal knows rules by their numbers.
+/// Returns the id of a rule. The request log stores only its number.
 pub(super) fn rule_id(number: u64) -> String {
     format!("r{number}")
 }
@@ -240,7 +240,7 @@ impl Cluster {
         Ok(LazyRequests { requests: Found { journal: self.journal.clone(), query, entries }, next })
     }
 
-    /// The last `limit` requests that match `filter`, and as many others that match the most of `conditions`.
+    /// Returns the last `limit` requests that match `filter`, and the `limit` other requests that meet the largest number of `conditions`.
     pub(super) fn requests_near(
         &self,
         filter: &RequestFilter,
@@ -262,7 +262,7 @@ impl Cluster {
         })
     }
 
-    /// The number of requests that match. If the journal may lack some, it is refused, unless a lower bound is enough.
+    /// Returns the number of matching requests. Fails if the request log may have lost some, unless `is_bound_enough` says that a lower bound will do.
     pub fn count_requests(&self, filter: &RequestFilter, is_bound_enough: bool) -> Result<u64, Problem> {
         self.check_filter(filter)?;
         let (count, gap) = self.journal.count(&filter.query()?);
@@ -280,13 +280,15 @@ impl Cluster {
         Err(Problem::conflict(format!("count is {count} or more, because {why}")))
     }
 
-    /// Refuses a filter with a name that neither the cluster nor the journal knows.
+    /// Rejects a filter with a name that is unknown to both the cluster and the request log.
     pub fn check_filter(&self, filter: &RequestFilter) -> Result<(), Problem> {
         let Query { selector, rule, .. } = filter.query()?;
         if let Some(number) = rule.filter(|number| !self.rules.has_had(*number)) {
             return Err(Problem::not_found("rule", format!("rule {} has never existed", rule_id(number))));
         }
         self.check_visible(&selector)?;
+
+        // A deleted topic is accepted as long as the request log has requests for it.
         let Selector { topic, partition, .. } = selector;
         let of_topic =
             Query { selector: Selector { topic, partition, ..Selector::default() }, ..Query::default() };
@@ -298,7 +300,7 @@ impl Cluster {
         }
     }
 
-    /// Refuses a node or API whose requests never reach the rules and the request log.
+    /// Rejects an unknown node, and APIs whose requests never reach the rules and the request log.
     pub(super) fn check_visible(&self, selector: &Selector) -> Result<(), Problem> {
         selector.node.map(|node| self.slot(node)).transpose()?;
         let apis = selector.apis.as_deref();
@@ -311,13 +313,13 @@ impl Cluster {
         Ok(())
     }
 
-    /// Empties the journal. `seq` goes on.
+    /// Empties the request log. Sequence numbers are not reused.
     pub fn reset_journal(&self) {
         self.journal.clear();
         self.changed.notify_waiters();
     }
 
-    /// Refuses a topic or partition that no running broker knows. A prefix may stand for topics to come.
+    /// Rejects a topic or partition that no running broker knows. A prefix is always accepted, because it may match future topics.
     pub(super) fn check_topic_pattern(&self, topic: &str, partition: Option<i32>) -> Result<(), Problem> {
         let images: Vec<_> = self.brokers().map(|(_, broker)| broker.image()).collect();
         let Some(first) = images.first().filter(|_| !topic.ends_with('*')) else { return Ok(()) };
@@ -342,7 +344,7 @@ impl Cluster {
 impl RequestView {
     fn new(journal: &Journal, entry: &Entry, query: &Query) -> Self {
         let selector = &query.selector;
-        // All topics are shown, except those that the request names for other groups or transactional ids.
+        // Show all topics of the request, even those that the filter does not select. Omit only the parts for other groups or transactional ids.
         let owners = Selector { topic: None, partition: None, ..selector.clone() };
         let (mut topics, mut group, mut transaction) = (BTreeMap::new(), None, None);
         for Part { scope, error, offset, .. } in entry.parts().filter(|part| owners.overlaps(&part.scope)) {
@@ -361,6 +363,7 @@ impl RequestView {
                 topic.errors.extend(error.map(|error| (index, error)));
             }
         }
+
         Self {
             seq: entry.seq,
             time: journal.wall_ms(entry.arrived),
@@ -380,7 +383,7 @@ impl RequestView {
                 Some(_) => RequestState::Answered,
             },
             request_bytes: entry.request_bytes,
-            // Like that of the request, without the size field.
+            // Exclude the size field, as `request_bytes` does.
             response_bytes: entry.ending.and_then(|ending| ending.response_bytes?.checked_sub(4)),
             error: query.error.or_else(|| entry.error(selector)).map(ErrorCode::name),
             took_ms: entry.ending.map(|ending| ending.took.as_micros() as f64 / 1e3),

@@ -1,8 +1,8 @@
 //! Moves leaders and coordinators, and keeps replicas out of the ISR.
 //!
-//! The active controller writes an ordinary change of the partition. The order of the replicas stays.
+//! The active controller writes an ordinary partition change. The order of the replicas is not changed.
 //!
-//! Invariant: a replica is marked as kept out before it leaves the ISR. So its leader never takes it back in between.
+//! Invariant: a replica is marked as kept out before it leaves the ISR, so its leader cannot add it back in between.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
@@ -27,13 +27,13 @@ use super::topics::PartitionInPath;
 use super::topics::asking::topic_in;
 use crate::problem::Problem;
 
-/// The longest wait for each step of an order.
+/// The timeout for each step of a change.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The id of a topic, and the number of a partition.
+/// A topic id and a partition number.
 type Key = (Uuid, i32);
 
-/// Lets the orders for one partition take turns. Otherwise each would keep out the replicas that another one waits for.
+/// A lock for each partition, which serializes the changes to it. Otherwise one call could keep out the replicas that another call is waiting for.
 #[derive(Default)]
 pub(super) struct Turns(Mutex<HashMap<Key, Weak<tokio::sync::Mutex<()>>>>);
 
@@ -47,13 +47,12 @@ impl Turns {
     }
 }
 
-/// A lock for each topic, which keeps a rule's leader move apart from the control API's reads and writes. A test cannot know
-/// when its rule fires, so the move must not fail them.
+/// A lock for each topic, which keeps a rule's leader move from overlapping with the control API's reads and writes. A test cannot know when its rule fires, so the move must not make these calls fail.
 #[derive(Default)]
 pub(super) struct MoveLocks(Mutex<HashMap<Uuid, Weak<RwLock<()>>>>);
 
 impl MoveLocks {
-    /// Rules move no leader of these topics until the guards are dropped. Locking in sorted order prevents deadlocks.
+    /// Prevents rules from moving the leaders of these topics until the guards are dropped. Locking in sorted order prevents deadlocks.
     pub(super) async fn prevent(&self, topics: BTreeSet<Uuid>) -> Vec<OwnedRwLockReadGuard<()>> {
         self.remove_unused();
         let mut guards = Vec::new();
@@ -108,7 +107,7 @@ pub struct PartitionChange {
     pub isr: Option<Option<Vec<i32>>>,
 }
 
-/// Tells `null` from a field that is absent.
+/// Deserializes a field that is present, so that `null` can be distinguished from an absent field.
 fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<Vec<i32>>>, D::Error> {
     Option::deserialize(deserializer).map(Some)
 }
@@ -175,8 +174,9 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Cluster {
-    /// Moves the leader of a partition, shrinks its ISR, or lets the others return. If the leader is not in the new ISR, its
-    /// first replica leads. Every broker in the cluster shows the result before the answer, and the leader serves.
+    /// Moves the leader of a partition, shrinks its ISR, or lets the other replicas rejoin. If the leader is not in the new ISR, the first replica in that ISR becomes the leader.
+    ///
+    /// Returns once every unfenced broker has applied the change and the leader is serving.
     pub async fn set_partition(
         &self,
         topic: &str,
@@ -204,10 +204,12 @@ impl Cluster {
         partition: i32,
         change: PartitionChange,
     ) -> Result<PartitionRoles, Problem> {
+        // Read the state again under the lock, because an earlier call may have changed it.
         let (key, _) = self.find_partition(topic, partition).await?;
         let _partition_guard = self.partition_turns.take(key).await;
         let (key, state) = self.find_partition(topic, partition).await?;
         self.validate_change(key, &state, &change)?;
+
         let request = SteerPartitionRequest {
             topic_id: key.0,
             partition,
@@ -218,6 +220,8 @@ impl Cluster {
         if let Some(leader) = change.leader.filter(|leader| change.unclean && *leader != state.leader) {
             self.elect_unclean(key, &state, leader).await?;
         }
+
+        // Update the replicas that are kept out, and collect in `members` those that must be in the ISR before the controller is asked. After an unclean election, these are the former ISR members that are able to follow the new leader.
         let (before, mut members) = (self.kept_out(key), request.isr.clone().unwrap_or_default());
         match &change.isr {
             None if change.unclean => {
@@ -238,15 +242,19 @@ impl Cluster {
             }
         }
         members.extend(change.leader);
+
+        // If the controller does not shrink the ISR, do not leave the replicas kept out.
         let shrinks = request.isr.is_some();
         let decided = self.submit_to_controller(request, &members).await;
         if decided.is_err() && shrinks {
             self.keep_out(key, &before);
         }
+
         let mut state = decided?;
         self.wait_until_shown(key, &state).await?;
         self.changed.notify_waiters();
-        // The leader may have dropped a replica that it cannot reach, before it could serve.
+
+        // Return the latest state: before the leader could serve, it may have removed an unreachable replica from the ISR.
         let now = self.image_now().and_then(|image| image.topics.partition(key.0, key.1).cloned());
         if let Some(now) =
             now.filter(|now| now.leader == state.leader && now.partition_epoch > state.partition_epoch)
@@ -260,8 +268,7 @@ impl Cluster {
 
     /// Makes a replica from outside the ISR the leader, and waits until it accepts writes.
     ///
-    /// All replicas are kept out meanwhile. So the new leader neither catches up before its election, nor hands the leadership
-    /// back to a replica that has more records.
+    /// All replicas are kept out of the ISR in the meantime. This stops the new leader from rejoining before its election, and from handing the leadership back to a replica that has more records.
     async fn elect_unclean(
         &self,
         key: Key,
@@ -273,6 +280,7 @@ impl Cluster {
                 "node {leader} is in the ISR, so its election would be clean. Exclude it with isr, and produce the records to lose first"
             )));
         }
+
         let mut kept_out = self.kept_out(key);
         self.keep_out(key, &state.replicas);
         let request = SteerPartitionRequest {
@@ -282,6 +290,8 @@ impl Cluster {
             isr: None,
             is_unclean: true,
         };
+
+        // Whether or not the election succeeds, restore the replicas that were kept out before. The new leader is removed from them once it is elected.
         let serves =
             || self.brokers().any(|(slot, broker)| slot.id() == leader && broker.serves_all_it_leads());
         let election = async {
@@ -300,11 +310,13 @@ impl Cluster {
         self.links.are_up(node, leader) && self.slot(node).is_ok_and(|slot| self.is_unhindered(slot))
     }
 
-    /// Makes a node the coordinator of a group, which need not exist yet. The answer comes when it has loaded the group.
+    /// Makes a node the coordinator of a group, which need not exist yet. Returns once the node has loaded the group.
     pub async fn set_coordinator(&self, group: &str, node: i32) -> Result<CoordinatorMove, Problem> {
         self.slot(node).map_err(|problem| Problem::not_found("coordinator", problem.detail))?;
         self.check_present(node)?;
         self.controllers_image().await?;
+
+        // Find the group's partition of `__consumer_offsets`. If the topic is missing, the first attempt starts creating it.
         let found =
             self.retry(|| {
                 let group = group.to_owned();
@@ -319,8 +331,11 @@ impl Cluster {
                 "It needs offsets.topic.replication.factor running nodes",
             )
         })?;
+
+        // The leader of that partition is the coordinator, so all other groups in the partition move too.
         let (_, before) = self.find_partition(topic, partition).await?;
         self.set_partition(topic, partition, PartitionWish { leader: Some(node), isr: None }).await?;
+
         let loaded = self.retry(|| {
             let group = group.to_owned();
             let other_groups =
@@ -334,12 +349,12 @@ impl Cluster {
         Ok(CoordinatorMove { coordinator: node, partition, moved_along })
     }
 
-    /// Lets all replicas return to their ISR.
+    /// Lets all replicas rejoin their ISRs.
     pub fn reset_leaders(&self) {
         self.slots.iter().for_each(|slot| slot.faults.kept_out.lock().clear());
     }
 
-    /// The committed metadata of the active controller, if there is one now.
+    /// Returns the committed metadata of the active controller, or `None` if no controller is active.
     pub(super) fn image_now(&self) -> Option<Arc<MetadataImage>> {
         Some(self.controller()?.running()?.controller.image())
     }
@@ -372,7 +387,7 @@ impl Cluster {
         Ok(((known.id, partition), state.clone()))
     }
 
-    /// Refuses what no wait would bring about.
+    /// Rejects a change that is invalid, or that cannot succeed however long the call waits.
     fn validate_change(
         &self,
         key: Key,
@@ -392,14 +407,17 @@ impl Cluster {
         if change.unclean && change.leader.is_none() {
             return Err(Problem::invalid("unclean", "an unclean election needs a leader"));
         }
+
         let members = isr.unwrap_or_default();
-        // Among more ids than there are nodes, one of the first is unknown or repeated. So this ends early.
+        // This quadratic loop ends early for a long list: with more ids than nodes, one of the first is unknown or repeated.
         for (at, id) in members.iter().enumerate() {
             if members[..at].contains(id) {
                 return Err(Problem::invalid("isr", format!("node {id} is listed twice")));
             }
             self.check_replica("isr", state, *id)?;
         }
+
+        // A clean election waits for the new leader to join the ISR, which never happens while it is kept out.
         let Some(leader) = change.leader else { return Ok(()) };
         self.check_replica("leader", state, leader)?;
         if !change.unclean
@@ -429,7 +447,7 @@ impl Cluster {
             .map_or(Ok(()), |why| Err(Problem::conflict(format!("node {id} cannot be in the ISR: {why}"))))
     }
 
-    /// Why a node takes no part in the cluster, and what would help.
+    /// Returns why a node cannot join an ISR and how to fix that, or `None` if it can.
     fn why_absent(&self, id: i32) -> Option<&'static str> {
         let Some(slot) = self.slot(id).ok().filter(|slot| slot.running().is_some()) else {
             return Some("it is not running. Start it first");
@@ -446,7 +464,7 @@ impl Cluster {
         self.slots.first().and_then(|slot| slot.faults.kept_out.lock().get(&key).cloned()).unwrap_or_default()
     }
 
-    /// Keeps these nodes out of the ISR, and no others.
+    /// Replaces the set of nodes that are kept out of a partition's ISR. Also removes the entries of deleted topics.
     fn keep_out(&self, key: Key, nodes: &[i32]) {
         let image = self.image_now();
         for slot in &self.slots {
@@ -457,7 +475,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until `members` are in the ISR, and has the controller decide. Returns the partition after that.
+    /// Waits until `members` are in the ISR, and then submits the request to the controller. Returns the partition's new state.
     async fn submit_to_controller(
         &self,
         request: SteerPartitionRequest,
@@ -466,14 +484,14 @@ impl Cluster {
         let key = (request.topic_id, request.partition);
         let missing = || {
             let image = self.image_now()?;
-            // The controller refuses a partition that is deleted.
+            // If the partition has been deleted, do not wait. The controller will reject the request.
             let isr = image.topics.partition(key.0, key.1).map_or(members, |state| &state.isr);
             Some(members.iter().copied().filter(|id| !isr.contains(id)).collect::<Vec<_>>())
         };
         let joined = self.retry(|| async {
             let missing = missing()?;
             for &node in &missing {
-                // A replica joins with a fetch, and its next one may be a second away.
+                // A replica joins the ISR by fetching, and its next fetch may be a second away, so trigger one now.
                 let follow = async move |broker: Arc<BrokerService>| broker.follow_at_once(key.0, key.1);
                 let _ = self.ask_node(node, MOVE_TIMEOUT, follow).await;
             }
@@ -486,6 +504,8 @@ impl Cluster {
                 "They must be able to reach a running leader, and their disks must keep up",
             ));
         }
+
+        // Retry if the controller changes while it handles the request.
         let decided = self.retry(|| async {
             let controller = self.controller()?.running()?.controller;
             let (response, _) = controller.submit(0, request.clone().into()).await;
@@ -496,7 +516,7 @@ impl Cluster {
         decided.map_err(|error| Problem::conflict(error.message.unwrap_or_default()))
     }
 
-    /// Repeats an attempt after each change in the cluster, until it has a result or [`MOVE_TIMEOUT`] is over.
+    /// Repeats an attempt after each change in the cluster, until it returns a result or [`MOVE_TIMEOUT`] has passed.
     async fn retry<T, F: Future<Output = Option<T>>>(&self, attempt: impl Fn() -> F) -> Option<T> {
         let mut changes = Changes::within(self, MOVE_TIMEOUT);
         let attempts = async move {
@@ -512,7 +532,7 @@ impl Cluster {
         tokio::time::timeout(MOVE_TIMEOUT, attempts).await.ok()?
     }
 
-    /// Waits until the brokers in the cluster have this state or a later one. A broker that is cut off never hears of it.
+    /// Waits until the brokers have applied this partition state or a later one, and the leader has finished taking over. Fenced brokers are skipped, because a disconnected broker never receives the change.
     async fn wait_until_shown(&self, key: Key, expected: &PartitionRegistration) -> Result<(), Problem> {
         let is_old = |state: &PartitionRegistration| state.partition_epoch < expected.partition_epoch;
         let behind = || {
@@ -526,7 +546,7 @@ impl Cluster {
                 return None;
             }
             let check = async move |broker: Arc<BrokerService>| broker.is_taking_over(key.0, key.1);
-            // An error must mean that the leader is not running, so only the caller's deadline applies.
+            // Use no timeout here, so that an error always means that the leader is not running. `retry` limits the wait.
             (self.ask_node(expected.leader, Duration::MAX, check).await != Ok(true)).then_some(())
         });
         shown.await.ok_or_else(|| {

@@ -59,17 +59,17 @@ pub struct LinkChange {
 #[derive(Default)]
 pub(super) struct Links {
     pub(super) network: Arc<Network>,
-    /// The nodes whose links were set.
+    /// The link states that a test has set, by node id.
     link_states: Mutex<BTreeMap<i32, LinkView>>,
 }
 
 impl Links {
-    /// A node in the network of this cluster.
+    /// Returns the handle of a node in this cluster's network.
     pub(super) fn node(&self, id: i32) -> Node {
         Node { network: self.network.clone(), id }
     }
 
-    /// Whether what `from` sends reaches `to`, and the response comes back.
+    /// Whether the links between two nodes are up in both directions.
     pub(super) fn are_up(&self, from: i32, to: i32) -> bool {
         let link_states = self.link_states.lock();
         between(&link_states, from, Some(to)).max(between(&link_states, to, Some(from))) == LinkState::Up
@@ -92,14 +92,15 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Cluster {
-    /// The links of a node.
+    /// Returns the link states of a node.
     pub fn link(&self, node: i32) -> Result<LinkView, Problem> {
         self.slot(node)?;
         Ok(self.links.link_states.lock().get(&node).cloned().unwrap_or_default())
     }
 
-    /// Cuts links of a node, or connects them again. That holds for open and new connections, and after the node's next start.
-    /// If a link between nodes comes up, the answer waits until the brokers know that the nodes behind it are back.
+    /// Injects or clears network faults of a node. They apply to existing and new connections, and survive a restart of the node.
+    ///
+    /// If a link between nodes comes back up, this waits until the brokers know that the reconnected nodes are back.
     pub async fn set_link(&self, node: i32, change: LinkChange) -> Result<LinkView, Problem> {
         let before = self.link(node)?;
         let link = self.change_link(node, change)?;
@@ -118,6 +119,7 @@ impl Cluster {
                 return Err(Problem::invalid(&field, "a node has no link to itself"));
             }
         }
+
         let mut link_states = self.links.link_states.lock();
         let link = link_states.entry(node).or_default();
         link.clients = change.clients.unwrap_or(link.clients);
@@ -129,13 +131,15 @@ impl Cluster {
         if link != LinkView::default() {
             self.links.network.note_fault();
         }
+
+        // A link between two nodes depends on the states of both, so recompute the cuts of the whole network.
         let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
         self.links.network.set(cuts(&link_states, &nodes, &self.listening_ports()));
         self.note_event(format!("The link of node {node} is {}", serde_json::json!(link)));
         Ok(link)
     }
 
-    /// Connects all links again.
+    /// Clears all network faults.
     pub fn reset_links(&self) {
         let mut link_states = self.links.link_states.lock();
         link_states.clear();
@@ -143,7 +147,7 @@ impl Cluster {
         self.changed.notify_waiters();
     }
 
-    /// Each port with its node, or with `None` for ZooKeeper.
+    /// Returns each listening port with the id of its node, or with `None` for ZooKeeper.
     fn listening_ports(&self) -> Vec<(u16, Option<i32>)> {
         let mut ports: Vec<_> = self.zookeeper.port().map(|port| (port, None)).into_iter().collect();
         for slot in &self.slots {
@@ -153,7 +157,7 @@ impl Cluster {
     }
 }
 
-/// The state of the way from one node to another one, or to ZooKeeper.
+/// Returns the state of the traffic from one node to another, or to ZooKeeper if `to` is `None`. A node can always reach itself.
 fn between(link_states: &BTreeMap<i32, LinkView>, from: i32, to: Option<i32>) -> LinkState {
     let of_all = |node| link_states.get(&node).map(|link: &LinkView| link.nodes);
     let one_way = to.and_then(|to| link_states.get(&from)?.to.get(&to).copied());

@@ -1,6 +1,6 @@
 //! Starts, freezes, kills and stops nodes.
 //!
-//! Invariant: a node starts only after all threads of its last run have ended. So two runs never write to one directory.
+//! Invariant: a node starts only after all threads of its previous run have exited, so two runs never write to the same directory.
 
 mod failover;
 
@@ -25,13 +25,13 @@ use super::slot::Slot;
 use super::{Cluster, Launcher};
 use crate::problem::Problem;
 
-/// How long an order waits for a node to be ready. It goes on starting after that.
+/// How long a call waits for a node to become ready. The node continues to start after the timeout.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
-/// The same if too few controllers are up. Another order may be about to run them.
+/// The start timeout if too few controllers are up. It is not zero, because another call may be about to start them.
 const LONE_START_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the threads of a node may take to end.
+/// How long the threads of a node may take to exit.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long an order waits until the cluster has noticed that a node has ended or come back.
+/// How long a call waits for the brokers to notice that a node has gone down or come back.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The cluster and its nodes.
@@ -107,7 +107,7 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Cluster {
-    /// The nodes and the controller.
+    /// Returns the nodes, the active controller and the client settings.
     pub fn view(&self) -> ClusterView {
         let bootstrap = self.bootstrap();
         let (client, admin) = self.setup.access.settings(&bootstrap, self.scram.mechanism.get().copied());
@@ -122,7 +122,7 @@ impl Cluster {
         }
     }
 
-    /// A node.
+    /// Returns the node with this id.
     pub fn node(&self, node: i32) -> Result<NodeView, Problem> {
         Ok(view(self.slot(node)?))
     }
@@ -132,7 +132,7 @@ impl Cluster {
         self.slots.iter().flat_map(|slot| slot.life.lock().addresses.clone()).collect::<Vec<_>>().join(",")
     }
 
-    /// The running node that has the active controller, as the newest knowledge of a running node has it.
+    /// Returns the slot of the active controller, if it is running. If the running nodes disagree, the highest epoch wins.
     pub(super) fn controller(&self) -> Option<&Arc<Slot>> {
         let known =
             self.slots.iter().filter_map(|slot| Some(slot.running()?.controller.leader().borrow().clone()));
@@ -140,7 +140,7 @@ impl Cluster {
         self.slot(id).ok().filter(|slot| slot.running().is_some())
     }
 
-    /// Starts all nodes, and waits until they are ready. The text says why one has failed.
+    /// Starts all nodes, and waits until they are ready. An error describes why a node has failed.
     pub async fn start(self: &Arc<Self>, launcher: Arc<Launcher>) -> Result<(), String> {
         let _guard = self.turn.lock().await;
         self.launcher.get_or_init(|| launcher);
@@ -156,18 +156,20 @@ impl Cluster {
         }
     }
 
-    /// Completes when a node has failed without a test's doing.
+    /// Completes with the reason when a node fails although no test has injected a fault.
     pub async fn failed(&self) -> String {
         let mut failure = self.failure.subscribe();
         let failed = failure.wait_for(Option::is_some).await;
         failed.ok().and_then(|why| why.clone()).unwrap_or_default()
     }
 
-    /// Ends all nodes with `state`, which is `stopped` or `killed`, and closes their ports. The first node leaves last. So it
-    /// stays in every ISR that it is in, and its topics are available when the next start has fewer brokers.
+    /// Stops or kills all nodes, depending on `state`, and closes their ports.
+    ///
+    /// The first node goes down last, so it stays in all its ISRs. Its topics are then available even if the next start has fewer brokers.
     pub async fn end(&self, state: NodeState) {
         self.observe_test().await;
-        // An order may wait for a node that cannot start, so this does not wait for its turn.
+
+        // Do not take the `turn` lock: the call that holds it may be waiting for a node that cannot start.
         self.is_ended.store(true, Ordering::SeqCst);
         for slot in &self.slots {
             match state {
@@ -175,6 +177,7 @@ impl Cluster {
                 _ => thaw(slot),
             }
         }
+
         for slot in self.slots.iter().rev() {
             if let Err(problem) = self.end_node(slot, state).await {
                 tracing::warn!("{problem}");
@@ -186,8 +189,7 @@ impl Cluster {
         }
     }
 
-    /// Kills, freezes, stops or runs a node. If a controller runs, this also waits until the new leaders accept writes.
-    /// The failover from a frozen node comes later, when its session expires.
+    /// Kills, freezes, stops or starts a node. If a controller is running, this also waits until the new leaders accept writes. It does not wait for the failover from a frozen node, which happens only when the node's session expires.
     pub async fn set_state(self: &Arc<Self>, node: i32, state: NodeState) -> Result<NodeView, Problem> {
         let slot = self.slot(node)?;
         let guard = self.turn.lock().await;
@@ -195,7 +197,7 @@ impl Cluster {
             (_, NodeState::Starting | NodeState::Failed) => {
                 return Err(Problem::invalid("state", "state must be running, frozen, killed or stopped"));
             }
-            // The failover of an earlier call may still be in progress.
+            // The node is already down, but still wait below, because the failover of an earlier call may be in progress.
             (NodeState::Killed, NodeState::Killed)
             | (NodeState::Stopped, NodeState::Killed | NodeState::Stopped) => {}
             (now, requested) if now == requested => return Ok(view(slot)),
@@ -208,7 +210,7 @@ impl Cluster {
                 return Ok(view(slot));
             }
             (_, NodeState::Frozen) => return Err(Problem::conflict("only a running node can be frozen")),
-            // The fault of its disk was lifted while it was frozen.
+            // The node's disk fault was cleared while it was frozen, so `set_disk` could not restart it.
             (NodeState::Frozen, NodeState::Running) if needs_restart_for_disk(slot) => {
                 self.end_node(slot, NodeState::Stopped).await?;
                 self.start_again(slot).await?;
@@ -229,25 +231,28 @@ impl Cluster {
                 self.arrange_ports(slot).await?;
             }
         }
+
         let ended = view(slot);
-        // The node may need another one to start, such as that of the controller.
+        // Release the lock before waiting. The node may depend on another call that starts another node, such as the controller.
         drop(guard);
         if state != NodeState::Running {
             let other_end =
                 (ended.state != state).then(|| "the node had already ended in another way".to_owned());
             return Ok(NodeView { warning: self.wait_for_leaders(slot).await?.or(other_end), ..ended });
         }
+
         self.wait_until_started(slot).await?;
         let mut started = view(slot);
         started.warning = self.wait_for_leaders(slot).await?;
-        // A slow disk hinders a node, but not from taking its roles.
+
+        // `wait_for_leaders` skips a node with a slow disk. Such a node can still take up its leaderships, so wait briefly for that.
         let own = || self.brokers().filter(|(other, _)| other.id() == node && !has_offline_dir(other));
         self.wait_until(LONE_START_TIMEOUT, || own().all(|(_, broker)| broker.serves_all_it_leads())).await;
         self.catch_up_with_clock().await;
         Ok(started)
     }
 
-    /// Starts a node that is down. It is not ready yet.
+    /// Starts a node that is down, without waiting until it is ready.
     pub(super) async fn start_again(self: &Arc<Self>, slot: &Arc<Slot>) -> Result<(), Problem> {
         wait_for_threads(slot).await?;
         self.end_zookeeper_sessions(slot.id()).await;
@@ -263,17 +268,20 @@ impl Cluster {
     fn launch(self: &Arc<Self>, slot: &Arc<Slot>) -> Result<(), String> {
         let launcher = self.launcher.get().ok_or("the cluster has not started")?.clone();
         let process = Process::new(self.links.node(slot.id()));
+
+        // Check for a shutdown under the slot's lock, so that `end` either prevents this start or sees the new process.
         let mut life = slot.life.lock();
         if self.is_ended.load(Ordering::SeqCst) {
             return Err("the cluster has shut down".to_owned());
         }
         (life.process, life.stop) = (Some(process.clone()), CancellationToken::new());
         (life.heeds_stop, life.failure) = (false, None);
+
         let (cluster, slot, own) = (self.clone(), slot.clone(), process.clone());
         let run = move || {
             let ended = launcher(&slot);
             if !own.is_killed() {
-                // What is left of it must not go on.
+                // The node has exited by itself. Kill any threads and tasks that it has left behind.
                 own.kill();
                 cluster.node_ended(&slot, ended);
             }
@@ -282,12 +290,15 @@ impl Cluster {
         process.spawn(&name, run).map(drop).map_err(|error| format!("the node cannot be started: {error}"))
     }
 
+    /// Handles a node that has exited without being killed.
     fn node_ended(self: &Arc<Self>, slot: &Arc<Slot>, ended: Result<(), String>) {
         let running = slot.life.lock().running.take();
         drop(running);
         let Err(why) = ended else { return slot.enter(NodeState::Stopped) };
         slot.life.lock().failure = Some(why.clone());
         slot.enter(NodeState::Failed);
+
+        // After an injected fault, a failure is expected and only closes the node's ports. Otherwise it shuts the cluster down.
         if self.links.network.has_faults() {
             tracing::error!("Node {} has failed: {why}", slot.id());
             let (cluster, slot) = (self.clone(), slot.clone());
@@ -300,7 +311,7 @@ impl Cluster {
         }
     }
 
-    /// Ends a node with `state`, which is `stopped` or `killed`. Its ports stay open.
+    /// Stops or kills a node, depending on `state`. Its ports stay open.
     pub(super) async fn end_node(&self, slot: &Arc<Slot>, state: NodeState) -> Result<(), Problem> {
         let heeds_stop = slot.life.lock().heeds_stop;
         if state == NodeState::Killed || !heeds_stop {
@@ -314,7 +325,7 @@ impl Cluster {
         if heeds_stop { wait_for_threads(slot).await } else { Ok(()) }
     }
 
-    /// Closes the ports of nodes that are down. If all are down, those of `last` stay open for HTTP.
+    /// Opens the ports of nodes that are up, and closes the others. If all nodes are down, the client ports of `last` stay open, so that the control API remains reachable.
     async fn arrange_ports(&self, last: &Slot) -> Result<(), Problem> {
         let are_all_down = self.slots.iter().all(|slot| slot.state().is_down());
         let mut port_states = Vec::new();
@@ -324,7 +335,8 @@ impl Cluster {
                 port_states.push((is_last && port.http().is_some() || !slot.state().is_down(), port.clone()));
             }
         }
-        // Open ports come first: at no moment may all be closed.
+
+        // Open ports before closing any, so that the control API is reachable at every moment.
         port_states.sort_by_key(|(is_open, _)| !is_open);
         for (is_open, port) in port_states {
             let opened = port.set_open(is_open).await;
@@ -335,10 +347,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until a node is no longer `starting`.
+    /// Waits until a node has left the `starting` state. Fails unless it is then running or frozen.
     pub(super) async fn wait_until_started(&self, slot: &Slot) -> Result<(), Problem> {
         let mut state = slot.state.subscribe();
         let has_come_up = |slot: &Slot| matches!(slot.state(), NodeState::Running | NodeState::Starting);
+
+        // Wait in short intervals, and give up early if too few controllers are up for the node to become ready.
         let mut waited = Duration::ZERO;
         while waited < START_TIMEOUT && (waited.is_zero() || self.could_elect(has_come_up)) {
             let started = state.wait_for(|state| *state != NodeState::Starting);
@@ -347,6 +361,7 @@ impl Cluster {
             }
             waited += LONE_START_TIMEOUT;
         }
+
         let why = match slot.state() {
             NodeState::Running | NodeState::Frozen => return Ok(()),
             NodeState::Failed => {
@@ -367,7 +382,7 @@ impl Cluster {
         Err(Problem::conflict(why))
     }
 
-    /// Whether nothing keeps a running node from the cluster. If the controller has fenced it, it is about to return.
+    /// Whether a node is running, can reach the controller and has no disk problem. If the controller has fenced such a node, it is about to be unfenced.
     pub(super) fn is_unhindered(&self, slot: &Slot) -> bool {
         let is_linked =
             self.controller().is_none_or(|controller| self.links.are_up(controller.id(), slot.id()));
@@ -377,25 +392,26 @@ impl Cluster {
             && !has_offline_dir(slot)
     }
 
-    /// Waits until the running brokers tell clients of each node that nothing hinders.
+    /// Waits until the metadata of the running brokers lists every node for which [`Self::is_unhindered`] is true.
     pub(super) async fn wait_for_returns(&self) {
         let unhindered = self.slots.iter().filter(|slot| self.is_unhindered(slot));
         join_all(unhindered.map(|slot| self.wait_until_known(slot))).await;
     }
 
-    /// Waits until the running brokers tell clients of a node if and only if it is up.
+    /// Waits until the metadata of the running brokers reflects whether a node is up or down.
     async fn wait_until_known(&self, slot: &Slot) {
         let mut state = slot.state.subscribe();
         let is_up = !state.borrow().is_down();
         let is_known = |image: &MetadataImage| reflects(image, slot.id(), is_up);
-        // A broker that is cut off never hears of it.
+
+        // Skip the brokers that are disconnected from the controller, because they never receive the change.
         let source_node = self.controller().map_or(slot.id(), |controller| controller.id());
         let reachable = self.brokers().filter(|(other, _)| self.links.are_up(source_node, other.id()));
         let known = join_all(reachable.map(|(_, broker)| broker.wait_for_image(is_known)));
         if self.may_have_controller() {
             tokio::select! {
                 _ = tokio::time::timeout(PROPAGATION_TIMEOUT, known) => {}
-                // A later order has undone it.
+                // A later call has reversed the change of state.
                 _ = state.wait_for(|state| state.is_down() == is_up) => {}
             }
         }
@@ -412,7 +428,7 @@ impl Cluster {
         self.could_elect(|slot| slot.running().is_some())
     }
 
-    /// Whether ZooKeeper is up, or a majority of the controllers `takes_part`.
+    /// Whether a controller can be elected: ZooKeeper is up, or in KRaft mode, `takes_part` is true for a majority of the controllers.
     fn could_elect(&self, takes_part: impl Fn(&Slot) -> bool) -> bool {
         if self.setup.has_zookeeper {
             return !self.zookeeper.is_down();
@@ -432,7 +448,7 @@ fn process_of(slot: &Slot) -> Option<Arc<Process>> {
     slot.life.lock().process.clone()
 }
 
-/// Whether the node has given up a log directory whose disk is neither full nor failing now.
+/// Whether the node has lost a log directory, although its disk is now neither full nor failing.
 fn needs_restart_for_disk(slot: &Slot) -> bool {
     let disk = *slot.faults.disk.lock();
     !disk.is_full && !disk.is_failing && (disk.has_struck || has_offline_dir(slot))
@@ -450,12 +466,12 @@ pub(super) fn thaw(slot: &Slot) {
     }
 }
 
-/// Kills a node that is not down. Its threads end soon.
+/// Kills a node unless it is already down, without waiting for its threads to exit.
 pub(super) fn signal_kill(slot: &Slot) {
     kill_as(slot, NodeState::Killed);
 }
 
-/// A node that has not got far in its start has nothing to close, so a kill also counts as its stop.
+/// Kills a node, and sets its state to `state`. That can be `stopped` for a node that is early in its startup, because it has nothing to close.
 fn kill_as(slot: &Slot, state: NodeState) {
     if !slot.state().is_down() {
         process_of(slot).inspect(|process| process.kill());

@@ -1,15 +1,14 @@
 //! A node's port. The control API accepts the connections, so it stays reachable while the node is unresponsive.
 //!
-//! | the node | Kafka's clients | HTTP |
+//! | The node | Kafka connections | HTTP connections |
 //! |---|---|---|
-//! | runs | go to the node | is served; the first connection goes to the node, which passes it back |
-//! | starts, or is frozen | wait, as in the backlog of the system | is served |
-//! | is cut off from clients | wait, or are reset | is served |
-//! | is down | are refused | is refused |
-//! | is down, and so are all others | are closed at once | is served |
+//! | is running | go to the node | are served; the first one goes to the node, which passes it back |
+//! | is starting or frozen | wait, as in the kernel's backlog | are served |
+//! | is disconnected from clients | wait, or are reset | are served |
+//! | is down | are refused | are refused |
+//! | is down, and so are all others | are closed at once | are served |
 //!
-//! Invariant: no connection is closed here while its node is running and reachable. If too many are silent, the oldest one
-//! is passed to the node, which applies Kafka's limits such as `max.connections.per.ip`.
+//! Invariant: this module never closes a connection while its node is running and reachable. If too many connections have sent nothing yet, the oldest one is passed to the node, which applies Kafka's limits such as `max.connections.per.ip`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -31,16 +30,15 @@ use super::Setup;
 use super::faults::NodeFaults;
 use super::node_state::NodeState;
 
-/// The most connections in one stage, however many files the process may open.
+/// The maximum number of connections in one stage, regardless of the file descriptor limit.
 const STAGE_MAX: usize = 4096;
-/// The same for a port that only other nodes use.
+/// The maximum number of connections in one stage, for a port that only other nodes use.
 const INTERNAL_STAGE_MAX: usize = 512;
-/// How long a new connection may be silent before it counts as one of Kafka.
+/// How long a new connection may send nothing before it is treated as a Kafka connection.
 const FIRST_BYTES_TIME: Duration = Duration::from_secs(2);
 
 impl Setup {
-    /// The brokers leave a sixth of the files for connections to four stages: waiting for the first bytes, waiting for a
-    /// node, waiting for the HTTP server, and being served by it.
+    /// Returns the connection limit of each stage. The brokers leave a sixth of the file descriptors unused, and these are divided among four stages: waiting for the first bytes, waiting for a node, waiting for the HTTP server, and being served by it.
     pub(crate) fn connections_per_stage(&self) -> usize {
         (self.capacity.files / 6 / 4).clamp(16, STAGE_MAX)
     }
@@ -49,7 +47,7 @@ impl Setup {
 /// Passes connections that speak HTTP to the HTTP server.
 pub(super) struct Visits {
     sender: mpsc::Sender<Visit>,
-    /// Whether one has come.
+    /// Whether any HTTP connection has arrived.
     pub(super) is_visited: Arc<AtomicBool>,
     /// One port's share of each stage.
     per_port: usize,
@@ -65,20 +63,20 @@ impl Visits {
 impl Site for Visits {
     fn welcome(&self, visit: Visit) {
         self.is_visited.store(true, Ordering::Relaxed);
-        // If too many wait, the connection is closed.
+        // If the queue is full, the connection is dropped, which closes it.
         let _ = self.sender.try_send(visit);
     }
 }
 
-/// The way of HTTP from a port to steering.
+/// Passes the HTTP connections of a port to the control API. The other fields decide when the port must peek at a connection's first bytes itself, instead of leaving that to the node.
 #[derive(Clone)]
 pub(super) struct HttpHandoff {
     pub(super) site: Arc<Visits>,
-    /// A node with TLS or SASL would take HTTP for a failed login. So its connections are looked at here.
+    /// Always peek if the node uses TLS or SASL, because it would treat HTTP as a failed login.
     pub(super) peeks_first: bool,
-    /// So are those of a node that may end at any moment. It would take them with it.
+    /// Peek while the node has a disk fault, because it may exit at any moment and would close the connection.
     pub(super) faults: Arc<NodeFaults>,
-    /// Once somebody speaks HTTP, an order may end or freeze any node, and must not take the connection of another order along.
+    /// Peek once the control API is in use. One call may then kill or freeze any node, which must not affect the connection of another call.
     pub(super) is_visited: Arc<AtomicBool>,
 }
 
@@ -90,7 +88,7 @@ pub(super) struct Port {
     socket: Mutex<Socket>,
 }
 
-/// Where the connections of a port go.
+/// Passes the connections of a port to its node or to the HTTP server.
 #[derive(Clone)]
 struct Dispatcher {
     /// The name of the listener.
@@ -101,13 +99,13 @@ struct Dispatcher {
     node: Node,
 }
 
-/// What the connections that a port holds share.
+/// The state shared by the connections that a port has accepted, but not yet passed on.
 struct Held {
     /// Ends the wait for the first bytes of the oldest silent connection.
     hurry: Notify,
-    /// The places of Kafka connections that wait for the node.
+    /// Limits the number of Kafka connections that wait for the node.
     waiting: Semaphore,
-    /// Silent connections queue for the node one at a time, so that a client with a request overtakes them.
+    /// Connections that have sent nothing queue for the node one at a time, so that a client with a request overtakes them.
     silent: Mutex<()>,
 }
 
@@ -140,7 +138,7 @@ impl Port {
         self.dispatcher.http.as_ref()
     }
 
-    /// The listener for one run of the node.
+    /// Returns the listener for one run of the node.
     pub(super) fn listener(&self) -> Listener {
         let site = self.http().map(|http| http.site.clone() as Arc<dyn Site>);
         Listener::of_backlog(self.address, self.dispatcher.backlog.clone()).with_site(site)
@@ -151,7 +149,7 @@ impl Port {
         match (&mut *socket, is_open) {
             (Socket::Open(accepting), false) => {
                 accepting.abort();
-                // The socket is closed when its task has ended.
+                // The task owns the socket, so wait for it to end before reserving the address.
                 let _ = accepting.await;
                 *socket = Socket::Closed { _reserved: net::Reserved::at(self.address) };
             }
@@ -185,6 +183,8 @@ impl Dispatcher {
                 http.peeks_first || http.faults.may_end_node() || http.is_visited.load(Ordering::Relaxed)
             });
             while tasks.try_join_next().is_some() {}
+
+            // The fast path: pass the connection straight to a running node, without waiting for its first bytes.
             if !peeks_first && !self.node.is_cut(links::Way::Clients) {
                 let permit = tokio::select! {
                     biased;
@@ -196,17 +196,19 @@ impl Dispatcher {
                     continue;
                 }
             }
+
+            // Otherwise classify the connection in its own task. If too many are waiting for their first bytes, make the oldest one stop waiting.
             if unclassified.available_permits() == 0 {
                 held.hurry.notify_one();
             }
             let Ok(permit) = unclassified.clone().acquire_owned().await else { return };
-            // An unused notification must not hit a later connection.
+            // Consume the notification if it was not used, so that it does not affect a later connection.
             held.hurry.notified().now_or_never();
             tasks.spawn(self.clone().classify((stream, peer), permit, held.clone()));
         }
     }
 
-    /// Tells HTTP from Kafka, and nodes from clients, by the first bytes. A client that is cut off gets no handshake either.
+    /// Uses the first bytes to distinguish HTTP from Kafka, and nodes from clients, and then passes the connection on. A client that is disconnected by a network fault is held here, so it does not get a handshake either.
     async fn classify(
         mut self,
         (stream, peer): (TcpStream, SocketAddr),
@@ -218,7 +220,8 @@ impl Dispatcher {
             _ = tokio::time::timeout(FIRST_BYTES_TIME, stream.peek(&mut first)) => {}
             () = held.hurry.notified() => {}
         }
-        // The socket is asked directly, because in a burst the runtime may not have noticed the bytes that are there.
+
+        // Peek at the socket directly, because during a burst the runtime may not have noticed yet that bytes have arrived.
         let stream = stream.into_std()?;
         let peeked = stream.peek(&mut first);
         let is_http = matches!(peeked, Ok(4)) && net::is_http(first);
@@ -226,9 +229,9 @@ impl Dispatcher {
         if let Some(http) = self.http.as_ref().filter(|_| is_http) {
             return Visit::new(stream).map(|visit| http.site.welcome(visit));
         }
+
         let is_client = Node::behind(&stream).is_none();
-        // Without room to wait, the connection keeps its place, so further ones stay in the system's backlog. That also
-        // holds up HTTP, and is therefore only done while the node takes connections.
+        // If too many connections are waiting for the node, this one keeps its permit from the first stage, so that further ones stay in the kernel's backlog. That also blocks HTTP, so the connection is closed instead if the node is not accepting connections.
         let waiting = held.waiting.try_acquire();
         let retained_permit = waiting.is_err().then_some(permit);
         if is_client {
@@ -237,6 +240,8 @@ impl Dispatcher {
             }
             self.node.gate(links::Way::Clients).pass(&stream).await?;
         }
+
+        // Wait for room in the node's backlog.
         let was_starting = *self.state.borrow() == NodeState::Starting;
         let reserved = async {
             let _queued = if peeked.is_err() { Some(held.silent.lock().await) } else { None };
@@ -247,8 +252,8 @@ impl Dispatcher {
             _ = self.state.wait_for(|state| state.is_down() || retained_permit.is_some() && *state != NodeState::Running) => return Ok(()),
             backlog_permit = reserved => backlog_permit,
         };
-        // In a reset, a node is down too briefly for every waiting connection to notice. What the old nodes or a departed
-        // client have sent must not reach the new node.
+
+        // During a reset, a node is down so briefly that a waiting connection may not notice. Drop the connection if its peer has closed it, so that requests from the old nodes or from a disconnected client do not reach the new node.
         let is_new_run = was_starting || *self.state.borrow() == NodeState::Starting;
         if !(is_new_run && peeked.is_ok() && stream.ready(Interest::READABLE).await?.is_read_closed()) {
             backlog_permit.send((stream.into_std()?, peer));

@@ -1,4 +1,4 @@
-//! Writes records into a topic, and shows those that it has.
+//! Produces records to a topic, and reads them.
 
 mod produce;
 
@@ -86,7 +86,7 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Cluster {
-    /// Records of a topic, up to the high watermarks.
+    /// Reads the records of a topic, up to the high watermarks.
     pub async fn records(&self, query: RecordQuery) -> Result<RecordPage, Problem> {
         Ok(read(self, query, ReadOptions::default()).await?.page)
     }

@@ -1,6 +1,6 @@
 //! A control API route: its handler on [`Cluster`], and its request and response types.
 //!
-//! The same types parse a request and describe it in the OpenAPI file, so the two cannot differ.
+//! The same types parse a request and describe it in the OpenAPI document, so the two cannot differ.
 
 mod narrowing;
 mod unique_keys;
@@ -29,22 +29,22 @@ pub(crate) const JSON: &str = "application/json";
 
 /// Schemas by their names.
 pub(crate) type Components = Vec<(String, RefOr<Schema>)>;
-/// Returns the schema of a type, and adds those that it refers to.
+/// Returns the schema of a type, and adds every schema that it references to the components.
 pub(crate) type Describe = fn(&mut Components) -> RefOr<Schema>;
 type ResponseFuture = BoxFuture<'static, Result<Bytes, Problem>>;
-/// Takes the parameters as a query, and the body.
+/// Parses a request and calls its handler. The arguments are the cluster, all parameters encoded as a query, and the body.
 type Call = Box<dyn Fn(Arc<Cluster>, &str, &[u8]) -> Result<ResponseFuture, Problem> + Send + Sync>;
 
-/// A route. Its parameters are one struct: those that `path` names in braces come from there, the others from the query.
+/// A route. All its parameters are fields of one struct. Those that `path` names in braces come from the path, and the others from the query.
 pub(crate) struct Route {
     pub(crate) method: Method,
     pub(crate) path: &'static str,
     pub(crate) summary: &'static str,
     pub(crate) parameters: fn() -> Vec<Parameter>,
     pub(crate) body: Option<Describe>,
-    /// The bodies that a destructive route refuses, although it ignores others.
+    /// For a destructive route without a body: the bodies to reject instead of ignoring them.
     pub(crate) narrowing: Option<Narrowing>,
-    /// The content type of the answer. Only JSON has a schema.
+    /// The content type and the schema of the response. Only JSON has a schema.
     pub(crate) answer: (&'static str, Option<Describe>),
     pub(crate) call: Call,
 }
@@ -61,7 +61,7 @@ impl IntoParams for NoParameters {
 }
 
 impl Route {
-    /// A route without a body.
+    /// Creates a route without a body.
     pub(crate) fn new<P, A, F>(
         (method, path): (Method, &'static str),
         summary: &'static str,
@@ -80,7 +80,7 @@ impl Route {
         Self { method, path, summary, parameters: parameters::<P>, body: None, narrowing: None, answer, call }
     }
 
-    /// A route with a body of JSON.
+    /// Creates a route with a JSON body.
     pub(crate) fn with_body<P, B, A, F>(
         (method, path): (Method, &'static str),
         summary: &'static str,
@@ -108,12 +108,12 @@ impl Route {
         }
     }
 
-    /// Marks a route without a body as destructive.
+    /// Marks a route without a body as destructive, so that it rejects a body that selects only part of its target.
     pub(crate) fn refusing(self, narrowing: Narrowing) -> Self {
         Self { narrowing: Some(narrowing), ..self }
     }
 
-    /// The parameters in `path`, encoded as a query. `None` if the path is not that of this route.
+    /// Returns the parameters in `path`, encoded as a query, or `None` if the path does not match this route.
     pub(crate) fn matches(&self, path: &str) -> Option<String> {
         if path.split('/').count() != self.path.split('/').count() {
             return None;
@@ -142,7 +142,7 @@ pub(crate) fn describe<T: ToSchema>(components: &mut Components) -> RefOr<Schema
     T::schema()
 }
 
-/// Takes a boxed handler, so that it is compiled once per response type rather than once per route.
+/// Serializes a handler's result. The handler is boxed, so that this is compiled once per response type rather than once per route.
 fn respond<A: Serialize + 'static>(handler: BoxFuture<'static, Result<A, Problem>>) -> ResponseFuture {
     Box::pin(async {
         let mut text =
@@ -177,7 +177,7 @@ fn warn_of_duplicate_keys(body: &[u8]) {
     }
 }
 
-/// No body means the same as `{}`.
+/// Parses JSON. An empty body is treated as `{}`.
 fn parse_json<B: DeserializeOwned>(body: &[u8]) -> Result<B, Problem> {
     let mut text = serde_json::Deserializer::from_slice(if body.is_empty() { b"{}" } else { body });
     let parsed = serde_path_to_error::deserialize(&mut text);
@@ -186,8 +186,7 @@ fn parse_json<B: DeserializeOwned>(body: &[u8]) -> Result<B, Problem> {
     Ok(parsed)
 }
 
-/// Parses an array of at most `MOST` items. An empty item has two bytes in the body and hundreds in memory, so the limit counts
-/// while they are parsed.
+/// Parses an array of at most `MOST` items. The limit is enforced during parsing, because an empty item takes two bytes in the body but hundreds in memory.
 pub(crate) fn at_most<'de, const MOST: usize, T: Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Vec<T>, D::Error> {
@@ -216,7 +215,7 @@ impl<'de, const MOST: usize, T: Deserialize<'de>> Visitor<'de> for AtMost<MOST, 
 }
 
 fn parse_problem(path: &serde_path_to_error::Path, message: &str) -> Problem {
-    // Serde tells the unknown name and the known ones only in its text, each in backticks.
+    // Serde provides the unknown name and the valid names only in its message, each in backticks.
     let mut names = message.split('`').skip(1).step_by(2);
     let detail = match message.split('`').next() {
         Some("unknown field ") => unknown(names.next().unwrap_or_default(), "not a valid field", names),

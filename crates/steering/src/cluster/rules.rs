@@ -35,9 +35,9 @@ use super::journal::{error_code, narrow_apis, rule_id};
 use super::route::{Narrowing, NoParameters, Route};
 use crate::problem::Problem;
 
-/// The most rules at the same time.
+/// The maximum number of rules at the same time.
 const RULES_MAX: usize = 1000;
-/// How long a new rule waits for the fetches that were parked before it. One may be stuck behind a slow client or disk.
+/// How long adding a rule waits for already parked fetches to complete. A fetch may be stuck behind a slow client or disk.
 const HURRY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long an assertion waits for a rule of `minikafka explore` that is about to fire.
 const FIRING_TIMEOUT: Duration = Duration::from_secs(1);
@@ -116,20 +116,20 @@ pub(super) fn routes() -> Vec<Route> {
 
 #[derive(Default)]
 pub(super) struct Rules {
-    /// Spares requests the lock while there is no rule.
+    /// Lets requests skip the lock while there are no rules.
     has_any: AtomicBool,
     list: Mutex<List>,
-    /// Read from the moment at which the fetch of a client is matched until it is answered or parked.
+    /// A client's fetch holds a read lock from when it is matched against the rules until it is completed or parked.
     arriving_fetches: RwLock<()>,
-    /// The rule that has caused the last outage of the Schema Registry, and when that ends.
+    /// The rule that caused the latest outage of the Schema Registry, and when that outage ends.
     registry_outage: Mutex<Option<(Arc<ActiveRule>, Instant)>>,
 }
 
 #[derive(Default)]
 struct List {
-    /// Requests are matched against a copy, because that may have to decode them.
+    /// Requests are matched against a clone of this `Arc`, outside the lock, because matching may have to decode them.
     rules: Arc<Vec<Arc<ActiveRule>>>,
-    /// It goes on after a reset, so that an old id never means a new rule.
+    /// The number of the newest rule. A reset does not clear it, so an old id never refers to a new rule.
     last_number: u64,
 }
 
@@ -150,30 +150,30 @@ impl Rules {
         rule_id(self.list.lock().last_number + 1)
     }
 
-    /// Whether a rule has had this number. The journal knows it also after the rule is deleted.
+    /// Whether a rule with this number has ever existed. The request log still refers to a rule after its deletion.
     pub(super) fn has_had(&self, number: u64) -> bool {
         (1..=self.list.lock().last_number).contains(&number)
     }
 }
 
 impl Cluster {
-    /// All rules.
+    /// Returns all rules.
     pub fn rules(&self) -> RuleList {
         RuleList { rules: self.rules.all().iter().map(|rule| rule.view()).collect() }
     }
 
-    /// The rule with this id.
+    /// Returns the rule with this id.
     pub fn rule(&self, id: &str) -> Result<RuleView, Problem> {
         let rules = self.rules.all();
         Ok(rules[index_of(&rules, id)?].view())
     }
 
-    /// How often the rule with this id has fired.
+    /// Returns how often the rule with this id has fired.
     pub fn rule_hits(&self, id: &str) -> Result<u64, Problem> {
         Ok(self.rule(id)?.hits)
     }
 
-    /// Adds a rule behind the others.
+    /// Adds a rule at the end of the list.
     pub async fn add_rule(&self, rule: Rule) -> Result<RuleView, Problem> {
         self.insert_rule(rule, None).await
     }
@@ -192,14 +192,15 @@ impl Cluster {
         self.rules.all().iter().filter(|rule| rule.view().hits > 0).filter_map(|rule| rule.recovery).max()
     }
 
-    /// A rule at `answer` fires just after its request has taken effect. A test that has waited for that effect must not end
-    /// in between.
+    /// Waits for the rules of `minikafka explore` that are about to fire.
+    ///
+    /// A rule at `answer` fires just after its request has taken effect. A test that has waited for that effect could otherwise end before the rule fires.
     pub(super) async fn let_explored_rules_fire(&self) {
         let is_firing = |rule: &Arc<ActiveRule>| rule.recovery.is_some() && rule.is_about_to_fire();
         self.wait_until(FIRING_TIMEOUT, || !self.rules.all().iter().any(is_firing)).await;
     }
 
-    /// Checks a rule for Kafka's requests. The topic of an explored one need not exist yet.
+    /// Validates a rule for Kafka requests. If the rule is from `minikafka explore`, its topic need not exist yet.
     fn validate(&self, rule: &Rule, is_explored: bool) -> Result<(Selector, Effect), Problem> {
         let in_when = |problem: Problem| Problem {
             field: problem.field.map(|field| format!("when.{field}")),
@@ -207,6 +208,8 @@ impl Cluster {
         };
         let mut selector = rule.when.selector().map_err(in_when)?;
         let effect = rule.effect(|name| error_code(name).map(Effect::Error))?;
+
+        // Restrict the rule to the APIs that its effect can apply to.
         if rule.then.remove_member && !narrow_apis(&mut selector, |api| subject_kinds(api).members) {
             return Err(Problem::invalid(
                 "then.removeMember",
@@ -241,6 +244,8 @@ impl Cluster {
             rules.push(added.clone());
             Ok(added)
         })?;
+
+        // A rule between brokers counts as a fault that can lead to a failover. A rule for clients must not be bypassed by fetches that are already parked.
         let view = added.view();
         if added.rule.between {
             self.links.network.note_fault();
@@ -250,7 +255,7 @@ impl Cluster {
         Ok(view)
     }
 
-    /// Deletes a rule, and returns it. The requests that it holds or delays go on.
+    /// Deletes a rule, and returns it. The requests that it holds or delays are released.
     pub fn delete_rule(&self, id: &str) -> Result<RuleView, Problem> {
         let rule = self.rules.change(|rules, _| Ok::<_, Problem>(rules.remove(index_of(rules, id)?)))?;
         Ok(self.end_rule(&rule))
@@ -269,7 +274,7 @@ impl Cluster {
         view
     }
 
-    /// Refuses conditions that no request can meet: the test would pass for nothing.
+    /// Rejects conditions that no request can meet, because the test would pass without its fault ever being injected.
     fn check_selector(&self, rule: &Rule, selector: &Selector) -> Result<(), Problem> {
         self.check_visible(selector)?;
         let apis = selector.apis.as_deref().filter(|_| rule.when.api.is_some());
@@ -281,15 +286,16 @@ impl Cluster {
         }
     }
 
-    /// Answers the parked fetches that a new rule would have matched. Otherwise they would carry the next records past it.
+    /// Completes the parked fetches that a new rule would have matched. Otherwise they would return the next records without passing through the rule.
     async fn hurry_fetches(&self, selector: &Selector) {
         let running: Vec<i32> = self.brokers().map(|(slot, _)| slot.id()).collect();
-        // An earlier rule that is yet to hit a fetch at its answer wins.
+
+        // Leave a fetch parked if an earlier rule at `answer` has reserved it, because that rule takes precedence.
         let rules = self.rules.all();
         let spared: Vec<u64> =
             rules.iter().filter(|rule| rule.is_at_answer()).map(|rule| rule.number).collect();
         let completed = async {
-            // One that has just missed the rule cannot be hurried yet.
+            // A fetch that was matched just before the rule was added may not be parked yet, so wait for that first.
             self.wait_until(HURRY_TIMEOUT, || self.rules.arriving_fetches.try_write().is_some()).await;
             let hurried = self.journal.hurry(selector, &running, &spared);
             self.wait_until(HURRY_TIMEOUT, || !self.journal.has_waiting(&hurried)).await;

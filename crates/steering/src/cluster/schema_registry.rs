@@ -1,5 +1,4 @@
-//! The cluster's Schema Registry. It uses its topic in-process, like the rest of the control API, and creates it with the
-//! first schema or setting.
+//! The cluster's Schema Registry. Like the rest of the control API, it accesses its topic in-process. The topic is created when the first schema or setting is written.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -21,14 +20,14 @@ use super::topics::TopicWish;
 
 /// The path of the registry on each broker's port.
 pub(crate) const REGISTRY_PATH: &str = "/schema-registry";
-/// The default of Confluent's server.
+/// The replication factor of the topic, if there are enough brokers. It is the default of Confluent's server.
 const REPLICAS: usize = 3;
 const FETCH_BYTES: usize = 1024 * 1024;
 const PRODUCE_VERSION: i16 = 9;
 
 pub(super) struct SchemaRegistry {
     pub(super) registry: Registry,
-    /// The number of requests for a schema by its id, which `minikafka explore` plans its outage by.
+    /// The number of requests for a schema by its id. `minikafka explore` uses it to decide whether to plan a registry outage.
     pub(super) reads: AtomicU64,
 }
 
@@ -46,7 +45,7 @@ impl Cluster {
         format!("http://{}{REGISTRY_PATH}", self.bootstrap().split(',').next().unwrap_or_default())
     }
 
-    /// Handles a request as the rules allow. `None` means that its connection must be closed.
+    /// Handles a request, and applies the rules to it. `None` means that its connection must be closed.
     pub(crate) async fn ask_registry(&self, request: Request) -> Option<Response> {
         let api = RegistryApi::of(&request);
         self.schemas.reads.fetch_add((api == RegistryApi::GetSchema).into(), Ordering::Relaxed);
@@ -96,7 +95,7 @@ impl Topic for OwnTopic {
     fn create(&self) -> BoxFuture<'_, Result<(), TopicError>> {
         let create = async {
             let cluster = self.cluster()?;
-            // The first broker accepts requests while the others are still starting.
+            // The first broker accepts requests while the others are still starting. Wait for them, so that the topic gets all its replicas.
             for slot in cluster.slots().iter().filter(|slot| slot.state() == NodeState::Starting) {
                 cluster.wait_until_started(slot).await.map_err(unavailable)?;
             }

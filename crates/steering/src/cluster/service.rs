@@ -27,11 +27,11 @@ pub(super) struct SteeredConnection {
     broker: ConnectionState,
     /// The addresses of the peer and of the listener.
     ends: (SocketAddr, SocketAddr),
-    /// The node that has opened the connection, or `None` for a client. Known from the first request on.
+    /// The node that opened the connection, or `Some(None)` for a client. It is looked up at the first request.
     from: Option<Option<i32>>,
-    /// Rules and the journal. Made for the first request too.
+    /// Applies the rules and writes the request log. It is created at the first request.
     requester: Option<Requester>,
-    /// For [`Cluster::hold_deletion`].
+    /// The correlation id of the last request that [`Cluster::hold_deletion`] delayed.
     last_deletion: Option<i32>,
 }
 
@@ -42,7 +42,7 @@ impl SteeredConnection {
 }
 
 impl SteeredService {
-    /// A client elsewhere that is sent to `localhost` sees only a refused connection, so the log must name the cause.
+    /// Warns once if a remote client is told to connect to `localhost`. The client itself sees only a refused connection.
     fn explain_localhost(&self, info: &ConnectionInfo) {
         let peer = info.peer.ip().to_canonical();
         if let Some(host) = self.broker.configured_host(&info.listener)
@@ -95,8 +95,11 @@ impl Service for SteeredService {
     type ConnectionState = SteeredConnection;
 
     fn call(&self, connection: &mut SteeredConnection, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
+        // Only clients are limited to the API versions of an older release.
         let release = self.cluster.setup.apis.filter(|_| connection.from().is_none());
         connection.broker.offer_apis_of(release);
+
+        // Client requests may have to wait for a snapshot, a reset, a new coordinator or `minikafka explore`.
         let from = connection.from();
         if from.is_none() {
             let snapshots = &self.cluster.snapshots;
@@ -106,6 +109,8 @@ impl Service for SteeredService {
             if let Some(held) = self.cluster.hold_deletion(frame, &mut connection.last_deletion) {
                 return held;
             }
+
+            // After a reset, consumers must not commit their old positions or continue as members.
             snapshots.positions.truncate(connection.ends.0, frame, &self.cluster.journal);
             if snapshots.is_from_former_member(connection.ends.0, frame) {
                 return self.broker.refuse(

@@ -36,7 +36,7 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// These settings after a change.
+    /// Returns these settings with a change applied.
     pub(super) fn with(self, change: SettingsChange) -> Self {
         Self {
             wait_for_slow_nodes: change.wait_for_slow_nodes.unwrap_or(self.wait_for_slow_nodes),
@@ -90,7 +90,7 @@ impl Cluster {
         settings
     }
 
-    /// Sets the settings that the nodes start with. No node is running.
+    /// Sets the settings that the nodes start with. No node may be running.
     pub(super) fn restore_settings(&self, settings: Settings) {
         self.links.network.restore(settings.waits());
     }

@@ -25,9 +25,9 @@ use super::service::SteeredService;
 pub struct Running {
     /// Its broker.
     pub broker: Arc<BrokerService>,
-    /// Its controller, or its observer of the metadata.
+    /// Its controller, which only observes the metadata if the node is not a voter.
     pub controller: ControllerHandle,
-    /// The runtime of its broker. Work that needs one belongs there, so that it dies with the node.
+    /// The runtime of its broker. Spawn work for the broker here, so that it is dropped when the node is killed.
     pub runtime: Handle,
     /// The advertised address of each listener for clients.
     pub addresses: Vec<String>,
@@ -40,17 +40,17 @@ pub struct Running {
 pub(super) struct RunState {
     pub(super) process: Option<Arc<Process>>,
     pub(super) stop: CancellationToken,
-    /// False while the node waits for ZooKeeper. Only a kill ends that wait.
+    /// Whether the node watches `stop`. It does not while it waits for ZooKeeper, so only a kill ends that wait.
     pub(super) heeds_stop: bool,
     pub(super) running: Option<Running>,
-    /// Why it has failed.
+    /// Why the node has failed.
     pub(super) failure: Option<String>,
-    /// These two stay when the node ends.
+    /// `addresses` and `rack` keep their values while the node is down.
     pub(super) addresses: Vec<String>,
     pub(super) rack: Option<String>,
 }
 
-/// The place of one node.
+/// The state of one node that survives its restarts.
 pub struct Slot {
     id: i32,
     dir: PathBuf,
@@ -93,15 +93,14 @@ impl Slot {
         (self.state() == NodeState::Running).then(|| self.life.lock().running.clone()).flatten()
     }
 
-    /// Is cancelled when the node must stop in order. The node watches it from now on.
+    /// Returns the token that is cancelled to request a graceful shutdown. By calling this, the node promises to watch it.
     pub fn stop_signal(&self) -> CancellationToken {
         let mut life = self.life.lock();
         life.heeds_stop = true;
         life.stop.clone()
     }
 
-    /// The listener with this name or port. Its port is bound only once, so port 0 gives the same one after each start.
-    /// A port `for_clients` also speaks HTTP.
+    /// Returns the listener with this name or port. The port is bound only once, so a configured port 0 resolves to the same port after each restart. With `for_clients`, the port also serves HTTP.
     ///
     /// # Errors
     ///
@@ -112,6 +111,7 @@ impl Slot {
         (host, port): (&str, u16),
         for_clients: bool,
     ) -> Result<Listener, BindError> {
+        // Reuse the port of an earlier run.
         let is_it = |known: &&Arc<Port>| known.name() == name || known.address.port() == port;
         let known = self
             .ports
@@ -123,6 +123,7 @@ impl Slot {
         if let Some(known) = known {
             return Ok(known.listener());
         }
+
         let failed = |source| BindError { host: host.to_owned(), port, source };
         let cluster = self.cluster.upgrade().ok_or_else(|| failed(std::io::ErrorKind::Interrupted.into()))?;
         let setup = &cluster.setup;
@@ -131,6 +132,7 @@ impl Slot {
         let is_visited = if setup.is_protected { Arc::default() } else { cluster.site.is_visited.clone() };
         let http =
             for_clients.then(|| HttpHandoff { site: cluster.site.clone(), peeks_first, faults, is_visited });
+
         let socket = net::bind(host, port).await?;
         let node = (cluster.links.node(self.id), self.state.subscribe());
         let bound = Port::new(name, socket, http, node, &cluster.runtime).map_err(failed)?;
@@ -138,7 +140,7 @@ impl Slot {
         Ok(bound.listener())
     }
 
-    /// The node tells each change of its metadata, before it applies it.
+    /// Reports a metadata change. The node calls this before it applies the change.
     pub fn hear(&self, delta: &MetadataDelta) {
         if let Some(cluster) = self.cluster.upgrade() {
             cluster.snapshots.heard.note(delta);
@@ -147,12 +149,12 @@ impl Slot {
         }
     }
 
-    /// What clients remember from before the last reset.
+    /// Returns the epochs and topic ids that clients may remember from before the last reset.
     pub fn reset_epochs(&self) -> controller::ResetEpochs {
         self.cluster.upgrade().map(|cluster| cluster.snapshots.heard.reset_epochs()).unwrap_or_default()
     }
 
-    /// The node is ready for clients.
+    /// Marks the node as ready for clients, unless it has been killed in the meantime.
     pub fn ready(&self, running: Running) {
         let mut life = self.life.lock();
         if Process::current().is_some_and(|process| process.is_killed()) {

@@ -1,12 +1,12 @@
 //! Takes snapshots, and resets the cluster to one while clients stay connected.
 //!
 //! ```text
-//!   take:   clients pause ─▶ the metadata, and the log of each leader, go into memory ─▶ clients go on
-//!   reset:  clients pause ─▶ their connections are recalled ─▶ nodes die ─▶ each replica gets the files, and all epochs rise
-//!           ─▶ nodes start and resume the connections ─▶ clients go on ─▶ members are told, join again, and fetch
+//!   take:   pause clients ─▶ copy the metadata and each leader's log into memory ─▶ resume clients
+//!   reset:  pause clients ─▶ detach their connections ─▶ kill the nodes ─▶ write each replica's files, with higher epochs
+//!           ─▶ start the nodes and attach the connections ─▶ resume clients ─▶ members get an error, rejoin and fetch
 //! ```
 //!
-//! Invariants: a name never becomes a path. A reset deletes only directories that `dev` would delete at its end.
+//! Invariants: a snapshot's name is never used as a file path. A reset deletes only directories that `dev` would delete at exit.
 
 mod archive;
 mod fetches;
@@ -43,15 +43,15 @@ use super::Cluster;
 use super::route::{Narrowing, NoParameters, Route, parse_query};
 use crate::problem::{Problem, unknown};
 
-/// The most snapshots of a cluster.
+/// The maximum number of snapshots in a cluster.
 const SNAPSHOTS_MAX: usize = 64;
-/// The most characters of a name.
+/// The maximum length of a name, in characters.
 const NAME_MAX: usize = 128;
 /// How long a snapshot waits for open transactions to end, and for partitions to have leaders.
 const CAPTURE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long clients go on between two attempts.
+/// How long clients run between two attempts to take a snapshot.
 const CAPTURE_BACKOFF: Duration = Duration::from_millis(20);
-/// How long the logs may take to be read.
+/// The timeout for reading the logs.
 const COPY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A snapshot.
@@ -99,7 +99,7 @@ struct Reset {
 #[derive(Default)]
 pub(super) struct Snapshots {
     named: Mutex<BTreeMap<String, Arc<Snapshot>>>,
-    /// The cluster when it became ready. Only one that can be reset has it.
+    /// The cluster's state when it became ready. It is set only if the cluster can be reset.
     first: OnceLock<Arc<Snapshot>>,
     pause: pause::Pause,
     pub(super) heard: heard::Heard,
@@ -108,6 +108,7 @@ pub(super) struct Snapshots {
 }
 
 pub(super) fn routes() -> Vec<Route> {
+    // The archive is not JSON, so replace the content type and the handler that `Route::new` generates. The route must come before `/v1/snapshots/{name}`, which matches the same paths.
     let mut tar = Route::new(
         (Method::GET, "/v1/snapshots/{name}.tar"),
         "Download a snapshot as a tar file for `dev --from`",
@@ -118,6 +119,7 @@ pub(super) fn routes() -> Vec<Route> {
         let SnapshotPath { name } = parse_query(query)?;
         Ok(async move { cluster.snapshot_tar(&name).await }.boxed())
     });
+
     let (all, one) = ("/v1/snapshots", "/v1/snapshots/{name}");
     vec![
         Route::new((Method::GET, all), "List snapshots", |cluster, _: NoParameters| async move {
@@ -153,12 +155,12 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Snapshots {
-    /// Holds the request of a client while a snapshot is taken or restored.
+    /// Delays a client's request while a snapshot is being taken or restored.
     pub(super) fn hold(&self, frame: &[u8]) -> Option<RequestOutcome> {
         self.pause.hold(frame)
     }
 
-    /// Notes the request of a client. Returns whether it comes from a group member that a reset has removed.
+    /// Records a client's request. Returns whether it comes from a group member that a reset has removed.
     pub(super) fn is_from_former_member(&self, peer: SocketAddr, frame: &[u8]) -> bool {
         self.members.hear(peer, frame)
     }
@@ -178,27 +180,27 @@ impl Cluster {
         self.snapshots.members.mark_stale(group);
     }
 
-    /// The snapshots.
+    /// Returns all snapshots.
     pub fn snapshots(&self) -> SnapshotList {
         list(&self.snapshots.named.lock())
     }
 
-    /// A snapshot.
+    /// Returns the snapshot with this name.
     pub fn snapshot(&self, name: &str) -> Result<SnapshotView, Problem> {
         Ok(view(name, &*self.snapshots.find("name", name)?))
     }
 
-    /// Deletes a snapshot, and tells what it was.
+    /// Deletes a snapshot, and returns its description.
     pub fn delete_snapshot(&self, name: &str) -> Result<SnapshotView, Problem> {
         self.snapshot(name).inspect(|_| drop(self.snapshots.named.lock().remove(name)))
     }
 
-    /// Deletes all snapshots, and tells what they were.
+    /// Deletes all snapshots, and returns their descriptions.
     pub fn delete_snapshots(&self) -> SnapshotList {
         list(&std::mem::take(&mut self.snapshots.named.lock()))
     }
 
-    /// The files of a snapshot, as an archive for `dev --from`.
+    /// Returns a snapshot as a tar archive for `dev --from`.
     pub async fn snapshot_tar(&self, name: &str) -> Result<Bytes, Problem> {
         let snapshot = self.snapshots.find("name", name)?;
         let packed =
@@ -206,12 +208,14 @@ impl Cluster {
         packed.map_err(|why| Problem::conflict(format!("cannot create the snapshot archive: {why}")))
     }
 
-    /// Takes a snapshot, which replaces any other of this name. Clients wait meanwhile.
+    /// Takes a snapshot, replacing any existing one with this name. Client requests are paused in the meantime.
     pub async fn take_snapshot(&self, name: &str) -> Result<SnapshotView, Problem> {
         if !(1..=NAME_MAX).contains(&name.chars().count()) || name.ends_with(".tar") {
             let detail = format!("the name must have 1 to {NAME_MAX} characters and must not end in .tar");
             return Err(Problem::invalid("name", detail));
         }
+
+        // The limits on number and size apply to all snapshots together, except the one that is being replaced.
         let _guard = self.turn.lock().await;
         let others: Vec<u64> = self
             .snapshots()
@@ -227,6 +231,8 @@ impl Cluster {
         }
         let limit = (self.setup.capacity.memory_bytes as u64 / 4).clamp(BYTES_MAX / 8, BYTES_MAX);
         let (room, deadline) = (limit.saturating_sub(others.iter().sum()), Instant::now() + CAPTURE_TIMEOUT);
+
+        // Resume the clients between attempts, so that they can finish their open transactions.
         let snapshot = loop {
             let paused = self.snapshots.pause.begin();
             match self.capture(room).await {
@@ -241,12 +247,13 @@ impl Cluster {
             }
             sleep(CAPTURE_BACKOFF).await;
         };
+
         self.snapshots.named.lock().insert(name.to_owned(), snapshot.clone());
         self.changed.notify_waiters();
         Ok(view(name, &snapshot))
     }
 
-    /// The cluster as it is now, if its logs have at most `room` bytes.
+    /// Captures the current state of the cluster. Fails if its logs have more than `room` bytes.
     async fn capture(&self, room: u64) -> Result<Snapshot, CaptureError> {
         let brokers: BTreeMap<_, _> = self.brokers().map(|(slot, broker)| (slot.id(), broker)).collect();
         if brokers.is_empty() {
@@ -255,17 +262,19 @@ impl Cluster {
         let (nodes, clock) = (self.slots.iter().map(|slot| slot.id()).collect(), self.saved_clock());
         let znodes = self.znodes().await.map_err(|problem| CaptureError::Fatal(problem.detail))?;
         let is_empty = brokers.values().all(|broker| broker.image().topics.is_empty());
-        // In ZooKeeper mode, only the controller tells a broker that knows all from one that is cut off.
+
+        // In ZooKeeper mode, metadata offsets cannot be compared, so only the broker on the controller's node is known to be up to date.
         if self.setup.has_zookeeper && !is_empty && self.controller().is_none() {
             return Err(CaptureError::Retriable(
                 "there is no active controller. Start its node, or wait for an election".to_owned(),
             ));
         }
+
         let newest = self.newest_broker().map_err(|problem| CaptureError::Fatal(problem.detail))?;
         let settings = self.settings();
         let take = move || Snapshot::of(&brokers, &newest, nodes, znodes, (clock, settings), room);
         if is_empty {
-            // The start of a cluster needs no further thread.
+            // There are no logs to read, so avoid starting a blocking thread. This is the case when a new cluster starts.
             return take();
         }
         match timeout(COPY_TIMEOUT, spawn_blocking(take)).await {
@@ -276,7 +285,7 @@ impl Cluster {
         }
     }
 
-    /// What ZooKeeper has now. `None` in KRaft mode.
+    /// Returns the current contents of ZooKeeper, or `None` in KRaft mode.
     async fn znodes(&self) -> Result<Option<Znodes>, Problem> {
         if !self.setup.has_zookeeper {
             return Ok(None);

@@ -67,30 +67,30 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Cluster {
-    /// All topics.
+    /// Returns all topics.
     pub async fn topics(&self) -> Result<TopicList, Problem> {
         topics::list(self).await
     }
 
-    /// A topic with its configurations.
+    /// Returns a topic with its configuration.
     pub async fn topic(&self, name: &str) -> Result<TopicView, Problem> {
         topics::describe(self, name).await
     }
 
-    /// A partition.
+    /// Returns one partition of a topic.
     pub async fn partition(&self, topic: &str, partition: i32) -> Result<PartitionView, Problem> {
         let mut partitions = topics::find(self, topic).await?.partitions;
         topics::check_partition(topic, partitions.len(), partition)?;
         Ok(partitions.swap_remove(partition as usize))
     }
 
-    /// Creates a topic, or changes it until it is as wished.
+    /// Creates a topic, or updates an existing one to match `spec`.
     pub async fn set_topic(&self, name: &str, spec: &TopicWish) -> Result<TopicView, Problem> {
         self.shape_topic(name, spec).await?;
         self.topic(name).await
     }
 
-    /// Deletes a topic. Returns how it was.
+    /// Deletes a topic, and returns its state before the deletion.
     pub async fn delete_topic(&self, name: &str) -> Result<TopicView, Problem> {
         let topic = topic_in(&*self.newest_metadata()?, name)?;
         let before = topics::find(self, name).await?;

@@ -16,7 +16,7 @@ use super::Cluster;
 use super::route::{NoParameters, Route};
 use crate::problem::Problem;
 
-/// How long an order waits until the cluster has noticed the end of a session.
+/// How long a call waits for the cluster to notice that a session has expired.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether the built-in ZooKeeper server is running.
@@ -100,18 +100,18 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Cluster {
-    /// Makes the server that runs in this process a part of the cluster, before the nodes start.
+    /// Registers the built-in server with the cluster. Call it before the nodes start.
     pub fn adopt_zookeeper(&self, server: &zookeeper::Service) {
         self.zookeeper.server.get_or_init(|| (server.control(), server.address()));
     }
 
-    /// The built-in ZooKeeper server.
+    /// Returns the state and the address of the built-in server.
     pub fn zookeeper(&self) -> Result<ZooKeeperView, Problem> {
         let state = if self.zookeeper.is_down() { ZooKeeperState::Down } else { ZooKeeperState::Up };
         Ok(ZooKeeperView { state, address: self.zookeeper.get()?.1.to_string() })
     }
 
-    /// Takes the built-in server down, or brings it up. The nodes then connect again by themselves.
+    /// Takes the built-in server down, or brings it up. The nodes reconnect on their own.
     pub async fn set_zookeeper(&self, state: ZooKeeperState) -> Result<ZooKeeperView, Problem> {
         let _guard = self.turn.lock().await;
         self.switch_zookeeper(state).await?;
@@ -131,8 +131,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Ends the sessions of a node, so that it loses its registration and its roles. A node that runs then registers again.
-    /// If the server is up, the answer also waits until the controller and the brokers have noticed it.
+    /// Expires the sessions of a node, so that it loses its registration and its roles. A running node then registers again. If the server is up, this also waits until the controller and the brokers have noticed.
     pub async fn expire_zookeeper_sessions(&self, node: i32) -> Result<ZooKeeperView, Problem> {
         self.zookeeper.get()?;
         self.slot(node)?;
@@ -140,21 +139,21 @@ impl Cluster {
         self.links.network.note_fault();
         self.end_zookeeper_sessions(node).await;
         if let Some((controller, before)) = before.filter(|_| !self.zookeeper.is_down()) {
-            // A controller that is cut off never hears of it.
+            // A disconnected controller never notices, so a timeout is not an error.
             let _ = tokio::time::timeout(PROPAGATION_TIMEOUT, self.wait_until_noticed(node, controller, &before))
                 .await;
         }
         self.zookeeper()
     }
 
-    /// Waits until the registration that `node` had in the metadata `before` has ended.
+    /// Waits until the controller and the brokers know that the registration of `node` in the image `before` has ended.
     async fn wait_until_noticed(&self, node: i32, controller: i32, before: &MetadataImage) {
         let has_ended = |now: &MetadataImage| epoch_of(now, node) != epoch_of(before, node);
         self.wait_until(PROPAGATION_TIMEOUT, || {
             self.known_to_controller().is_some_and(|(_, now)| has_ended(&now))
         })
         .await;
-        // A new controller may find the node registered again, and then changes no partition.
+        // If the node was the controller, do not wait for partition changes. Its successor may find the node registered again, and then changes nothing.
         if node != controller {
             let reachable = self.brokers().filter(|(slot, _)| self.links.are_up(controller, slot.id()));
             join_all(reachable.map(|(_, broker)| broker.wait_for_image(|now| has_left(node, before, now))))
@@ -162,13 +161,13 @@ impl Cluster {
         }
     }
 
-    /// The node of the controller, and its metadata.
+    /// Returns the node id of the active controller, and its metadata.
     fn known_to_controller(&self) -> Option<(i32, Arc<MetadataImage>)> {
         let slot = self.controller()?;
         Some((slot.id(), slot.running()?.controller.image()))
     }
 
-    /// Without this, the next run of a killed node would wait until the sessions of the last one have timed out.
+    /// Ends a node's sessions on the built-in server. Otherwise a killed node could not restart until its old sessions had timed out.
     pub(super) async fn end_zookeeper_sessions(&self, node: i32) {
         if let Ok((control, _)) = self.zookeeper.get() {
             control.end_sessions(self.links.node(node)).await;
@@ -181,7 +180,7 @@ impl Cluster {
         self.zookeeper.get().ok()?.0.save().await.ok()
     }
 
-    /// Replaces all znodes, ends all sessions, and brings the server up. All nodes must be down. The zxid never goes back.
+    /// Replaces all znodes, ends all sessions, and brings the server up. All nodes must be down. The zxid never decreases.
     pub async fn restore_zookeeper(&self, snapshot: &[u8]) -> Result<(), Problem> {
         let restored = self.zookeeper.get()?.0.restore(snapshot).await;
         restored.map_err(|error| Problem::conflict(format!("the znodes cannot be restored: {error}")))?;
@@ -189,12 +188,12 @@ impl Cluster {
     }
 }
 
-/// The epoch of a broker that is alive.
+/// Returns the epoch of a broker, if it is registered and not fenced.
 fn epoch_of(image: &MetadataImage, node: i32) -> Option<i64> {
     image.cluster.broker(node).filter(|broker| !broker.fenced).map(|broker| broker.epoch)
 }
 
-/// Whether each partition has changed in whose ISR `node` was. The node itself may be back already.
+/// Whether every partition that had a leader and had `node` in its ISR has changed since `before`. This compares epochs, because the node may already have rejoined.
 fn has_left(node: i32, before: &MetadataImage, now: &MetadataImage) -> bool {
     before.topics.iter().all(|topic| {
         let mut own = topic.partitions.iter().filter(|(_, old)| old.leader >= 0 && old.isr.contains(&node));

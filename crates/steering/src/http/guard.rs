@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | this machine | yes | unless `--steer off` |
 //! | another machine | yes | with `--steer all` |
-//! | anybody, if the cluster has TLS, SASL or an authorizer | only those who may modify | as above, but only if `--steer` is given |
+//! | anybody, if the cluster has TLS, SASL or an authorizer | only with permission to modify | as above, but only if `--steer` is set explicitly |
 //! | a cross-origin web page | no | no |
 
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, ORIGIN};
@@ -39,7 +39,7 @@ pub(super) fn settle_host(head: &mut Parts) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Refuses what a browser sends for another site. That site may have given its own name to this address.
+/// Rejects requests that a browser sends on behalf of another site. The Host header is checked too, because that site could point its own domain name at this address (DNS rebinding).
 pub(super) fn check_origin(headers: &HeaderMap, is_own_host: impl Fn(&str) -> bool) -> Result<(), Problem> {
     let host = text(headers, &HOST).unwrap_or_default();
     if !is_own_host(host) {
@@ -70,7 +70,7 @@ pub(super) fn check_access(setup: &Setup, is_local: bool, is_write: bool) -> Res
     Err(Problem::new(403, why))
 }
 
-/// Without TLS, SASL or an authorizer, whoever reaches the port can write to the registry's topic anyway.
+/// Checks access to the Schema Registry. Writes need only read permission: without TLS, SASL or an authorizer, anyone who can reach the port could write to the registry's topic anyway.
 pub(super) fn check_registry_access(setup: &Setup, is_local: bool) -> Result<(), Problem> {
     check_access(setup, is_local, false).map_err(|_| {
         let remedy = if is_local { "--steer loopback" } else { "--steer all" };
@@ -78,15 +78,16 @@ pub(super) fn check_registry_access(setup: &Setup, is_local: bool) -> Result<(),
     })
 }
 
-/// Who may not look gets from the page what a client without credentials sees. That client runs on this machine, where ACLs
-/// may allow more, and where it reaches listeners that other machines do not.
+/// Checks whether a client without read permission may get the dashboard's fallback: the view of a Kafka client without credentials.
+///
+/// Only local clients may. That Kafka client runs on this machine, so ACLs may allow it more than a remote client, and it can reach listeners that other machines cannot.
 pub(super) fn check_client_view(is_local: bool) -> Result<(), Problem> {
     let why =
         "the cluster uses TLS, SASL or an authorizer, so access from another machine requires --steer all";
     if is_local { Ok(()) } else { Err(Problem::new(403, why)) }
 }
 
-/// A form of a web page cannot send this type.
+/// Requires a JSON content type, which an HTML form on another site cannot send.
 pub(super) fn check_content_type(headers: &HeaderMap) -> Result<(), Problem> {
     let content_type = text(headers, &CONTENT_TYPE).and_then(|content_type| content_type.split(';').next());
     match content_type.is_some_and(|content_type| content_type.trim().eq_ignore_ascii_case(JSON)) {

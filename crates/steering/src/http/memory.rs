@@ -1,7 +1,6 @@
-//! The memory budgets for HTTP bodies, and the pace that a client must keep while others wait for memory.
+//! The memory budgets for HTTP bodies, and the minimum transfer rate that a client must keep up while others wait for memory.
 //!
-//! Invariants: small requests and responses never wait. A request takes from the budgets in the order of the fields of
-//! [`Memory`], and holds nothing of a budget while it waits for it, so requests cannot deadlock.
+//! Invariants: small requests and responses never wait. Requests cannot deadlock, because each takes from the budgets in the order of the fields of [`Memory`], and never waits for a budget while it holds a lease on the same budget.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -39,14 +38,14 @@ impl Memory {
     }
 }
 
-/// A number of bytes, granted in order of arrival. Anything larger than the budget takes all of it.
+/// A memory budget, granted in order of arrival. A request for more than the whole budget gets the whole budget.
 pub(super) struct Budget {
     limit: u32,
     free: Arc<Semaphore>,
     waiting: AtomicUsize,
 }
 
-/// Bytes of a budget, which are returned on drop.
+/// A reservation in a budget, which is released on drop.
 #[derive(Default)]
 pub(super) struct Lease(Option<OwnedSemaphorePermit>);
 
@@ -87,7 +86,7 @@ impl Budget {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    /// Completes when `lease` has been held for a while and another request needs it.
+    /// Completes when `lease` has been held for a while and another request is waiting for this budget. Never completes for an empty lease.
     pub(super) async fn reclaim(&self, lease: &Lease) {
         while lease.0.is_some() {
             sleep(PROGRESS_INTERVAL).await;
@@ -127,7 +126,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Call this while the transfer is blocked. It is ready once the client is too slow.
+    /// Returns `Ready` once the client is too slow. Call this while the transfer is blocked.
     pub(super) fn poll_timeout(&mut self, cx: &mut Context<'_>, is_contended: bool) -> Poll<()> {
         loop {
             let period = self.period.get_or_insert_with(|| {

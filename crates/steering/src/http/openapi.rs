@@ -1,4 +1,4 @@
-//! The OpenAPI file, made from the table of routes.
+//! Generates the OpenAPI document from the route table.
 
 use hyper::Method;
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ pub(super) fn file(routes: &[Route]) -> String {
     format!("{file:#}")
 }
 
-/// utoipa describes `u64` as a non-negative `int64`, which covers only half of its range, and likewise `u32`.
+/// Changes the format of non-negative integers to `uint32` or `uint64`. utoipa describes `u64` as a non-negative `int64`, which covers only half of its range, and does the same for `u32`.
 fn mark_unsigned(value: &mut Value) {
     if let Some(format @ ("int32" | "int64")) = value["format"].as_str().filter(|_| value["minimum"] == 0) {
         value["format"] = format!("u{format}").into();
@@ -46,10 +46,12 @@ fn mark_unsigned(value: &mut Value) {
 fn operation(route: &Route, components: &mut Components) -> Operation {
     let mut parameters = (route.parameters)();
     for parameter in &mut parameters {
+        // A route declares all its parameters as query parameters. Those named in the path template are path parameters.
         if route.path.contains(&format!("{{{}}}", parameter.name)) {
             (parameter.parameter_in, parameter.required) = (ParameterIn::Path, Required::True);
         }
     }
+
     let body = route.body.map(|describe| {
         let schema = describe(components);
         // A missing body is read as `{}`.
@@ -59,6 +61,7 @@ fn operation(route: &Route, components: &mut Components) -> Operation {
         };
         RequestBodyBuilder::new().content(JSON, Content::new(Some(schema))).required(Some(required)).build()
     });
+
     let (content_type, describe_response) = route.answer;
     let content = Content::new(describe_response.map(|describe| describe(components)));
     let problem_content = Content::new(Some(Ref::from_schema_name("Problem")));

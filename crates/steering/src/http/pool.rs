@@ -1,10 +1,8 @@
 //! Limits HTTP connections and concurrent requests, so that one client cannot lock out the others.
 //!
-//! Invariants: an idle connection is evicted to make room for a new one. One route never uses all connections. A request
-//! counts toward the limit until its work is done, even if its sender has disconnected.
+//! Invariants: an idle connection is evicted to make room for a new one. One route never uses all connections. A request counts toward the limit until its work is done, even if its client has disconnected.
 //!
-//! A client that has left looks the same as one that has only closed its sending side and still expects a response. Such
-//! connections are served, but are evicted when a limit is reached.
+//! A client that has disconnected looks the same as one that has only closed its sending side and still expects a response. Such half-closed connections are served, but are evicted when a limit is reached.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -36,13 +34,13 @@ pub(super) struct PoolEntry {
     pub(super) visit: Mutex<Visit>,
     /// Whether the last read emptied the socket.
     pub(super) is_drained: AtomicBool,
-    /// When the connection was opened or last got a response, and the route that is working for it now.
+    /// When the connection was opened or last got a response, and the route of the request in progress, if any.
     activity: Mutex<(Instant, Option<RouteName>)>,
     /// Cancelled when the connection is evicted.
     pub(super) lost: CancellationToken,
 }
 
-/// While this lives, the connection is not idle.
+/// Marks a connection as busy until it is dropped.
 pub(super) struct Busy<'a>(&'a PoolEntry);
 
 impl Pool {
@@ -50,7 +48,7 @@ impl Pool {
         Arc::new(Self { most, memory, taken: Mutex::default(), requests: Mutex::default() })
     }
 
-    /// Adds a connection, evicting the longest idle one if the pool is full. `None` if all are busy.
+    /// Adds a connection. If the pool is full, evicts the connection that has been idle for longest, or returns `None` if all are busy.
     pub(super) fn take(self: &Arc<Self>, visit: Visit) -> Option<Arc<PoolEntry>> {
         let mut taken = self.taken.lock();
         taken.retain(|entry| entry.strong_count() > 0);
@@ -70,7 +68,7 @@ impl Pool {
         Some(entry)
     }
 
-    /// Closes the connections whose clients may have abandoned a request of this route.
+    /// Closes the half-closed connections that have a request in progress on this route. Their clients may be gone.
     fn evict_half_closed(&self, route: RouteName) {
         for entry in self.taken.lock().iter().filter_map(Weak::upgrade) {
             if entry.activity.lock().1 == Some(route) && entry.visit.lock().has_peer_closed() {
@@ -85,20 +83,20 @@ impl PoolEntry {
         &self.pool.memory
     }
 
-    /// `None` while the cluster works for a client that is known to be waiting.
+    /// Returns since when the connection has been idle. `None` if a request is in progress and its client has not closed its side.
     fn idle_since(&self) -> Option<Instant> {
         let (since, route) = *self.activity.lock();
         (route.is_none() || self.visit.lock().has_peer_closed()).then_some(since)
     }
 
-    /// Begins the work for a request. It counts for its route until the permit is dropped.
+    /// Starts a request, or fails with 429 if its route is at the limit. The request counts toward that limit until the permit is dropped.
     pub(super) async fn begin(&self, route: RouteName) -> Result<(Busy<'_>, OwnedSemaphorePermit), Problem> {
         let most = self.pool.most / 4 * 3;
         let of_route =
             self.pool.requests.lock().entry(route).or_insert_with(|| Arc::new(Semaphore::new(most))).clone();
         if of_route.available_permits() == 0 {
             self.pool.evict_half_closed(route);
-            // The evicted tasks run on this thread, and return their permits now.
+            // The evicted tasks run on this thread, so yielding lets them return their permits.
             tokio::task::yield_now().await;
         }
         let permit = of_route.try_acquire_owned().map_err(|_| {

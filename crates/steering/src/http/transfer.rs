@@ -24,6 +24,8 @@ pub(super) async fn read_body(
     if declared.lower() > limit as u64 {
         return Err(too_large());
     }
+
+    // Without a declared length, reserve the maximum. The lease shrinks to the actual size at the end.
     let lease = budget.take(declared.exact().map_or(limit, |bytes| bytes as usize)).await;
     let (mut bytes, mut pace) = (Vec::with_capacity(declared.lower() as usize), Pace::default());
     poll_fn(|cx| {
@@ -38,11 +40,12 @@ pub(super) async fn read_body(
             pace.bytes += data.len();
             bytes.extend_from_slice(&data);
         }
-        // While the socket has unread bytes, it is the server that is slow.
+        // The minimum rate applies only if the socket has been drained. While it has unread bytes, the server is the slow side.
         ready!(pace.poll_timeout(cx, budget.is_contended() && entry.is_drained.load(Ordering::Relaxed)));
         Poll::Ready(Err(Problem::new(408, "the request body was sent too slowly")))
     })
     .await?;
+
     // Shrinking a lease always succeeds.
     let lease = budget.try_resize(lease, bytes.len()).unwrap_or_default();
     Ok((bytes, lease))

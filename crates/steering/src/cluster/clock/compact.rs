@@ -12,7 +12,7 @@ use crate::cluster::topics::TopicInPath;
 use crate::cluster::topics::asking::{WRITE_TIMEOUT, topic_in};
 use crate::problem::Problem;
 
-/// How long a follower gets to learn the high watermark. Its leader may be unreachable.
+/// How long to wait for a follower to learn the high watermark. The wait is limited because its leader may be unreachable.
 const HIGH_WATERMARK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The result of compacting a topic.
@@ -40,6 +40,8 @@ impl Cluster {
     pub async fn compact(&self, name: &str) -> Result<Compacted, Problem> {
         let topic = topic_in(&*self.newest_metadata()?, name)?;
         let logs = self.logs_of(std::slice::from_ref(&topic)).await;
+
+        // List all replicas first, so that nothing is compacted if a partition has no running leader.
         let is_running = |node: &i32| self.slot(*node).is_ok_and(|slot| slot.running().is_some());
         let mut replicas = Vec::new();
         for (&index, partition) in topic.partitions.iter() {
@@ -47,11 +49,13 @@ impl Cluster {
                 Problem::conflict(format!("{name}-{index} has no running leader; start one of its replicas"))
             };
             let end = logs.get(&(topic.id, index)).ok_or_else(no_leader)?.end;
-            // The leader comes first, because it tells its followers the high watermark.
+            // The leader comes first, because the followers learn the high watermark from it.
             let followers =
                 partition.isr.iter().copied().filter(|node| *node != partition.leader && is_running(node));
             replicas.extend([partition.leader].into_iter().chain(followers).map(|node| (node, index, end)));
         }
+
+        // Let each replica catch up with the leader's high watermark before it compacts, so that all compact the same records.
         let mut records_removed = 0;
         for (node, index, end) in replicas {
             let key = (topic.id, index);

@@ -2,12 +2,13 @@
 
 use broker::group::{ChangeCause, GroupChange};
 
-/// The kind and the text of the event for each change.
+/// Returns the kind and the text of the event for each change.
 pub(super) fn describe(
     group: &str,
     changes: &[GroupChange<'_>],
     cause: ChangeCause<'_>,
 ) -> Vec<(&'static str, String)> {
+    // The other changes in the same call distinguish cases with the same cause, such as a new member and a rejoin.
     let has_joined = changes.iter().any(|change| matches!(change, GroupChange::Joined { .. }));
     let has_left = changes.iter().any(|change| matches!(change, GroupChange::Left { .. }));
     let reason_suffix = match cause {
@@ -16,6 +17,7 @@ pub(super) fn describe(
         }
         _ => String::new(),
     };
+
     let event = |change: &GroupChange<'_>| match change {
         GroupChange::Joined { member, client } => {
             ("joined", format!("Client {client:.256} joined group {group:.256} (member {member:.256})"))

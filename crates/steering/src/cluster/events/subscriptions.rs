@@ -1,12 +1,12 @@
-//! Remembers the topics of the members that have left a group, which its coordinator forgets.
+//! Remembers the subscribed topics of members that have left a group, because the coordinator forgets them.
 //!
-//! Without them, a consumer that crashes before it commits would leave its group with no lag.
+//! Otherwise a group whose consumer crashes before its first commit would show no lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker::group::GroupChange;
 
-/// The most groups that are remembered. Beyond that, those that have not changed for the longest time are forgotten.
+/// The maximum number of groups to remember. Beyond that, the least recently changed groups are forgotten.
 const MAX_GROUPS: usize = 10_000;
 
 #[derive(Clone, Default)]
@@ -23,7 +23,7 @@ struct Topics {
 }
 
 impl Subscriptions {
-    /// A new member starts afresh, because tests often reuse a group id for other topics.
+    /// Records a change of a group's members. A join clears the former topics, because tests often reuse a group id for other topics.
     pub(super) fn note(&mut self, group: &str, changes: &[GroupChange<'_>], current: Vec<String>) {
         self.changes += 1;
         let topics = self.groups.entry(group.to_owned()).or_default();
@@ -33,7 +33,7 @@ impl Subscriptions {
         if changes.iter().any(|change| matches!(change, GroupChange::Joined { .. })) {
             topics.former.clear();
         } else if changes.iter().any(|change| matches!(change, GroupChange::Left { .. })) {
-            // A static member that has left stays subscribed until its session ends, which reports no change.
+            // Add all earlier topics, even those that are still in `current`. A static member stays subscribed after it leaves, and no change is reported when its session ends.
             topics.former.extend(before);
         }
 

@@ -1,4 +1,4 @@
-//! One expectation: its subject, and whether what was found meets it.
+//! One expectation: its subject, and the comparison of the expected and actual values.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -38,7 +38,7 @@ pub enum Amount {
 }
 
 impl Amount {
-    /// Whether every higher number meets it too.
+    /// Whether the amount is a range without an upper bound.
     pub(super) fn is_open(self) -> bool {
         matches!(self, Self::Between { at_most: None, .. })
     }
@@ -122,13 +122,13 @@ impl fmt::Display for Subject<'_> {
     }
 }
 
-/// How a subject is. `None` is unknown.
+/// The actual values of a subject. `None` means that a value is unknown.
 #[derive(Default)]
 pub(super) struct Found {
     pub(super) records: Option<i64>,
     pub(super) start: Option<i64>,
     pub(super) end: Option<i64>,
-    /// These two have an entry for each partition.
+    /// `leaders` and `isrs` have one entry per partition.
     pub(super) leaders: Vec<i32>,
     pub(super) isrs: Vec<Vec<i32>>,
     pub(super) members: Option<i64>,
@@ -144,9 +144,9 @@ pub(super) struct Found {
 }
 
 impl Expectation {
-    /// Refuses fields that do not go together.
+    /// Returns the subject of this expectation. Rejects invalid combinations of fields.
     pub(super) fn subject(&self) -> Result<Subject<'_>, Problem> {
-        // The fields that name the subject, those that say how it should be, and its states.
+        // For each kind of subject: the fields that identify it, the fields that can be checked, and its valid states. `group` comes first, because a group condition can also have a `topic`.
         let (subject, naming, checks, states): (_, &[&str], &[&str], &[&str]) = match self {
             Self { group: Some(id), .. } => (
                 Subject::Group(id),
@@ -175,6 +175,8 @@ impl Expectation {
                 ));
             }
         };
+
+        // Serializing lists the fields that are set, by their names in the API. At least one must be an expected value, and all must apply to this subject.
         let fields = json!(self);
         let set_fields = fields.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
         let set_fields: Vec<&str> =
@@ -186,6 +188,8 @@ impl Expectation {
         if set_fields.is_empty() {
             return Err(Problem::new(400, format!("no expected value was given; {supported}")));
         }
+
+        // Reject ranges that every number or no number would satisfy.
         if let Some(vague) = set_fields.iter().find(|name| fields[name] == json!({})) {
             return Err(Problem::invalid(vague, "a range needs atLeast or atMost"));
         }
@@ -195,6 +199,7 @@ impl Expectation {
         if let Some(empty) = set_fields.iter().find(|name| is_empty(&fields[name])) {
             return Err(Problem::invalid(empty, "atLeast must not exceed atMost"));
         }
+
         if self.partition.is_some() && self.topic.is_none() {
             return Err(Problem::invalid("partition", "partition requires topic"));
         }
@@ -205,13 +210,14 @@ impl Expectation {
                 "with group, topic applies only to lag, committed and reading",
             ));
         }
+
         match self.state.as_deref().filter(|state| !states.contains(state)) {
             Some(state) => Err(Problem::invalid("state", unknown(state, "not a valid state", states))),
             None => Ok(subject),
         }
     }
 
-    /// The values of the named fields, and a text for each that is not as expected.
+    /// Returns the actual value of each field that the expectation sets, and a message for each mismatch.
     pub(super) fn compare(&self, found: &Found) -> (Value, Vec<String>) {
         let (mut values, mut misses) = (Map::new(), Vec::new());
         let mut record_field = |name: &str, expected: Value, value: Value, holds: bool| {
@@ -227,6 +233,7 @@ impl Expectation {
             }
             values.insert(name.to_owned(), value);
         };
+
         for (name, expected, number) in [
             ("records", self.records, found.records),
             ("start", self.start, found.start),
@@ -241,6 +248,8 @@ impl Expectation {
                 record_field(name, json!(expected), json!(number), number.is_some_and(|number| expected.has(number)));
             }
         }
+
+        // The leader and the ISR must match in every selected partition.
         if let Some(expected) = self.leader {
             record_field(
                 "leader",
@@ -254,6 +263,7 @@ impl Expectation {
                 found.isrs.iter().map(|isr| isr.iter().copied().collect()).collect();
             record_field("isr", json!(expected), one_or_all(&isrs), isrs.iter().all(|isr| isr == expected));
         }
+
         if let Some(expected) = self.reading {
             let is_reading = found.not_reading.is_none();
             record_field("reading", json!(expected), json!(is_reading), is_reading == expected);
@@ -265,7 +275,7 @@ impl Expectation {
     }
 }
 
-/// The value of all partitions if they agree, or else that of each.
+/// Returns a single value if all partitions agree, and otherwise an array with the value of each.
 fn one_or_all<T: PartialEq + Serialize>(values: &[T]) -> Value {
     match values.first().filter(|first| values.iter().all(|value| value == *first)) {
         Some(first) => json!(first),

@@ -6,7 +6,7 @@ use super::expectation::Subject;
 use crate::cluster::Cluster;
 use crate::cluster::journal::RequestFilter;
 
-/// How many of each are shown.
+/// The maximum length of each list of requests or events.
 const MAX_SHOWN: usize = 10;
 
 fn last<T>(all: &[T]) -> &[T] {
@@ -14,7 +14,7 @@ fn last<T>(all: &[T]) -> &[T] {
 }
 
 impl Cluster {
-    /// The last requests about a subject, those that come nearest without being about it, and the last events.
+    /// Returns the latest requests about a subject, the other requests that come closest to matching it, and the latest events.
     pub(super) fn explain(&self, subject: Subject<'_>) -> Value {
         let conditions = match subject {
             Subject::Topic(topic) => json!({"topic": topic}),
@@ -25,10 +25,12 @@ impl Cluster {
             Subject::Rule(id) => self.rule(id).map_or_else(|_| json!({}), |rule| json!(rule.when)),
         };
         let mut conditions = conditions.as_object().cloned().unwrap_or_default();
-        // The request log has no keys, so show the requests that could have had the key.
+        // The request log does not store record keys, so show all Produce requests that meet the other conditions.
         if conditions.remove("key").is_some() {
             conditions.insert("api".to_owned(), json!("Produce"));
         }
+
+        // Each condition also becomes a filter of its own, so that the other requests can be ranked by how many they meet.
         let filter = |conditions| serde_json::from_value::<RequestFilter>(conditions).unwrap_or_default();
         let each: Vec<_> = conditions.iter().map(|(name, value)| filter(json!({name: value}))).collect();
         let [requests, nearest] = self.requests_near(&filter(conditions.into()), &each, MAX_SHOWN);

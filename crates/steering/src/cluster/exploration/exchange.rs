@@ -1,8 +1,8 @@
 //! The files through which `minikafka explore` and the clusters of one run communicate.
 //!
-//! The directory has the [`Plan`], and a log of [`Entry`] lines for each cluster. A cluster locks its log while it runs. Both
-//! sides are the same release, so these types are not a stable interface. The exception is [`Event::Failed`], which kits
-//! write to a log of their own if a test fails after its cluster has stopped.
+//! The directory contains the [`Plan`], and a log of [`Entry`] lines for each cluster. A cluster locks its log while it runs.
+//!
+//! Both sides are from the same release, so these types are not a stable interface. The exception is [`Event::Failed`], which a test kit writes to its own log if a test fails after its cluster has stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,13 +15,13 @@ use crate::cluster::rules::Rule;
 pub const VARIABLE: &str = "MINIKAFKA_EXPLORE";
 /// The file name of the plan.
 pub const PLAN_FILE: &str = "plan.json";
-/// If a file with this name exists, the tests that share a cluster count as the whole command.
+/// If a file with this name exists, tests that share a cluster are ignored, and the whole command counts as one test.
 pub const WHOLE_COMMAND_FILE: &str = "whole-command";
 /// The file extension of the logs.
 pub const LOG_EXTENSION: &str = "jsonl";
-/// The name of the test that a cluster runs until a kit names one.
+/// The test name that a cluster uses until a test kit reports one.
 pub const WHOLE_COMMAND: &str = "(whole command)";
-/// The most time that an application gets to recover from a fault.
+/// The maximum time that an application gets to recover from a fault.
 pub const LONG_RECOVERY: Duration = Duration::from_secs(15);
 
 /// The fault of each test, by name.
@@ -36,7 +36,7 @@ pub struct Injection {
     pub recovery: Duration,
     /// How far the test gets without a fault.
     pub baseline: Progress,
-    /// The commits and members of the groups that are still running when the test ends without a fault.
+    /// The commits and members of the groups that are still running at the end of the test, in a run without a fault.
     pub running: Progress,
 }
 
@@ -64,29 +64,29 @@ pub type Entry = (String, Event);
 /// A step in the life of a test.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Event {
-    /// It began, with the kit for this language.
+    /// The test began. The value is the language of its kit.
     Began(String),
-    /// Its fault fired for a request with this client id.
+    /// The test's fault fired for a request with this client id.
     Fired(String),
-    /// After its fault had fired, it looked at that fault's topic through the control API.
+    /// After its fault had fired, the test inspected the affected topic through the control API.
     Checked,
-    /// Its cluster was started apart from it.
+    /// The test uses a cluster that was started separately.
     Shared,
-    /// It injected a fault itself.
+    /// The test injected a fault itself.
     OwnFault,
     /// Another test used the cluster at the same time.
     Overlapped,
-    /// What it did since its beginning or the last reset.
+    /// The test's activity since it began, or since the last reset.
     Observed(Observation),
     /// The application finished its work only after the test had failed.
     CaughtUp,
-    /// It passed.
+    /// The test passed.
     Passed,
-    /// It failed with this message, which may be empty.
+    /// The test failed with this message, which may be empty.
     Failed(String),
 }
 
-/// What a cluster saw of a test.
+/// The activity of a test, as observed by its cluster.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Observation {
     /// The broker ids, in the order of the bootstrap addresses.
@@ -110,14 +110,14 @@ impl Observation {
     }
 }
 
-/// What a group has done during a test, and its state at the end.
+/// A group's progress during a test, and its state at the end.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Consumed {
     /// How far its committed offsets have advanced.
     pub committed: i64,
     /// The number of its members.
     pub members: i64,
-    /// Whether it has members, and their client ids have open connections that have fetched.
+    /// Whether the client id of any member has fetched on a connection that is still open.
     pub is_running: bool,
     /// Its lag, if that is known.
     pub lag: Option<i64>,
@@ -133,9 +133,9 @@ pub struct Request {
     pub api: String,
     /// The client id.
     pub client: String,
-    /// The first group.
+    /// The first group named in the request.
     pub group: Option<String>,
-    /// The first transactional id.
+    /// The first transactional id named in the request.
     pub transactional_id: Option<String>,
     /// The topics, each with the known offsets by partition.
     pub topics: BTreeMap<String, BTreeMap<i32, i64>>,
@@ -143,7 +143,7 @@ pub struct Request {
     pub weak_acks: Option<i16>,
     /// Whether it is a Fetch request with `isolation.level=read_uncommitted`.
     pub reads_uncommitted: bool,
-    /// A number for its connection.
+    /// Identifies the request's connection.
     pub connection: usize,
     /// When it arrived, in milliseconds.
     pub time: i64,
@@ -155,12 +155,12 @@ pub struct Request {
     pub has_failed: bool,
 }
 
-/// What a test wrote to a topic.
+/// A summary of the records that a test wrote to a topic.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Written {
-    /// The committed records.
+    /// The number of committed records.
     pub records: i64,
-    /// How many of them repeat the key and value of another one.
+    /// The number of committed records that repeat the key and value of another record.
     pub duplicates: i64,
     /// Whether a transaction is still open.
     pub has_open_transaction: bool,

@@ -24,7 +24,7 @@ use crate::cluster::topics::asking::Logs;
 /// How many batches of a topic are listed in [`Written::without_idempotence`].
 const MAX_LISTED_BATCHES: usize = 1000;
 
-/// The state in which a test found the cluster.
+/// The state of the cluster when a test began.
 #[derive(Clone, Default)]
 pub(super) struct Origin {
     next_request: u64,
@@ -41,7 +41,7 @@ pub(super) struct Work {
 }
 
 impl Work {
-    /// Takes in a later count, which lacks whatever has been deleted meanwhile.
+    /// Merges in a later count. The later count lacks anything that was deleted in between, so the higher numbers are kept.
     pub(super) fn update(&mut self, later: Self) {
         for (topic, written) in later.topics {
             if self.topics.get(&topic).is_none_or(|earlier| earlier.records <= written.records) {
@@ -49,7 +49,7 @@ impl Work {
             }
         }
 
-        // A group that has been deleted has no members.
+        // A group that is missing from the later count has been deleted, so it has no members.
         self.groups.values_mut().for_each(|group| (group.members, group.is_running) = (0, false));
         for (id, group) in later.groups {
             let earlier = self.groups.get(&id).map_or(group.committed, |earlier| earlier.committed);
@@ -101,9 +101,11 @@ impl Cluster {
         Work { topics: read_blocking(count).await.unwrap_or_default(), groups }
     }
 
-    /// `work` is what was counted before deletions.
+    /// Summarizes the test's activity since `origin`. `work` is the work that was counted before deletions.
     pub(super) async fn observe_since(&self, origin: &Origin, mut work: Work) -> Observation {
         work.update(self.work_since(origin).await);
+
+        // A topic that was deleted and recreated has several ids, so add up the counts by name.
         let mut topics = BTreeMap::<_, Written>::new();
         for ((name, _), written) in work.topics {
             let sum = topics.entry(name).or_insert(Written { is_replicated: true, ..Written::default() });
@@ -120,7 +122,7 @@ impl Cluster {
         let (entries, _) = self.journal.find(&Query { since: origin.next_request, ..Query::default() });
         let entries: BTreeMap<u64, &Entry> = entries.iter().map(|entry| (entry.seq, entry)).collect();
 
-        // The request log has only Kafka's requests. One entry stands for all reads of a schema.
+        // The request log has only Kafka requests. Add one entry that stands for all schema reads from the Schema Registry.
         let has_read_schema = self.schemas.reads.load(Ordering::Relaxed) > origin.schema_reads;
         let read = has_read_schema
             .then(|| Request { api: RegistryApi::GetSchema.name().to_owned(), ..Request::default() });
@@ -153,7 +155,7 @@ impl Cluster {
     }
 }
 
-/// The sum of a group's committed offsets. A client can commit any number, so the end of the log bounds each.
+/// Returns the sum of a group's committed offsets. A client can commit any number, so each is capped at the end of its log.
 fn committed(group: &GroupView) -> i64 {
     group.offsets.iter().filter_map(|at| Some(at.committed?.min(at.end?).max(0))).sum()
 }
@@ -168,7 +170,7 @@ fn request(entry: &Entry, view: RequestView) -> Request {
         topics: topics.into_iter().map(|topic| (topic.topic, topic.offsets)).collect(),
         weak_acks: entry.weak_acks,
         reads_uncommitted: entry.reads_uncommitted,
-        // The entries of the request log keep this address from being reused.
+        // The request log's weak references keep this address from being reused for another connection.
         connection: entry.connection.as_ptr().addr(),
         time,
         node,
@@ -182,7 +184,7 @@ fn written(topic: &TopicImage, logs: &Logs, origin: &Origin) -> Written {
     let mut written = Written { is_replicated, ..Written::default() };
     let (hasher, mut seen) = (RandomState::new(), HashSet::new());
     for (partition, log) in logs.range((topic.id, 0)..=(topic.id, i32::MAX)) {
-        // Records that retention has deleted meanwhile were written all the same.
+        // Records that retention has deleted since the test began still count as written.
         let first = origin.end_offsets.get(partition).copied().unwrap_or(0);
         let from = log.start.max(first);
         written.records += from - first;

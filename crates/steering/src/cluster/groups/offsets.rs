@@ -76,6 +76,8 @@ impl Cluster {
     /// Sets committed offsets, or the start offsets of a share group. Creates the group if it does not exist.
     pub async fn set_offsets(&self, id: &str, new: &NewOffsets) -> Result<GroupView, Problem> {
         let offsets = self.resolve_offsets(&new.offsets).await?;
+
+        // Retry if a member joins between the removal of the members and the write.
         let mut changes = Changes::within(self, WRITE_TIMEOUT);
         loop {
             let (coordinator, seen) = self.existing_or_new_group(id).await?;
@@ -88,6 +90,7 @@ impl Cluster {
                 // Otherwise a removed aiokafka member overwrites the new offsets with its old positions.
                 self.refuse_stale_commits(id);
             }
+
             let write = |broker| write_offsets(broker, id.to_owned(), seen, offsets.clone());
             let error = self.ask_node(coordinator, WRITE_TIMEOUT, write).await?;
             let error = error.map_err(|error| Problem::conflict(error.to_string()))?;
@@ -97,6 +100,7 @@ impl Cluster {
                 break;
             }
         }
+
         let each = offsets.iter().flat_map(|(topic, offsets)| {
             offsets.iter().map(move |(partition, offset)| format!("{topic}-{partition} to {offset}"))
         });
@@ -119,10 +123,13 @@ impl Cluster {
                 Some(index) => check_partition(&topic, index).map(|()| vec![index]).map_err(in_entry)?,
                 None => topic.partitions.keys().copied().collect(),
             };
+
+            // Look up the logs of each topic only once, at its first entry.
             let of_topic = offsets.entry(entry.topic.clone()).or_default();
             if of_topic.is_empty() {
                 logs.extend(self.logs_of(std::slice::from_ref(&topic)).await);
             }
+
             for index in partitions {
                 let name = format!("{}-{index}", entry.topic);
                 let offset = match (entry.offset, logs.get(&(topic.id, index))) {
@@ -144,7 +151,7 @@ impl Cluster {
         Ok(offsets)
     }
 
-    /// The coordinator of a group that need not exist, and what it knows.
+    /// Returns the node id of a group's coordinator, and the group's state, which is empty if the group does not exist.
     async fn existing_or_new_group(&self, id: &str) -> Result<(i32, SeenGroup), Problem> {
         let mut changes = Changes::within(self, WRITE_TIMEOUT);
         loop {
@@ -154,7 +161,8 @@ impl Cluster {
             if let Some(seen) = seen.await? {
                 return Ok(seen);
             }
-            // The first FindCoordinator request creates the offsets topic.
+
+            // The offsets topic does not exist yet. A FindCoordinator request creates it.
             let node = self.brokers().next().map(|(slot, _)| slot.id());
             let node = node.ok_or_else(|| Problem::conflict("no node is running; start one"))?;
             let request = FindCoordinatorRequest::default().with_key(id.to_owned().into());
@@ -179,6 +187,7 @@ async fn write_offsets(
     if let Err(error) = broker.expire_members(&id, &members).await {
         return Ok(error);
     }
+
     let codes: Vec<i16> = if seen.kind == "share" {
         let response = broker.request(0, share_request(id, offsets)).await?;
         let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);

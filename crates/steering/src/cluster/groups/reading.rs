@@ -1,8 +1,8 @@
 //! Decides whether a group is reading, so that it cannot miss the next record even with `auto.offset.reset=latest`.
 //!
-//! A member of a stable group must still look up its positions. A successful fetch after the assignment shows that it has.
-//! Fetch requests name no group, so they are matched by client id. Unrelated consumers often share a default client id: if
-//! N groups have assigned a partition to the same client id, N open connections must have fetched it.
+//! Even in a stable group, a member must first look up its positions. A successful fetch after the assignment proves that it has done so.
+//!
+//! Fetch requests do not name a group, so they are matched by client id. Unrelated consumers often share a default client id, so if N groups have assigned a partition to the same client id, N open connections must have fetched it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,24 +15,24 @@ use protocol::versions::ApiKey;
 use crate::cluster::Cluster;
 use crate::problem::Problem;
 
-/// A number for each topic, partition and client id.
+/// The number of consumers by topic, partition and client id.
 type Readers = BTreeMap<(String, i32, String), usize>;
 
 /// Whether a group is reading.
 pub(in crate::cluster) enum Reading {
     Yes,
-    /// With the reason.
+    /// The group is not reading, for this reason.
     No(String),
-    /// Not yet: the coordinator hands out partitions with the next heartbeats. With the reason.
+    /// The group is not reading yet, for this reason. The coordinator will assign partitions with the next heartbeats.
     Assigning(String),
     /// The group is stable, but subscribes to no existing topic.
     NoTopics,
-    /// The request log is incomplete. With an explanation.
+    /// The request log is too incomplete to decide. The text explains why.
     Unknown(String),
 }
 
 impl Cluster {
-    /// Whether a group is reading all its topics, or the given topic or partition.
+    /// Returns whether a group is reading all its topics, or only the specified topic or partition.
     pub(in crate::cluster) async fn reading(
         &self,
         id: &str,
@@ -40,12 +40,14 @@ impl Cluster {
         partition: Option<i32>,
     ) -> Result<Reading, Problem> {
         let (coordinator, mut seen) = self.seen_group(id).await?;
-        // A classic group's own assignor may leave partitions out for good, and a streams group may lack its topics.
+        // Only an assignment by the coordinator is sure to come. The assignor of a classic group may leave partitions unassigned permanently, and a streams group that is `NotReady` may lack its topics.
         let will_assign = seen.kind != "classic" && seen.state != "NotReady";
         let unassigned = if will_assign { Reading::Assigning } else { Reading::No };
         if seen.state != "Stable" {
             return Ok(unassigned(format!("the group is {}", seen.state)));
         }
+
+        // Every selected partition must be assigned. Collect the client id that has to fetch each one.
         let owners: BTreeMap<_, _> =
             assigned(&seen).map(|(topic, index, client)| ((topic, index), client)).collect();
         let names: BTreeSet<&str> = match topic {
@@ -66,10 +68,12 @@ impl Cluster {
         if needed.is_empty() {
             return Ok(Reading::NoTopics);
         }
+
         if seen.kind != "share" {
             return self.fetched_since(id, needed, seen.assigned_at).await;
         }
-        // The broker keeps the positions of a share group.
+
+        // The broker keeps the positions of a share group, so it is enough that each partition has a start offset.
         let described = self.share_offsets(coordinator, id, &mut seen).await;
         described.ok_or_else(|| Problem::conflict("a share coordinator is unavailable"))?;
         let unset = needed
@@ -81,13 +85,16 @@ impl Cluster {
         }))
     }
 
+    /// Checks that the consumers in `needed` have fetched their partitions since the request with the sequence number `since`.
     async fn fetched_since(&self, id: &str, mut needed: Readers, since: u64) -> Result<Reading, Problem> {
+        // Another group's consumer with the same client id and partition looks the same in the log, so require one more connection for each.
         for other in self.group_ids().await.into_iter().filter(|other| other != id) {
             let seen = self.seen_group(&other).await.ok().filter(|(_, seen)| seen.kind != "share");
             for reader in seen.iter().flat_map(|(_, seen)| assigned(seen)) {
                 needed.entry(reader).and_modify(|count| *count += 1);
             }
         }
+
         let selector = Selector { apis: Some(vec![ApiKey::FETCH]), ..Selector::default() };
         let (journal, query) = (self.journal.clone(), Query { selector, since, ..Query::default() });
         read_blocking(move || {
@@ -101,6 +108,8 @@ impl Cluster {
                     "{count} groups read {topic}-{index} as client {client}, and not all have fetched it"
                 ),
             };
+
+            // A missing fetch proves nothing if the request log has lost entries.
             let is_cut = fetches.iter().any(|fetch| fetch.is_cut() && fetch.client() == client);
             if is_cut || journal.count(&query).1.is_some() {
                 let doubt = "reading is unknown, because the request log has dropped or truncated entries";
@@ -120,10 +129,7 @@ fn assigned(group: &SeenGroup) -> impl Iterator<Item = (String, i32, String)> {
     })
 }
 
-/// Counts the open connections whose latest fetch of each partition has succeeded. After an error, such as that for a deleted
-/// topic, a consumer may have to look up its position again.
-///
-/// A consumer has a connection to each node, and leaders move, so the counts of different nodes are not added up.
+/// Counts, for each partition and client id, the open connections whose latest fetch of that partition succeeded. An error cancels earlier successes, because the consumer may have to look up its position again, for example after its topic was deleted.
 fn connections(fetches: &[Entry]) -> Readers {
     let is_served = |fetch: &Entry| fetch.ending.is_some() || fetch.is_parked();
     let mut by_node = BTreeMap::<_, BTreeSet<_>>::new();
@@ -138,6 +144,8 @@ fn connections(fetches: &[Entry]) -> Readers {
             }
         }
     }
+
+    // Take the maximum over the nodes, not the sum. A consumer has a connection to each node, and would be counted twice after a leader change.
     let mut readers = Readers::new();
     for ((topic, index, client, _), connections) in by_node {
         let most = readers.entry((topic.to_owned(), index, client.to_owned())).or_default();

@@ -11,9 +11,9 @@ use utoipa::ToSchema;
 
 use crate::problem::{Problem, unknown};
 
-/// The most bytes of a name. The journal keeps no longer ones.
+/// The maximum length of a name. The request log does not store longer names.
 const NAME_BYTES: usize = 255;
-/// The most bytes of a key in a rule.
+/// The maximum length of a record key in a rule.
 const KEY_BYTES: usize = 4096;
 
 /// Selects requests. Every field that is set must match, and a trailing `*` matches a prefix.
@@ -49,7 +49,7 @@ pub struct When {
 }
 
 impl When {
-    /// All conditions except `key`, which only narrows the APIs here. A problem names its field without a path.
+    /// Validates the conditions and converts them to a selector. `key` is not part of the selector, and only restricts it to Produce. An error names the bare field, without a prefix such as `when.`.
     pub(in crate::cluster) fn selector(&self) -> Result<Selector, Problem> {
         if self.partition.is_some_and(|partition| partition < 0) {
             return Err(Problem::invalid("partition", "a partition number must not be negative"));
@@ -60,6 +60,7 @@ impl When {
                 format!("a key must not exceed {KEY_BYTES} bytes; match a prefix with *"),
             ));
         }
+
         let pattern = |field, name: &Option<String>| match name {
             Some(name) if name.len() > NAME_BYTES => {
                 Err(Problem::invalid(field, format!("a name must not exceed {NAME_BYTES} bytes")))
@@ -83,6 +84,8 @@ impl When {
             topic: pattern("topic", &self.topic)?,
             partition: self.partition,
         };
+
+        // Restrict the selector to the APIs that have each field. If none is left, no request could ever match.
         let mut require = |field, is_set: bool, has: fn(i16) -> bool| {
             if !is_set || narrow_apis(&mut selector, has) {
                 return Ok(());
@@ -108,7 +111,7 @@ pub(in crate::cluster) fn narrow_apis(selector: &mut Selector, can_match: impl F
     !apis.is_empty()
 }
 
-/// The keys of the APIs that a list of names stands for.
+/// Returns the API keys that match a comma-separated list of names or prefixes.
 pub(super) fn api_keys(names: &str) -> Result<Vec<i16>, String> {
     let mut keys = BTreeSet::new();
     for name in names.split(',') {
@@ -122,7 +125,7 @@ pub(super) fn api_keys(names: &str) -> Result<Vec<i16>, String> {
     Ok(keys.into_iter().collect())
 }
 
-/// The error with this name.
+/// Returns the error code with this name.
 pub(in crate::cluster) fn error_code(name: &str) -> Result<ErrorCode, String> {
     let names = refusals::errors().map(ErrorCode::name);
     refusals::error_code(name).ok_or_else(|| unknown(name, "not a Kafka error", names))

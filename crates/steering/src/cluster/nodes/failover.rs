@@ -1,4 +1,4 @@
-//! Waits until the partitions have working leaders again after a node has ended or returned.
+//! Waits until the partitions have working leaders again after a node has gone down or come back.
 //!
 //! Being elected is not enough. After an unclean election, a leader first compares its log with those of the other replicas, and
 //! may pass the leadership on. A coordinator first loads its partition.
@@ -20,8 +20,7 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 const OBSTRUCTED_TIMEOUT: Duration = Duration::from_secs(7);
 
 impl Cluster {
-    /// Waits for the failover that `began`. Returns a warning if other faults have kept it from completing, which the test may
-    /// well intend.
+    /// Waits for the failover that started at `began`. If other faults prevent it, which the test may intend, this returns a warning instead of an error.
     pub(super) async fn wait_for_failover(&self, began: Instant) -> Result<Option<String>, Problem> {
         let mut changes = Changes::within(self, FAILOVER_TIMEOUT);
         while self.brokers().next().is_some() && !self.has_failed_over() {
@@ -51,7 +50,7 @@ impl Cluster {
             && brokers.iter().all(|(slot, _)| reflects(&decided, slot.id(), true))
             && all_agree()
             && brokers.iter().all(|(_, broker)| broker.serves_all_it_leads())
-            // A leadership may have moved to a broker that was already checked.
+            // Compare again, because a leadership may have moved to a broker that was already checked.
             && all_agree()
     }
 
@@ -65,8 +64,7 @@ impl Cluster {
     }
 }
 
-/// Whether the metadata shows that a node is up or down, and has the elections that follow from that. In ZooKeeper mode, those
-/// can come later.
+/// Whether the metadata shows a node as up or down, according to `is_up`, and includes the resulting leader elections. In ZooKeeper mode, the elections can come in a later change.
 pub(super) fn reflects(image: &MetadataImage, node: i32, is_up: bool) -> bool {
     let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
     broker::is_in_metadata(image, node) == is_up
@@ -76,7 +74,7 @@ pub(super) fn reflects(image: &MetadataImage, node: i32, is_up: bool) -> bool {
         })
 }
 
-/// Compares the partitions that both images have.
+/// Whether the partitions that exist in both images have the same leaders.
 fn has_same_leaders(one: &MetadataImage, other: &MetadataImage) -> bool {
     one.topics.iter().all(|topic| {
         topic.partitions.iter().all(|(index, partition)| {

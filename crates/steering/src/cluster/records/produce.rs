@@ -1,4 +1,4 @@
-//! Writes records as a producer with acks=all does: Produce requests, at the leader of each partition.
+//! Writes records like a producer with acks=all, by sending Produce requests to the leader of each partition.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -21,11 +21,11 @@ use crate::cluster::topics::asking::{check_partition, topic_in};
 use crate::cluster::topics::check_code;
 use crate::problem::Problem;
 
-/// The most records of a request.
+/// The maximum number of records in a request.
 const RECORDS_MAX: usize = 100_000;
 /// How long a batch waits for the in-sync replicas.
 const TIMEOUT_MS: i32 = 5_000;
-/// The errors that a leader returns only before it appends. Others, even NOT_LEADER_OR_FOLLOWER, can also come afterwards.
+/// The errors that prove that the leader has not appended the batch. Others, even NOT_LEADER_OR_FOLLOWER, can also occur after the append.
 const REJECTIONS: [ErrorCode; 6] = [
     ErrorCode::CORRUPT_MESSAGE,
     ErrorCode::INVALID_RECORD,
@@ -162,10 +162,12 @@ impl Batching<'_> {
         let values = values.collect::<Result<Vec<_>, _>>()?;
         let headers: Vec<_> =
             headers.zip(&values).map(|(h, value)| (h.key.as_bytes(), value.as_deref())).collect();
+
         let timestamp = record.timestamp.unwrap_or(self.now_ms);
         if timestamp < 0 {
             return Err(Problem::invalid("timestamp", "a timestamp cannot be negative"));
         }
+
         let count = i32::try_from(self.topic.partitions.len()).unwrap_or(i32::MAX).max(1);
         let partition = match (record.partition, &key) {
             (Some(partition), _) => partition,
@@ -176,6 +178,8 @@ impl Batching<'_> {
             }
         };
         check_partition(self.topic, partition)?;
+
+        // The size is an upper bound, computed with the largest offset and timestamp deltas. A record that exceeds the limit by itself gets its own batch, and the leader decides whether to accept it.
         let data = RecordData { key: key.as_deref(), value: value.as_deref(), headers: &headers };
         let (size, batches) =
             (record_size(i32::MAX, i64::MAX, &data), self.batches.entry(partition).or_default());
@@ -191,9 +195,9 @@ impl Batching<'_> {
 }
 
 impl Cluster {
-    /// Writes records, and waits until all in-sync replicas have them. If some cannot be written, the `context` of the problem
-    /// has the outcome of each. A problem without a `context` means that nothing was written.
+    /// Writes records, and waits until all in-sync replicas have them. If some cannot be written, the `context` of the problem has the outcome of each record. A problem without a `context` means that nothing was written.
     pub async fn produce(&self, topic: &str, records: &[NewRecord]) -> Result<Produced, Problem> {
+        // Keep rules from moving the topic's leaders during the write. Read the metadata again afterwards, because a move may have been in progress.
         let topic_id = topic_in(&*self.newest_metadata()?, topic)?.id;
         let _no_moves = self.leader_moves.prevent([topic_id].into()).await;
         let configs = self.newest_broker()?.topic_configs(topic);
@@ -201,6 +205,8 @@ impl Cluster {
         if broker::reads::is_internal(&topic.name) {
             return Err(Problem::invalid("topic", "cannot produce to an internal topic"));
         }
+
+        // Build all batches before sending any, so that an invalid record fails the request before anything is written.
         let limits =
             configs.iter().filter(|config| matches!(&*config.name, "max.message.bytes" | "segment.bytes"));
         let batch_bytes =
@@ -218,6 +224,8 @@ impl Cluster {
                 .add(position, record)
                 .map_err(|error| Problem { field: error.field.map(named), ..error })?;
         }
+
+        // Write the partitions concurrently. A failure in one does not stop the others.
         let written = batching
             .batches
             .into_iter()
@@ -257,7 +265,7 @@ impl Cluster {
         (done, None)
     }
 
-    /// Returns the place of the first record.
+    /// Sends one batch to the partition's leader. Returns the partition and offset of its first record.
     async fn append_batch(
         &self,
         topic: &TopicImage,
@@ -270,6 +278,7 @@ impl Cluster {
         if !self.brokers().any(|(slot, _)| slot.id() == leader) {
             return Err(unsent(&format!("node {leader} is not running")));
         }
+
         let data =
             PartitionProduceData::default().with_index(partition).with_records(Some(batch.build().freeze()));
         let data = TopicProduceData::default()
@@ -277,6 +286,8 @@ impl Cluster {
             .with_partition_data(vec![data]);
         let request =
             ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![data]);
+
+        // Once the request is sent, the outcome of a failure is unknown, unless the error is one of `REJECTIONS`.
         let unknown = |problem| (Outcome::Unknown, problem);
         let response = self.request_at(leader, 9, request).await.map_err(unknown)?;
         let result = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
@@ -287,6 +298,7 @@ impl Cluster {
             let is_rejected = REJECTIONS.contains(&ErrorCode(result.error_code));
             (if is_rejected { Outcome::NotWritten } else { Outcome::Unknown }, problem)
         })?;
+
         let log_append_time = Some(result.log_append_time_ms).filter(|time| *time >= 0);
         Ok(RecordPlace { partition, offset: result.base_offset, log_append_time })
     }

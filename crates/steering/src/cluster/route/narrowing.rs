@@ -1,4 +1,4 @@
-//! Recognizes a body that asks a destructive route to affect less than it does.
+//! Recognizes a request body that tries to restrict a destructive route to a part of its target.
 //!
 //! Routes without a body ignore one, and released clients rely on that. But ignoring `{"id":"r1"}` would delete every rule.
 
@@ -7,11 +7,11 @@ use serde_json::Value;
 use crate::cluster::Cluster;
 use crate::problem::Problem;
 
-/// How a body could select a part of what a route destroys.
+/// The ways in which a body could select only a part of what a route deletes.
 pub(crate) struct Narrowing {
     /// Field names, in lower case and singular.
     pub(crate) fields: &'static [&'static str],
-    /// The names of the parts, which select them wherever they stand in a body.
+    /// Returns the names of the parts, such as rule ids. Such a name counts as a selection anywhere in a body.
     pub(crate) names: fn(&Cluster) -> Vec<String>,
     /// What the route destroys, and what to call instead.
     pub(crate) remedy: &'static str,
@@ -33,7 +33,7 @@ const SELECTORS: [&str; 11] = [
 ];
 
 impl Narrowing {
-    /// For a route whose target has parts without names.
+    /// Creates a narrowing that checks only field names, for a route whose target has no named parts.
     pub(crate) const fn by_fields(fields: &'static [&'static str], remedy: &'static str) -> Self {
         Self { fields, names: |_| Vec::new(), remedy }
     }
@@ -45,7 +45,7 @@ impl Narrowing {
         Err(Problem::new(400, format!("this route takes no body, and {}", self.remedy)))
     }
 
-    /// A list can only be meant as a selection, even if its items no longer exist.
+    /// Whether the body selects a part. A non-empty array always does, even if its items name nothing that exists.
     fn is_narrowed(&self, body: &Value, names: &[String]) -> bool {
         body.as_array().is_some_and(|items| !items.is_empty()) || self.names_part(body, names)
     }

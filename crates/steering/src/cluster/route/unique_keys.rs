@@ -7,7 +7,7 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-/// Any JSON value in which no object gives a key two different values. It holds the value if that is a scalar.
+/// Deserializes any JSON value, but fails if an object has two different values for one key. It keeps only scalar values, so a repeated key with an object or an array always fails.
 pub(super) struct UniqueKeys(Option<Value>);
 
 impl<'de> Deserialize<'de> for UniqueKeys {

@@ -1,4 +1,4 @@
-//! Puts an error into some partitions of a response that is already written.
+//! Injects an error into some partitions of an already encoded response.
 
 use broker::refusals::{Partitions, note_part};
 use bytes::Bytes;
@@ -9,8 +9,7 @@ use protocol::response_parts::{Part, Scope};
 use protocol::versions::ApiKey;
 use protocol::{Encodable, ErrorCode, Request, guard};
 
-/// Fails the selected partitions in `response`, which begins with its size field. `None` leaves it as it is: the API cannot fail
-/// in part, or the version is older than the codec's.
+/// Fails the selected partitions in `response`, which begins with its size field. Returns `None` and leaves the response unchanged if the API does not support a partial failure, or if the version is too old for the codec.
 pub(super) fn fail_partitions(
     header: &HeaderView,
     response: &mut [u8],
@@ -18,6 +17,7 @@ pub(super) fn fail_partitions(
     is_selected: Partitions<'_>,
     image: &MetadataImage,
 ) -> Option<()> {
+    // Also report each injected error, so that the request log shows it.
     let fails = |topic: &str, index| {
         let fails = is_selected(topic, index);
         if fails {
@@ -26,6 +26,7 @@ pub(super) fn fail_partitions(
         }
         fails
     };
+
     match header.api_key {
         ApiKey::PRODUCE => amend::<ProduceRequest>(header.api_version, response, |response| {
             for topic in &mut response.responses {
@@ -49,7 +50,7 @@ pub(super) fn fail_partitions(
     }
 }
 
-/// `change` sets only fields of a fixed size, so the body keeps its place.
+/// Decodes the response, applies `change`, and encodes it again in place. `change` must set only fixed-size fields, so that the length stays the same.
 fn amend<Q: Request<Response: Encodable>>(
     version: i16,
     response: &mut [u8],

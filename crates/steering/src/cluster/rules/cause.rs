@@ -16,7 +16,7 @@ use utoipa::ToSchema;
 use crate::cluster::Cluster;
 use crate::cluster::node_state::NodeState;
 
-/// Longer than the session of a `dev` broker, so that its partitions fail over.
+/// How long a broker stays frozen. This exceeds the session timeout of a `dev` broker, so that its partitions fail over.
 const FREEZE_TIME: Duration = Duration::from_secs(3);
 
 /// An incident in the cluster, just before a request is processed.
@@ -47,7 +47,7 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// Whether the requests of an API name what this incident needs.
+    /// Whether this incident can be triggered by requests of an API. For example, a leader move needs a request that names partitions.
     pub(super) fn applies_to(self, api: i16) -> bool {
         let kinds = subject_kinds(api);
         match self {
@@ -87,7 +87,7 @@ impl Affected {
 }
 
 impl Cluster {
-    /// Causes an incident for a request that `node` has received. `None` if the cluster's state does not allow it.
+    /// Causes an incident for a request that `node` has received. Returns `None` if the cluster's state does not allow it.
     pub(super) async fn cause(
         self: &Arc<Self>,
         cause: Cause,
@@ -123,6 +123,7 @@ impl Cluster {
                 self.runtime.spawn(self.clone().thaw_later(node, rule_deleted.clone()));
                 Some(())
             }
+            // These affect only the request or its connection, which the caller handles.
             Cause::BootstrapOutage | Cause::FirstContactOutage | Cause::ShortFetch => Some(()),
             Cause::RegistryOutage => None,
         }
@@ -135,8 +136,7 @@ impl Cluster {
         }
     }
 
-    /// Whether the outage of a bootstrap server does not affect a request, such as one whose sender has got metadata from
-    /// another node.
+    /// Whether a request is exempt from a simulated outage of a bootstrap server. It is exempt if its client has requested metadata from another node, or, for `FirstContactOutage`, if the client contacted another node first.
     pub(super) fn escapes_outage(&self, cause: Cause, asked: Asked<'_>) -> bool {
         if !matches!(cause, Cause::BootstrapOutage | Cause::FirstContactOutage) {
             return false;

@@ -1,7 +1,6 @@
 //! Applies rules to the requests of one connection.
 //!
-//! A request that waits at its arrival stays in the connection's buffer ([`RequestOutcome::Early`]). One that may be hit at its
-//! answer is served first, and then parked as an exclusive request. Either way the requests behind it wait, so the order stays.
+//! A request that is delayed at `arrival` stays in the connection's buffer ([`RequestOutcome::Early`]). A request that a rule may hit at `answer` is handled first, and then parked as an exclusive request. In both cases, later requests on the connection wait, which preserves their order.
 //!
 //! Invariant: if the client disconnects while a rule blocks its request, the request is discarded. The exceptions are a rule
 //! with `serveAbandoned`, and a Produce with acks=0, whose sender expects no response.
@@ -29,19 +28,19 @@ use super::rule::{ActiveRule, Effect};
 use super::shorten::Positions;
 use crate::cluster::Cluster;
 
-/// The peer of one connection: its requests pass the rules and the journal on their way to the broker.
+/// Passes the requests of one connection through the rules and the request log to the broker.
 pub(in crate::cluster) struct Requester {
     cluster: Arc<Cluster>,
     broker: Arc<BrokerService>,
     node: i32,
     is_node: bool,
     recorder: Recorder,
-    /// If a rule has matched the last request.
+    /// The latest request, if it matched a rule.
     last: Option<Arc<Intercepted>>,
 }
 
 impl Requester {
-    /// For a connection to the broker of `node`, which the node `from` or a client has opened.
+    /// Creates the state for a connection to the broker of `node`. `from` is the node that opened the connection, or `None` for a client.
     pub(in crate::cluster) fn new(
         cluster: Arc<Cluster>,
         broker: Arc<BrokerService>,
@@ -52,16 +51,19 @@ impl Requester {
         Self { cluster, broker, node, is_node: from.is_some(), recorder, last: None }
     }
 
-    /// Takes the place of the broker's [`Service::call`].
+    /// Handles a request in place of the broker's [`Service::call`].
     pub(in crate::cluster) fn call(
         &mut self,
         connection: &mut ConnectionState,
         frame: &mut [u8],
         out: &mut Outbox,
     ) -> RequestOutcome {
+        // Hold this lock until a client's fetch is completed or parked, so that a new rule can find the fetches that it has missed.
         let api = frame.first_chunk().map(|key| i16::from_be_bytes(*key));
         let is_fetch = !self.is_node && matches!(api, Some(ApiKey::FETCH | ApiKey::SHARE_FETCH));
         let _arriving = is_fetch.then(|| self.cluster.rules.arriving_fetches.read());
+
+        // Match each request only once, although a delayed request is passed in again. First finish with the previous request, whose rule may have muted the connection.
         let has_rules = self.last.is_some() || self.cluster.rules.has_any.load(Ordering::Relaxed);
         if has_rules && !self.recorder.is_again(frame) {
             if let Some(throttled) = self.last.as_ref().filter(|last| last.mutes()) {
@@ -75,10 +77,11 @@ impl Requester {
                 Err(wait) => return wait,
             };
         }
+
         self.recorder.call(connection, frame, out, self.last.clone().map(|last| last as Arc<dyn Interceptor>))
     }
 
-    /// [`Service::closes_with_reset`]. After an orderly close, kafkajs would not try its next bootstrap server.
+    /// Implements [`Service::closes_with_reset`]. A bootstrap outage resets the connection, because after an orderly close, kafkajs would not try its next bootstrap server.
     pub(in crate::cluster) fn closes_with_reset(&self) -> bool {
         let fired = self.last.as_ref().and_then(|last| last.fired.get());
         fired.is_some_and(|(rule, _)| {
@@ -86,12 +89,12 @@ impl Requester {
         })
     }
 
-    /// [`Service::turn_ended`].
+    /// Implements [`Service::turn_ended`].
     pub(in crate::cluster) fn turn_ended(&mut self) {
         self.recorder.turn_ended();
     }
 
-    /// Adds to what the broker keeps for the last request: its rule must hear when the peer leaves.
+    /// Wraps the wait handle of the parked request, so that its rule is notified when the peer disconnects.
     pub(in crate::cluster) fn kept(&self, kept: Kept) -> Kept {
         match &self.last {
             Some(last) if last.ends_with_peer => {
@@ -101,11 +104,11 @@ impl Requester {
         }
     }
 
-    /// Matches a request against the rules. After an error, it must wait and be matched again.
+    /// Matches a request against the rules. `Err` means that the request must wait, and then be matched again.
     fn intercept(&self, frame: &[u8]) -> Result<Option<Arc<Intercepted>>, RequestOutcome> {
         let Ok(header) = HeaderView::parse(frame) else { return Ok(None) };
         let (api, node, client) = (header.api_key, self.node, header.client_id(frame).unwrap_or_default());
-        // Such a fetch replicates nothing, so it would use up a rule without the effect that a test expects.
+        // A fetch of only the high watermark replicates nothing, so it would use up a rule without the effect that the test expects.
         if self.is_node && client.ends_with(broker::HIGH_WATERMARK_CLIENT) {
             return Ok(None);
         }
@@ -122,6 +125,8 @@ impl Requester {
         if matches.rules().next().is_none() {
             return Ok(None);
         }
+
+        // Discard the request if the peer disconnects, unless its rules only throttle, a rule has `serveAbandoned`, or the sender expects no response.
         let ends_with_peer = matches.rules().any(|rule| !matches!(rule.effect, Effect::Throttle(_)))
             && !matches.rules().any(|rule| rule.rule.serve_abandoned)
             && awaits_response(&header, frame);
@@ -141,26 +146,26 @@ impl Requester {
     }
 }
 
-/// Why a connection is closed.
+/// The reason for closing a connection whose peer has disconnected while a rule blocked its request.
 const LEFT: &str = "the peer has left while a rule kept its request";
 
 /// A request that rules have matched.
 struct Intercepted {
     cluster: Arc<Cluster>,
     broker: Arc<BrokerService>,
-    /// The metadata at the arrival.
+    /// The metadata when the request arrived.
     image: Arc<MetadataImage>,
     matches: Arc<Matches>,
     client: String,
     node: i32,
     header: HeaderView,
-    /// Whether the request is given up if the peer leaves.
+    /// Whether the request is discarded if the peer disconnects.
     ends_with_peer: bool,
-    /// Whether the frame was passed before.
+    /// Whether `serve` has already been called for this request.
     has_arrived: AtomicBool,
     /// The rule that has fired, and when.
     fired: OnceLock<(Arc<ActiveRule>, Instant)>,
-    /// Cancelled when the peer has left.
+    /// Cancelled when the peer disconnects.
     left: CancellationToken,
 }
 
@@ -169,7 +174,7 @@ impl Interceptor for Intercepted {
         self.matches.reserved_by
     }
 
-    /// It is called again after [`RequestOutcome::Early`], whether that was the rule's or the broker's.
+    /// Applies the rules to the request. This is called again after each [`RequestOutcome::Early`], whether a rule or the broker returned it.
     fn serve(
         self: Arc<Self>,
         seq: u64,
@@ -180,6 +185,8 @@ impl Interceptor for Intercepted {
         if self.left.is_cancelled() {
             return RequestOutcome::Close(LEFT.to_owned());
         }
+
+        // Apply the rule at `arrival`. Effects that delay the request start only in the first call. In the next call, the request goes on to the broker.
         let is_first = !self.has_arrived.swap(true, Ordering::Relaxed);
         if let Some(taken) = &self.matches.at_arrival {
             match taken.rule.effect {
@@ -212,7 +219,7 @@ impl Interceptor for Intercepted {
                     if weak_acks(&self.header, frame).is_none() {
                         return RequestOutcome::Close(format!("rule {} says so", taken.rule.id));
                     }
-                    // The records are acknowledged, but the new leader does not have them.
+                    // With acks=0 or acks=1, report success without appending the records, as if the lost leader had acknowledged but not replicated them.
                     let only: Partitions<'_> = &|topic, index| taken.has_partition(topic, index);
                     return self.broker.refuse(connection, frame, out, ErrorCode::NONE, Some(only));
                 }
@@ -224,6 +231,8 @@ impl Interceptor for Intercepted {
                 _ => {}
             }
         }
+
+        // A rule may act on the response. Save what it will need from the request now, because the frame is not available by then.
         let may_fail = self.matches.rules().any(|rule| matches!(rule.effect, Effect::Error(_)));
         let error_response = may_fail.then(|| self.broker.refuse_later(connection, frame));
         let may_shorten = self.matches.rules().any(ActiveRule::shortens_fetches);
@@ -242,6 +251,7 @@ impl Intercepted {
         observe(self.matches.clone(), self.image.clone(), write).0
     }
 
+    /// Waits for the broker's response, and applies the rule that fires for it. `None` closes the connection.
     async fn at_answer(
         self: Arc<Self>,
         seq: u64,
@@ -254,6 +264,7 @@ impl Intercepted {
             return Some(out);
         }
 
+        // A `ShortFetch` rule must not count a response that has no record to keep.
         let shortened = |found: &Match, out: &Outbox| {
             let only = |topic: &str, index| found.has_partition(topic, index);
             positions.shorten(out, self.header.api_version, &only, &self.image)
@@ -264,16 +275,19 @@ impl Intercepted {
             }
         }
 
-        // The throttle time is part of the response, even if the rule has taken the request at its arrival.
+        // The throttle time is part of the response, so it is applied here even if its rule took the request at `arrival`.
         let throttle = self.matches.at_arrival.as_ref().filter(|taken| {
             matches!(taken.rule.effect, Effect::Throttle(_)) && !taken.rule.deleted.is_cancelled()
         });
         let Some(taken) = self.matches.at_answer().or(throttle) else { return Some(out) };
+        // A rule that removes a member fires in `remove_member`, and only if the removal succeeds.
         if taken.member.is_none() {
             self.fire(seq, taken);
         }
+
         match taken.rule.effect {
             Effect::Error(code) => {
+                // Fail only the selected partitions if possible. Otherwise replace the whole response.
                 let is_amended = taken.names_partitions() && {
                     let only = |topic: &str, index| taken.has_partition(topic, index);
                     fail_partitions(&self.header, out.buffer(), code, &only, &self.image).is_some()
@@ -305,7 +319,7 @@ impl Intercepted {
         }
     }
 
-    /// Keeps the request waiting during an incident. The rule fires only if the incident is possible.
+    /// Causes an incident, and delays the request until that is done. The rule fires only if the incident is possible.
     fn cause(self: Arc<Self>, seq: u64, cause: Cause, taken: Arc<Match>, frame: &[u8]) -> RequestOutcome {
         let mut affected = Affected::default();
         let is_selected = |topic: &str, index| taken.has_partition(topic, index);
@@ -319,10 +333,10 @@ impl Intercepted {
         RequestOutcome::Early(Box::pin(async move { drop(incident.await) }))
     }
 
-    /// The rule fires only if the sender is still a member. Its coordinator may be another broker.
+    /// Removes the sender from its group, whose coordinator may be another broker. The rule fires only if the sender was still a member.
     async fn remove_member(self: Arc<Self>, seq: u64, taken: Arc<Match>) {
         let runtime = self.cluster.runtime.clone();
-        // In a task of its own, a removal is counted even if the connection ends meanwhile.
+        // Use a separate task, so that the removal is counted even if the connection closes in the meantime.
         let removal = runtime.spawn(async move {
             match &taken.member {
                 Some((group, id)) if self.cluster.expire(group, Some(id)).await.is_ok() => {
@@ -334,7 +348,7 @@ impl Intercepted {
         let _ = removal.await;
     }
 
-    /// Counts the hit, once. The first and the last hit of a rule are events.
+    /// Counts the hit, at most once per request. The first and the last hit of a rule are reported as events.
     fn fire(&self, seq: u64, taken: &Match) {
         let rule = &taken.rule;
         if self.fired.set((rule.clone(), Instant::now())).is_err() {
@@ -383,7 +397,7 @@ impl Intercepted {
     }
 }
 
-/// Turns what `serve` answers into a pending answer, whether it is ready or not. Any other outcome is the error.
+/// Runs `serve`, and returns its response as a future, whether or not it is ready. Any other outcome is returned as `Err`.
 fn into_pending(serve: impl FnOnce(&mut Outbox) -> RequestOutcome) -> Result<PendingResponse, RequestOutcome> {
     let mut out = Outbox::new();
     match serve(&mut out) {
@@ -393,7 +407,7 @@ fn into_pending(serve: impl FnOnce(&mut Outbox) -> RequestOutcome) -> Result<Pen
     }
 }
 
-/// Tells a [`Intercepted`] that the peer has left, and passes everything on to the wait of the broker.
+/// Notifies an [`Intercepted`] when the peer disconnects, and forwards all calls to the broker's wait handle.
 struct Leaving {
     left: CancellationToken,
     wait: Option<Arc<dyn EarlyResponse>>,

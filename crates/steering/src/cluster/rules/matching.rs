@@ -1,8 +1,8 @@
 //! Decides which rule fires for a request.
 //!
-//! A rule at `arrival` counts a request at once. A rule at `answer` is only a candidate until the response is known, and counts
-//! the request unless the rule needs a success and the request failed. A candidate that expects to fire reserves the request, which
-//! keeps later rules at `arrival` from taking it.
+//! A rule at `arrival` counts a request immediately. A rule at `answer` is only a candidate until the response is known. It then counts the request, unless the rule applies only to successful requests and this one failed.
+//!
+//! A candidate that expects to fire reserves the request, so that later rules at `arrival` cannot take it.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub(super) struct Arrival<'a> {
     pub(super) asked: Asked<'a>,
 }
 
-/// What a match holds of its rule's `times`.
+/// A match's claim on one of the hits that its rule's `times` allows.
 #[derive(Clone, Copy, PartialEq)]
 enum Claim {
     Reserved,
@@ -42,9 +42,9 @@ pub(super) struct Match {
     pub(super) rule: Arc<ActiveRule>,
     /// The group and the member id of the sender, if the rule removes it.
     pub(super) member: Option<(String, String)>,
-    /// The partitions that get a record with the rule's key, if it has one.
+    /// If the rule has a key: the partitions to which the request writes a record with that key.
     with_key: Option<HashMap<String, HashSet<i32>>>,
-    /// Whether the rule skips a failed request at its answer.
+    /// Whether the rule, at `answer`, ignores a request that has failed.
     needs_success: bool,
     has_failed: AtomicBool,
     /// Whether a selected partition has returned an offset. This outweighs the failure of another one.
@@ -53,7 +53,7 @@ pub(super) struct Match {
 }
 
 impl Match {
-    /// `None` if the rule removes the sender, and the request names none.
+    /// Returns `None` if the rule removes a group member, but the request does not name one.
     fn new(rule: &Arc<ActiveRule>, request: &Arrival<'_>) -> Option<Self> {
         let member = match rule.effect {
             Effect::RemoveMember => Some(sender(rule, request.asked)?),
@@ -98,7 +98,7 @@ impl Match {
     }
 
     fn acts_at_arrival(&self, api: i16) -> bool {
-        // These change nothing that the error would hide, and the session of a fetch must not see the request twice.
+        // These requests have no side effects, so failing them at `arrival` is equivalent to failing them at `answer`. It also keeps a fetch session from seeing the request twice.
         let only_reads = match api {
             ApiKey::FETCH | ApiKey::LIST_OFFSETS => true,
             ApiKey::METADATA => self.names_partitions(),
@@ -128,7 +128,7 @@ impl Match {
         self.has_failed.store(true, Ordering::Relaxed);
     }
 
-    /// Leaves the rule to other requests.
+    /// Gives up the claim, so that the rule can fire for another request.
     pub(super) fn release(&self) {
         match self.claim.lock().take() {
             Some(Claim::Reserved) => self.rule.release(),
@@ -161,21 +161,25 @@ fn sender(rule: &ActiveRule, asked: Asked<'_>) -> Option<(String, String)> {
 pub(super) struct Matches {
     /// The rule that has taken the request at its arrival.
     pub(super) at_arrival: Option<Arc<Match>>,
-    /// The rules that wait for the response, in their order.
+    /// The rules that wait for the response, in the order of the rule list.
     pub(super) candidates: Vec<Arc<Match>>,
     pub(super) reserved_by: Option<u64>,
 }
 
 impl Matches {
-    /// `rules` are those whose selector matches the request. After an error, it must wait and be matched again.
+    /// Selects from `rules`, whose selectors all match the request. `Err` means that the request must wait, and then be matched again.
     pub(super) fn new(rules: &[&Arc<ActiveRule>], request: &Arrival<'_>) -> Result<Self, RequestOutcome> {
         let mut all: Vec<_> = rules.iter().filter_map(|rule| Match::new(rule, request)).collect();
+
+        // Read the record keys only if a rule needs them, and then drop the rules whose key does not occur.
         if all.iter().any(|found| found.with_key.is_some()) {
             request.broker.produced_keys(request.header, request.frame, &mut |topic, index, key| {
                 all.iter_mut().for_each(|found| found.record_key(topic, index, key));
             })?;
             all.retain(|found| found.with_key.as_ref().is_none_or(|topics| !topics.is_empty()));
         }
+
+        // Go through the rules in order. The first rule at `arrival` that takes the request ends the search, but it cannot take a request that an earlier candidate has reserved.
         let mut matches = Self::default();
         for found in all {
             if !found.acts_at_arrival(request.asked.api) {
@@ -198,7 +202,7 @@ impl Matches {
         self.candidates.iter().chain(&self.at_arrival).map(|found| &*found.rule)
     }
 
-    /// Counts the finished request for the candidates, and returns the one that takes it.
+    /// Counts the completed request for the candidates, and returns the one that takes it, if any.
     pub(super) fn at_answer(&self) -> Option<&Arc<Match>> {
         let mut taken = None;
         for found in &self.candidates {

@@ -1,4 +1,4 @@
-//! Applies rules to the requests of the Schema Registry. They name one of its APIs in place of Kafka's.
+//! Applies rules to the requests of the Schema Registry. Such a rule names a registry API instead of a Kafka API.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -14,9 +14,9 @@ use crate::cluster::Cluster;
 use crate::cluster::journal::When;
 use crate::problem::{Problem, unknown};
 
-/// The start of each API's name.
+/// The prefix of all registry API names.
 const PREFIX: &str = "Registry";
-/// Longer than the usual retries of Confluent's clients, so that the application sees the error.
+/// The length of an outage. It outlasts the usual retries of Confluent's clients, so that the application sees the error.
 const OUTAGE: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub(super) fn selects(rule: &Rule) -> bool {
     patterns(rule).any(|pattern| pattern.starts_with(PREFIX))
 }
 
-/// Returns a selector that matches none of Kafka's requests, and the effect.
+/// Validates a rule for the registry. Returns a selector that matches no Kafka request, and the effect.
 pub(super) fn validate(rule: &Rule) -> Result<(Selector, Effect), Problem> {
     if let Some(unknown_api) =
         patterns(rule).find(|pattern| !RegistryApi::ALL.iter().any(|api| api.matches(pattern)))
@@ -94,6 +94,7 @@ impl Cluster {
         api: RegistryApi,
         respond: impl Future<Output = Response>,
     ) -> Option<Response> {
+        // During an outage, every request fails, and does not count toward any rule.
         let outage = self.rules.registry_outage.lock().clone();
         if let Some((rule, _)) =
             outage.filter(|(rule, end)| Instant::now() < *end && !rule.deleted.is_cancelled())
@@ -128,7 +129,7 @@ impl Cluster {
         }
     }
 
-    /// Returns the outcome that replaces the response, unless the rule only makes it wait.
+    /// Applies a rule's effect. Returns `None` if the rule only delays the request, `Some(None)` if it closes the connection, and otherwise the response to send instead.
     async fn inject(&self, rule: &Arc<ActiveRule>) -> Option<Option<Response>> {
         match rule.effect {
             Effect::Wait(time) => {

@@ -14,7 +14,7 @@ use crate::cluster::journal::{When, rule_id};
 use crate::duration::Span;
 use crate::problem::Problem;
 
-/// Longer than the usual poll timeouts, so that the consumer sees an empty poll.
+/// The pause after a shortened fetch. It exceeds the usual poll timeouts, so that the consumer sees an empty poll.
 const SHORT_FETCH_PAUSE: Duration = Duration::from_secs(2);
 
 /// A rule that injects a fault into matching requests.
@@ -107,13 +107,13 @@ pub struct RuleView {
     pub hits: u64,
 }
 
-/// A [`Then`] that is valid.
+/// A validated [`Then`].
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Effect {
     Error(ErrorCode),
     /// An error of the Schema Registry.
     HttpStatus(u16),
-    /// `None` for a hold.
+    /// A delay, or with `None` a hold until the rule is deleted.
     Wait(Option<Duration>),
     Close,
     Throttle(Duration),
@@ -122,7 +122,7 @@ pub(super) enum Effect {
 }
 
 impl Effect {
-    /// How long after a hit the next request on the connection waits.
+    /// Returns how long the connection is muted after a hit, if at all.
     pub(super) fn muted_for(self) -> Option<Duration> {
         match self {
             Self::Throttle(time) => Some(time),
@@ -133,6 +133,7 @@ impl Effect {
 }
 
 impl Rule {
+    /// Validates the rule, and returns its effect. `parse_error` interprets `then.error`, which is a Kafka error name or an HTTP status.
     pub(super) fn effect(&self, parse_error: fn(&str) -> Result<Effect, String>) -> Result<Effect, Problem> {
         let Then { error, delay, close, hold, throttle, remove_member, cause } = &self.then;
         if self.times == Some(0) {
@@ -150,6 +151,7 @@ impl Rule {
         if cause.is_some_and(|cause| cause != Cause::ShortFetch) && self.at == At::Answer {
             return Err(Problem::invalid("at", "this cause acts only at arrival"));
         }
+
         let error = error.as_deref().map(parse_error).transpose();
         let effects = [
             error.map_err(|why| Problem::invalid("then.error", why))?,
@@ -172,7 +174,7 @@ impl Rule {
 
 #[derive(Default)]
 struct Counts {
-    /// Requests that have matched, and passed because of `after`.
+    /// The matching requests that were let through because of `after`.
     passed: u64,
     /// The hits, and the requests that are about to be hit. `times` limits this number.
     taken: u64,
@@ -181,7 +183,7 @@ struct Counts {
     hits: u64,
 }
 
-/// A rule in the list of a cluster.
+/// A rule that has been added to a cluster.
 pub(super) struct ActiveRule {
     pub(super) number: u64,
     pub(super) id: String,
@@ -216,7 +218,7 @@ impl ActiveRule {
         matches!(self.effect, Effect::Cause(Cause::ShortFetch))
     }
 
-    /// Whether a request in progress is expected to be hit. An idle consumer always has a fetch in progress.
+    /// Whether the rule is expected to fire for a request in progress. `ShortFetch` is excluded, because an idle consumer always has a fetch in progress.
     pub(super) fn is_about_to_fire(&self) -> bool {
         let counts = self.counts.lock();
         (counts.reserved > 0 || counts.taken > counts.hits) && !self.shortens_fetches()
@@ -242,7 +244,7 @@ impl ActiveRule {
         is_taken
     }
 
-    /// Whether the rule expects to take one more request. After `true`, the caller must call [`Self::release`].
+    /// Reserves a hit for a request in progress, if the rule is due to fire. After `true`, the caller must call [`Self::release`].
     pub(super) fn reserve(&self) -> bool {
         let mut counts = self.counts.lock();
         let is_due = counts.passed == self.rule.after
@@ -255,14 +257,14 @@ impl ActiveRule {
         self.counts.lock().reserved -= 1;
     }
 
-    /// The rule has fired. Returns how often it has.
+    /// Counts a hit, and returns the total number of hits.
     pub(super) fn hit(&self) -> u64 {
         let mut counts = self.counts.lock();
         counts.hits += 1;
         counts.hits
     }
 
-    /// The rule could not fire for a request, so another one is hit in its place.
+    /// Undoes [`Self::take`] if the rule could not fire, so that it can fire for another request instead.
     pub(super) fn give_back(&self) {
         self.counts.lock().taken -= 1;
     }

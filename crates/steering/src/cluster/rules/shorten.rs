@@ -35,8 +35,7 @@ impl Positions {
         Self(positions)
     }
 
-    /// A copy of `response` in which the selected partitions have only one record in all. `None` if they have none, or if
-    /// the version is older than the codec's.
+    /// Returns a copy of `response` in which the selected partitions together have only one record. Returns `None` if they have no records, or if the version is too old for the codec.
     pub(super) fn shorten(
         &self,
         response: &Outbox,
@@ -48,6 +47,7 @@ impl Positions {
         let (_, start) = parse_response_header(ApiKey::FETCH, version, &frame).ok()?;
         let mut body = guard::decode_response::<FetchRequest>(version, frame.slice(start..)).ok()?;
 
+        // The first selected partition that has a record keeps only that record, and the later ones are emptied.
         let mut has_record = false;
         for topic in &mut body.responses {
             let name = image.topics.by_id(topic.topic_id).map_or(&*topic.topic, |known| &known.name);
@@ -69,7 +69,7 @@ impl Positions {
     }
 }
 
-/// The batches before the first record at or after `from`, such as transaction markers, and a batch of that record alone.
+/// Truncates `records` after the first record at or after the offset `from`. Earlier batches, such as transaction markers, are kept, and that record gets a batch of its own.
 fn up_to_first_record(records: &[u8], from: i64) -> Option<Vec<u8>> {
     batches(records).map_while(Result::ok).find_map(|batch| {
         let single = first_record(&batch, from)?;

@@ -1,4 +1,4 @@
-//! A snapshot as a tar file. Apart from the first two entries, it is a log directory of Kafka with one replica of each partition.
+//! A snapshot as a tar file. Apart from the first two entries, it is a Kafka log directory with one replica of each partition.
 //!
 //! ```text
 //!   minikafka-snapshot.json, clock
@@ -7,7 +7,7 @@
 //!   replication-offset-checkpoint …
 //! ```
 //!
-//! An archive is read into memory, never unpacked. Each entry must be a plain file with one of these names.
+//! An archive is read into memory, and never extracted to disk. Each entry must be a regular file with one of these names.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -38,7 +38,7 @@ use crate::cluster::events::Subscriptions;
 const MANIFEST: &str = "minikafka-snapshot.json";
 const CLOCK: &str = "clock";
 const ZNODES: &str = "zookeeper/version-2/snapshot.0";
-/// The most bytes of an archive: the logs, and as much again for the metadata and the headers.
+/// The maximum size of an archive: the limit for the logs, plus the same amount for the metadata and the tar headers.
 const ARCHIVE_MAX: u64 = 2 * BYTES_MAX;
 /// The size limit of the manifest, and of the headers of one entry, which the `tar` crate reads into memory.
 const HEADER_MAX: u64 = 1024 * 1024;
@@ -57,7 +57,7 @@ impl<R: Read> Read for Limited<'_, R> {
 }
 
 impl Snapshot {
-    /// The archive. This blocks.
+    /// Returns the archive, which is built on the first call. This blocks.
     pub(super) fn tar(&self) -> Result<Bytes, String> {
         self.tar.get_or_init(|| self.pack().map(Bytes::from).map_err(|error| error.to_string())).clone()
     }
@@ -71,6 +71,8 @@ impl Snapshot {
             header.set_mtime(file.modified.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs());
             archive.append_data(&mut header, path, &file.bytes[..])
         };
+
+        // The manifest must come first, because a reader uses it to recognize the archive and its version.
         add(MANIFEST, &SavedFile::new(serde_json::to_vec(&self.manifest)?))?;
         add(CLOCK, &SavedFile::new(self.clock.clone()))?;
         if let Some(znodes) = &self.znodes {
@@ -83,6 +85,7 @@ impl Snapshot {
                 controller::kraft::format::encode_snapshot(&records, version, after, self.manifest.time)?;
             add(&format!("{CLUSTER_METADATA_DIR}/{name}"), &SavedFile::new(bytes))?;
         }
+
         for (dir, log) in &self.logs {
             log.files.iter().try_for_each(|(name, file)| add(&format!("{dir}/{name}"), file))?;
         }
@@ -92,11 +95,11 @@ impl Snapshot {
         archive.into_inner()
     }
 
-    /// Reads the archive that `GET /v1/snapshots/S.tar` has given.
+    /// Reads an archive that was downloaded from `GET /v1/snapshots/S.tar`.
     ///
     /// # Errors
     ///
-    /// The file cannot be read, or is no such archive. The text says why.
+    /// The file cannot be read, or is not a valid snapshot archive.
     pub fn read(path: &Path) -> Result<Self, String> {
         let file = File::open(path).map_err(|error| error.to_string())?;
         Self::unpack(BufReader::new(file)).map_err(|error| error.to_string())
@@ -104,6 +107,8 @@ impl Snapshot {
 
     fn unpack(archive: impl Read) -> Result<Self, ArchiveError> {
         let mut files = files_of(archive)?;
+
+        // Take out the files with fixed names.
         let mut take = |path: &str| {
             files
                 .remove(path)
@@ -116,6 +121,8 @@ impl Snapshot {
         let checkpoints = Checkpoint::ALL.map(|kind| take(kind.file_name()).map(|text| (kind, text)));
         let znodes = take(ZNODES).ok().map(|file| Znodes::decode(file).ok_or(format!("{ZNODES} is damaged")));
         let znodes = znodes.transpose()?;
+
+        // Every remaining file must be the KRaft metadata snapshot or a file of a partition's log.
         let (mut image, mut logs) = (znodes.as_ref().map(topics_of), BTreeMap::<_, SavedLog>::new());
         for (path, file) in files {
             let (dir, name) = path.split_once('/').unwrap_or_default();
@@ -130,15 +137,19 @@ impl Snapshot {
                 _ => return Err(format!("{path} does not belong in a snapshot").into()),
             }
         }
+
+        // The checkpoints refer to the logs, so they can only be applied now.
         for checkpoint in checkpoints {
             let (kind, text) = checkpoint?;
             set_offsets(&mut logs, kind, &text).ok_or_else(|| format!("{} is damaged", kind.file_name()))?;
         }
+
         let image = image.ok_or("the archive has no metadata")?;
         check(&manifest, &image, &logs)?;
         for (name, log) in &logs {
             check_records(log).map_err(|why| format!("{name} is damaged: {why}"))?;
         }
+
         Ok(Self {
             manifest,
             image,
@@ -151,7 +162,7 @@ impl Snapshot {
     }
 }
 
-/// All files of an archive that begins as ours do, by their paths.
+/// Reads all files of an archive, by path. Fails unless the first one is the manifest.
 fn files_of(archive: impl Read) -> Result<BTreeMap<String, SavedFile>, ArchiveError> {
     let foreign = || format!("this is not a minikafka snapshot: it does not begin with {MANIFEST}");
     let allowed = Cell::new(HEADER_MAX);
@@ -168,6 +179,8 @@ fn files_of(archive: impl Read) -> Result<BTreeMap<String, SavedFile>, ArchiveEr
         if !entry.header().entry_type().is_file() {
             return Err(format!("{path} is not a regular file").into());
         }
+
+        // Check the declared size before reading, and then let the reader consume only this entry and the next headers.
         let (size, limit) = (entry.size(), if path == MANIFEST { HEADER_MAX } else { ARCHIVE_MAX });
         if entry.raw_file_position().saturating_add(size) > limit {
             return Err(
@@ -179,6 +192,8 @@ fn files_of(archive: impl Read) -> Result<BTreeMap<String, SavedFile>, ArchiveEr
         if entry.read_to_end(&mut bytes)? as u64 != size {
             return Err(format!("the archive is truncated at {path}").into());
         }
+
+        // Check the version first, so that a newer archive is not reported as damaged.
         if files.is_empty() {
             check_version(&bytes)?;
         }
@@ -202,7 +217,7 @@ fn check_version(manifest: &[u8]) -> Result<(), ArchiveError> {
     }
 }
 
-/// Refuses what would become a path outside of a node's directory, or a log without its partition.
+/// Rejects an invalid cluster id, a topic name that could escape a node's directory, and a log whose partition is not in the metadata.
 fn check(
     manifest: &Manifest,
     image: &MetadataImage,
@@ -221,7 +236,7 @@ fn check(
     }
 }
 
-/// Refuses a log whose records have changed or are missing. A node would not look, since it is told of a clean stop.
+/// Rejects a log whose records are corrupt or missing. A node would not check them, because it finds a clean shutdown marker.
 fn check_records(log: &SavedLog) -> Result<(), ArchiveError> {
     let mut end = 0;
     for (name, file) in &log.files {
@@ -233,7 +248,7 @@ fn check_records(log: &SavedLog) -> Result<(), ArchiveError> {
             _ => continue,
         }
         let mut rest = &file.bytes[..];
-        // A file that was allocated in advance ends with zeros.
+        // A preallocated file ends with zeros.
         while rest.iter().any(|byte| *byte != 0) {
             let whole =
                 batches(rest).next().ok_or_else(|| format!("{name} ends in the middle of a batch"))?;

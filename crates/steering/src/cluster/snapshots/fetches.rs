@@ -1,7 +1,6 @@
 //! The last step of a reset: waits until the group members have rejoined and are fetching.
 //!
-//! A member that has its partitions must still ask for their offsets, and it may wait out the errors of the reset first. A record
-//! that is written meanwhile is late, and with `auto.offset.reset=latest` it is missed. A fetch shows that all this is over.
+//! A member that has its assignment must still fetch its offsets, and it may first back off because of errors during the reset. A record that is produced in the meantime is delivered late, or missed with `auto.offset.reset=latest`. A fetch proves that the member is past these steps.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,12 +15,11 @@ use crate::problem::Problem;
 
 /// How long a coordinator may take to assign all partitions: three heartbeats at the default interval.
 const ASSIGN_TIMEOUT: Duration = Duration::from_secs(16);
-/// How long members may then take. One that has paused a partition never fetches it.
+/// How long members may take to fetch after the assignment. The wait is short, because a paused partition is never fetched.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Cluster {
-    /// Waits until the members have joined again, and returns their groups. Parked fetches end early meanwhile, because kafkajs
-    /// sends heartbeats and joins only between two fetches.
+    /// Waits until the members have rejoined, and returns their groups. Parked fetches are completed early in the meantime, because kafkajs sends heartbeats and joins only between two fetches.
     pub(super) async fn wait_for_members(&self) -> BTreeSet<String> {
         let began = Instant::now();
         let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
@@ -44,7 +42,7 @@ impl Cluster {
         for group in groups {
             loop {
                 match self.reading(group, None, None).await {
-                    // A member whose join has got NOT_COORDINATOR may try again only with its next heartbeat.
+                    // The group may not exist yet, because a member whose join got NOT_COORDINATOR may retry only with its next heartbeat.
                     Ok(Reading::Assigning(_)) | Err(Problem { status: 404, .. })
                         if began.elapsed() < ASSIGN_TIMEOUT =>
                     {
@@ -53,7 +51,7 @@ impl Cluster {
                     Ok(Reading::No(_)) | Err(_) if assigned.elapsed() < FETCH_TIMEOUT => {}
                     _ => break,
                 }
-                // A client adds a partition to its fetch only when the one before has ended.
+                // Complete the parked fetches, because a client can add a partition only to its next fetch.
                 self.journal.hurry(&selector, &nodes, &[]);
                 sleep(fetch_interval(began)).await;
             }

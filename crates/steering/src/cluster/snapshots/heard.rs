@@ -12,14 +12,14 @@ use parking_lot::Mutex;
 use tokio::sync::Barrier;
 use uuid::Uuid;
 
-/// The most names whose ids are remembered. Beyond it, the cluster begins to remember anew.
+/// The maximum number of topic names whose ids are remembered. When it is reached, all are forgotten.
 const NAMES_MAX: usize = 100_000;
 
-/// The highest numbers so far.
+/// The highest epochs, metadata offset and producer id so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Highest {
     pub(super) leader_epoch: i32,
-    /// These three count only in KRaft mode. The epoch of a broker is an offset.
+    /// This and the next two fields are used only in KRaft mode, where a broker's epoch is a metadata offset.
     pub(super) metadata_offset: i64,
     pub(super) controller_epoch: i32,
     pub(super) next_producer_id: i64,
@@ -28,9 +28,9 @@ pub(super) struct Highest {
 #[derive(Default)]
 struct State {
     highest: Highest,
-    /// The last id of each name.
+    /// The latest id of each topic name.
     topic_ids: BTreeMap<String, Uuid>,
-    /// The metadata after the last change of the topic of the transactional ids.
+    /// The metadata after the latest change to `__transaction_state`.
     transactions: MetadataImage,
     reset_epochs: ResetEpochs,
 }
@@ -45,6 +45,7 @@ impl Heard {
         highest.metadata_offset = highest.metadata_offset.max(image.next_offset());
         highest.controller_epoch = highest.controller_epoch.max(image.provenance.last_epoch);
         highest.next_producer_id = highest.next_producer_id.max(image.next_producer_id);
+
         for (id, changed) in &delta.changes.partitions {
             let Some(topic) = image.topics.by_id(*id) else { continue };
             let epochs = changed.iter().filter_map(|index| Some(topic.partition(*index)?.leader_epoch));
@@ -53,6 +54,8 @@ impl Heard {
                 state.transactions = image.clone();
             }
         }
+
+        // Remember the ids of new topics. An id from before the last reset may be reused only once, so remove it from `reset_epochs`.
         for topic in delta.changes.topics_created.iter().filter_map(|id| image.topics.by_id(*id)) {
             if state.topic_ids.len() >= NAMES_MAX {
                 state.topic_ids.clear();
@@ -62,7 +65,7 @@ impl Heard {
         }
     }
 
-    /// Returns the numbers with which the cluster goes on from `image`. All nodes are down, and will start together.
+    /// Bumps the leader epoch, and returns the values with which the cluster restarts from `image`. All nodes must be down, and must then start together.
     pub(super) fn rise_above(&self, image: &MetadataImage, nodes: usize) -> Highest {
         self.note(&MetadataDelta::between(MetadataImage::empty(), image.clone()));
         let mut state = self.0.lock();
@@ -74,12 +77,12 @@ impl Heard {
         state.highest
     }
 
-    /// From now on, nodes start one by one again.
+    /// Records that the joint start is over, so that a node that restarts later does not wait for the others.
     pub(super) fn all_started(&self) {
         self.0.lock().reset_epochs.together = None;
     }
 
-    /// Metadata with the topic of the transactional ids as it is now, if the cluster has it.
+    /// Returns metadata that has the current state of `__transaction_state`, if the cluster has that topic.
     pub(super) fn transactions(&self) -> MetadataImage {
         self.0.lock().transactions.clone()
     }

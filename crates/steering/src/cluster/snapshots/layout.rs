@@ -1,8 +1,6 @@
 //! Writes the nodes' log directories from a snapshot, as if after a clean shutdown.
 //!
-//! The metadata has no broker, so that the start of a node changes no partition: each has the leader of the snapshot, all its
-//! replicas in sync, and a leader epoch above all earlier ones. Its partition epoch is 0, so a replica without a folder has lost
-//! nothing.
+//! The metadata contains no broker registrations, so that starting a node does not change any partition. Each partition has its leader from the snapshot, all replicas in sync, and a leader epoch above all earlier ones. Its partition epoch is 0, so a replica without a directory is not considered to have lost records.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -27,7 +25,7 @@ use super::heard::Highest;
 use super::saved_log::SavedLog;
 use super::snapshot::Snapshot;
 
-/// The text of a checkpoint file.
+/// Returns the contents of a checkpoint file for these logs.
 pub(super) fn checkpoint<'a>(
     kind: Checkpoint,
     logs: impl Iterator<Item = (&'a TopicPartition, &'a SavedLog)>,
@@ -41,8 +39,9 @@ pub(super) fn checkpoint<'a>(
 }
 
 impl Snapshot {
-    /// Adds `__transaction_state` without records, if it was created after the snapshot. A running producer would not look
-    /// for its coordinator again, so nothing else would create it. `last` and `now` are the cluster's latest metadata.
+    /// Adds an empty `__transaction_state` if that topic was created after the snapshot. A running producer does not look up its coordinator again, so nothing else would recreate the topic.
+    ///
+    /// `last` and `now` are the cluster's latest metadata image and znodes.
     pub(super) fn keep_transactions_topic(
         &mut self,
         last: &MetadataImage,
@@ -62,7 +61,7 @@ impl Snapshot {
         Ok(())
     }
 
-    /// Takes from what ZooKeeper has now what must not go back, and gives each partition its new state.
+    /// Prepares the snapshot's znodes for a restore. The counters that must never decrease are copied from `now`, and each partition gets its new state.
     pub(super) fn renew_znodes(&self, mut znodes: Znodes, now: &Znodes, highest: Highest) -> Znodes {
         for counter in [ControllerEpochZnode::PATH, ProducerIdBlockZnode::PATH] {
             znodes.take_from(now, counter);
@@ -84,8 +83,9 @@ impl Snapshot {
         znodes
     }
 
-    /// The name and the bytes of the file with which the metadata log goes on, in KRaft mode.
+    /// Returns the name and the contents of the KRaft snapshot file from which the metadata log continues.
     pub(super) fn metadata_file(&self, highest: Highest) -> io::Result<(String, Vec<u8>)> {
+        // Drop the broker registrations, and keep the highest producer id, so that no id is issued twice.
         let version = self.image.features.metadata_version();
         let (cluster, next_producer_id) = (Default::default(), highest.next_producer_id);
         let image = MetadataImage { cluster, next_producer_id, ..self.image.clone() };
@@ -98,11 +98,13 @@ impl Snapshot {
                 *old = renewed.to_record(old.topic_id, old.partition_id, partition_record_version(version));
             }
         }
+
+        // Continue from the highest offset and epoch so far, so that broker and controller epochs do not decrease.
         let after = (highest.metadata_offset, highest.controller_epoch);
         controller::kraft::format::encode_snapshot(&records, version, after, net::wall_ms())
     }
 
-    /// Replaces all that is in the directory of a node. `metadata` is the [`Self::metadata_file`].
+    /// Replaces the contents of a node's directory. In KRaft mode, `metadata` is the result of [`Self::metadata_file`].
     pub(super) fn write_node(
         &self,
         node: i32,
@@ -111,6 +113,8 @@ impl Snapshot {
     ) -> io::Result<()> {
         storage::dirs::remove_dir(dir).map_err(io::Error::other)?;
         fs::create_dir(dir)?;
+
+        // Write only the logs of which this node has a replica.
         let is_here = |(name, _): &(&TopicPartition, &SavedLog)| {
             let partition =
                 self.image.topics.by_name(&name.topic).and_then(|topic| topic.partition(name.partition));
@@ -122,6 +126,8 @@ impl Snapshot {
         for kind in Checkpoint::ALL {
             fs::write(dir.join(kind.file_name()), checkpoint(kind, self.logs.iter().filter(is_here)))?;
         }
+
+        // KRaft mode has a metadata log, and version 1 of `meta.properties` with a directory id.
         if let Some((name, bytes)) = metadata {
             fs::create_dir(dir.join(CLUSTER_METADATA_DIR))?;
             fs::write(dir.join(CLUSTER_METADATA_DIR).join(name), bytes)?;
@@ -134,7 +140,8 @@ impl Snapshot {
             other: BTreeMap::new(),
         };
         fs::write(dir.join("meta.properties"), properties.to_text())?;
-        // An empty marker is valid too.
+
+        // The clean shutdown marker skips log recovery. An empty file is a valid marker.
         fs::write(dir.join(CleanShutdown::FILE_NAME), "")
     }
 
@@ -142,8 +149,9 @@ impl Snapshot {
         Uuid::new_v5(&Uuid::NAMESPACE_OID, format!("{}/{node}", self.manifest.cluster_id).as_bytes())
     }
 
+    /// Returns the state of a partition after a reset.
     fn renewed(&self, old: &PartitionRegistration, highest: Highest) -> PartitionRegistration {
-        // A reassignment ends when the leader proposes its last new replica.
+        // Replicas that a reassignment is still adding stay out of the ISR. The reassignment completes only when the leader proposes the last of them.
         let is_in_sync = |id: &i32| old.isr.contains(id) || !old.adding_replicas.contains(id);
         let isr: Vec<i32> = old
             .replicas
@@ -165,7 +173,7 @@ impl Snapshot {
     }
 }
 
-/// Adds the topic of the transactional ids, with its preferred leaders.
+/// Returns `image` with `__transaction_state` added, as configured in `from`. Its leaders are cleared, so that the preferred replicas lead.
 fn with_topic(image: &MetadataImage, topic: &TopicImage, from: &MetadataImage) -> io::Result<MetadataImage> {
     let mut records = vec![Record::Topic(TopicRecord { name: topic.name.to_string(), topic_id: topic.id })];
     records.extend(topic.partitions.iter().map(|(index, partition)| {

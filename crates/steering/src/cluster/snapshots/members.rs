@@ -1,13 +1,10 @@
-//! The members of groups across a reset, as their requests show them.
+//! Tracks group members across a reset, by watching their requests.
 //!
-//! A member learns of a reset only from the response to its next heartbeat. Until then it reads on from its own position, and
-//! would get the first records of the next test twice. So a reset waits until the living members have joined again.
+//! A member learns of a reset only from the response to its next heartbeat. Until then it continues from its old position, and would get the first records of the next test twice. A reset therefore waits until the connected members have rejoined.
 //!
-//! Its heartbeats and commits get UNKNOWN_MEMBER_ID here, at whichever node they arrive. The broker might not be the coordinator
-//! any more, or say GROUP_ID_NOT_FOUND, which ends a consumer.
+//! The heartbeats and commits of a removed member get UNKNOWN_MEMBER_ID before they reach the broker, on any node. The broker itself might have stopped being the coordinator, or might return GROUP_ID_NOT_FOUND, which is fatal for a consumer.
 //!
-//! aiokafka then forgets its member id and commits its old positions without one, which an empty group would accept. Such a
-//! commit is recognized by its connection, or by its client id if the consumer has reconnected.
+//! After that error, aiokafka forgets its member id and commits its old positions without one, which an empty group would accept. Such a commit is recognized by its connection, or by its client id if the consumer has reconnected.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::SocketAddr;
@@ -21,15 +18,15 @@ use protocol::wire::{Form, Reader};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-/// The longest time between two heartbeats of a member that is waited for. Clients take 3 s, or 5 s with KIP-848.
+/// How long a reset waits for a member's next heartbeat. Clients send one every 3 s, or every 5 s with KIP-848.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(6);
-/// How long a member may take to join after it was told. franz-go waits longer after each loss, up to 5 s.
+/// How long a member may take to rejoin after it got UNKNOWN_MEMBER_ID. franz-go backs off longer each time, up to 5 s.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(6);
-/// The most members that are remembered, and the most bytes of their ids. Any others hear of a reset from the broker.
+/// The maximum number of tracked members, and the maximum length of their ids. Other members learn of a reset from the broker.
 const MEMBERS_MAX: usize = 10_000;
 const ID_BYTES: usize = 1024;
 
-/// A group, and a member of it.
+/// A group id and a member id.
 type Ids = (String, String);
 
 #[derive(Clone)]
@@ -42,20 +39,20 @@ struct Seen {
 /// A consumer that was removed from its group, and still has its old positions.
 struct Stale {
     client: String,
-    /// Until then, its client id identifies it too. The time is limited because other clients may have the same id.
+    /// Until this time, the consumer is also recognized by its client id. The time is limited because other clients may have the same id.
     until: Instant,
 }
 
 #[derive(Default)]
 struct State {
     current: HashMap<Ids, Seen>,
-    /// The members that a reset has removed, and that have not heard of it.
+    /// The members that a reset has removed, and that do not know it yet.
     former: HashMap<Ids, Seen>,
-    /// Those that the last reset has told. Java sends further heartbeats before it reads the first response.
+    /// The members that have got UNKNOWN_MEMBER_ID since the last reset. They are remembered because the Java client sends further heartbeats before it reads the first response.
     rejected: HashSet<Ids>,
     /// For each group, the members for which the last reset waits, and until when.
     awaited: HashMap<String, HashMap<String, Instant>>,
-    /// By group and connection, until the consumer joins again or leaves.
+    /// The stale consumers by group and connection. An entry is removed when its consumer rejoins or leaves.
     stale: HashMap<(String, SocketAddr), Stale>,
 }
 
@@ -65,7 +62,7 @@ pub(super) struct Members {
     changed: Notify,
 }
 
-/// What a request says of its member.
+/// The kind of request that a member has sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Activity {
     Joins,
@@ -75,7 +72,7 @@ enum Activity {
 }
 
 impl Members {
-    /// Notes a request of a member. Returns whether it must be refused, because a reset has removed that member.
+    /// Records a member's request. Returns whether it must be rejected because a reset has removed that member.
     pub(super) fn hear(&self, peer: SocketAddr, frame: &[u8]) -> bool {
         let Some((header, ids, activity)) = read(frame) else { return false };
         let client = header.client_id(frame).unwrap_or_default();
@@ -85,7 +82,7 @@ impl Members {
         is_former
     }
 
-    /// The members of a group are about to be removed without a reset. Their old positions must not be committed either.
+    /// Marks the members of a group as stale before they are removed without a reset, so that they cannot commit their old positions.
     pub(super) fn mark_stale(&self, group: &str) {
         let (mut state, until) = (self.state.lock(), Instant::now() + HEARTBEAT_TIMEOUT);
         let members = state.current.iter().filter(|(ids, _)| ids.0 == group);
@@ -94,8 +91,7 @@ impl Members {
         }
     }
 
-    /// All members are former ones from now on. Those whose connections `is_open` are waited for. No heartbeat was served
-    /// during `paused`.
+    /// Marks all members as removed by a reset. The reset will wait for those whose connection passes `is_open`. `paused` extends their deadlines, because no heartbeats were handled for that long.
     pub(super) fn remove_all(&self, is_open: impl Fn(SocketAddr) -> bool, paused: Duration) {
         let state = &mut *self.state.lock();
         if state.former.len() >= MEMBERS_MAX {
@@ -105,6 +101,7 @@ impl Members {
         state.awaited.clear();
         state.rejected.clear();
         state.stale.retain(|(_, peer), _| is_open(*peer));
+
         let living = state.former.iter().filter(|(_, seen)| is_open(seen.peer));
         for ((group, member), seen) in
             living.map(|(ids, seen)| (ids.clone(), seen.clone())).collect::<Vec<_>>()
@@ -117,8 +114,7 @@ impl Members {
         }
     }
 
-    /// Waits until each group has as many members as before, or until the missing ones have had their time. Returns the
-    /// groups to which a member has returned.
+    /// Waits until each group has as many members as before, or until the deadlines of the missing members have passed. Returns the groups that at least one member has rejoined.
     pub(super) async fn wait_for_return(&self) -> BTreeSet<String> {
         loop {
             let mut changed = pin!(self.changed.notified());
@@ -131,15 +127,17 @@ impl Members {
 }
 
 impl State {
-    /// Returns whether the request takes its member for one of the group, although a reset has removed it.
+    /// Updates the state for a request. Returns whether its sender acts as a member although a reset has removed it.
     fn record(&mut self, ids: Ids, activity: Activity, seen: Seen) -> bool {
         if let Some(known) = self.current.get_mut(&ids).filter(|_| activity != Activity::Leaves) {
-            // Some clients commit on another connection than that of their heartbeats.
+            // Some clients send commits and heartbeats on different connections. Track the connection of the heartbeats.
             if activity != Activity::Commits {
                 *known = seen;
             }
             return false;
         }
+
+        // A removed member learns of the reset from this request, so the time for it to rejoin starts now.
         let was_former = self.former.remove(&ids).is_some();
         let awaited = self.awaited.get_mut(&ids.0).and_then(|members| members.get_mut(&ids.1));
         if let Some(deadline) = awaited.filter(|_| was_former) {
@@ -151,23 +149,31 @@ impl State {
             self.rejected.insert(ids);
             return true;
         }
+
+        // A commit without a member id is rejected only if it comes from a stale consumer.
         if activity == Activity::Commits {
             return ids.1.is_empty() && self.is_stale(&ids.0, &seen);
         }
+
         // A consumer that has forgotten its id may send one more heartbeat. It has not joined.
         if activity == Activity::Stays && ids.1.is_empty() {
             return false;
         }
+
+        // The consumer has joined or left, so it is not stale any more. Also stop recognizing stale consumers by its client id.
         self.stale.remove(&(ids.0.clone(), seen.peer));
         let same_client = self
             .stale
             .iter_mut()
             .filter(|((group, _), stale)| *group == ids.0 && stale.client == seen.client);
         same_client.for_each(|(_, stale)| stale.until = seen.at);
-        // The connection had this member under another id.
+
+        // Forget any earlier member id that this connection had in the group.
         let is_other = |(group, _): &Ids, other: &mut Seen| *group != ids.0 || other.peer != seen.peer;
         self.former.retain(is_other);
         self.current.retain(is_other);
+
+        // If the table is full, make room by dropping the members that have stopped sending heartbeats.
         if self.current.len() >= MEMBERS_MAX {
             self.current.retain(|_, other| seen.at < other.at + HEARTBEAT_TIMEOUT);
         }
@@ -198,7 +204,7 @@ impl State {
         groups.filter(|group| self.awaited.contains_key(*group)).cloned().collect()
     }
 
-    /// Until when a member may still come back. `None` if no group lacks one.
+    /// Returns the latest deadline among the groups that have fewer members than before the reset, or `None` if there is no such group.
     fn deadline(&self) -> Option<Instant> {
         let mut back = HashMap::<&str, usize>::new();
         self.current.keys().for_each(|(group, _)| *back.entry(group).or_default() += 1);
@@ -209,7 +215,7 @@ impl State {
     }
 }
 
-/// `None` for a request of another API, or one that the broker will refuse as malformed.
+/// Parses the group id, the member id and the activity from a request. Returns `None` for other APIs, and for a malformed request, which the broker will reject.
 fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Activity)> {
     let is_classic = match i16::from_be_bytes(*frame.first_chunk()?) {
         ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP | ApiKey::LEAVE_GROUP | ApiKey::OFFSET_COMMIT => true,
@@ -223,8 +229,9 @@ fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Activity)> {
         Form { version: header.api_version, flexible: is_flexible(header.api_key, header.api_version) };
     let mut body = Reader::new(&frame[header.body_start..]);
     let group = text(&mut body, form)?;
+
     if header.api_key == ApiKey::LEAVE_GROUP {
-        // Its connection tells which member it is.
+        // The member is identified by its connection, so its id is not needed.
         return Some((header, (group, String::new()), Activity::Leaves));
     }
     if is_classic {
@@ -232,6 +239,8 @@ fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Activity)> {
         let activity = if header.api_key == ApiKey::OFFSET_COMMIT { Activity::Commits } else { Activity::Stays };
         return Some((header, (group, text(&mut body, form)?), activity));
     }
+
+    // In the newer protocols, the member epoch is negative to leave, and 0 to join.
     let member = text(&mut body, form)?;
     let activity = match body.i32().ok()? {
         ..0 => Activity::Leaves,

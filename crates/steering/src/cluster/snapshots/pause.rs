@@ -17,14 +17,14 @@ pub(super) struct Pause {
 pub(super) struct Paused<'a>(&'a Pause);
 
 impl Pause {
-    /// The caller has the turn of the cluster, so there is one pause at a time.
+    /// Starts a pause. The caller must hold the cluster's `turn` lock, so that pauses do not overlap.
     pub(super) fn begin(&self) -> Paused<'_> {
         self.set(true);
         Paused(self)
     }
 
     pub(super) fn hold(&self, frame: &[u8]) -> Option<RequestOutcome> {
-        // A controller asks for the versions to see whether a broker lives.
+        // Let ApiVersions through, because a controller uses it to check whether a broker is alive.
         if !self.is_on.load(Ordering::Acquire) || frame.starts_with(&ApiKey::API_VERSIONS.to_be_bytes()) {
             return None;
         }

@@ -1,11 +1,8 @@
 //! Keeps a consumer that uses `assign()` from committing its old position after a reset.
 //!
-//! It has no member id that could be refused, but its commit has the leader epoch of the last record that it read. If the reset
-//! has removed that record, the offset is lowered to the snapshot's end, where the consumer resumes (KIP-320). An error would
-//! also fail the other partitions of the commit, again with every retry.
+//! Such a consumer has no member id to reject, but its commit carries the leader epoch of the last record that it read. If the reset has removed that record, the committed offset is lowered to the end of the snapshot's log, where the consumer resumes (KIP-320). Returning an error instead would also fail the commit's other partitions, on every retry.
 //!
-//! A commit without a leader epoch is recognized by its client id: that client was reading beyond the snapshot's end at the reset,
-//! and has not fetched the partition successfully since.
+//! A commit without a leader epoch is recognized by its client id. It is lowered if that client was reading beyond the end of the snapshot's log at the reset, and has not fetched the partition successfully since.
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
@@ -28,7 +25,7 @@ const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 10;
 /// The latest fetch offset by client id, topic and partition.
 pub(super) type Fetched = HashMap<(String, String, i32), i64>;
 
-/// The successful fetches of the open connections in the request log.
+/// Returns the latest offsets that open connections have fetched successfully, according to the request log.
 pub(super) fn fetched(journal: &Journal) -> Fetched {
     let selector = Selector { apis: Some(vec![ApiKey::FETCH]), ..Selector::default() };
     let (fetches, _) = journal.find(&Query { selector, ..Query::default() });
@@ -47,12 +44,12 @@ pub(super) fn fetched(journal: &Journal) -> Fetched {
         .collect()
 }
 
-/// What the last reset has restored.
+/// The state that the last reset has restored.
 pub(super) struct Restored {
     pub(super) snapshot: Arc<Snapshot>,
-    /// Every record written since has at least this leader epoch.
+    /// Every record written since the reset has at least this leader epoch.
     pub(super) leader_epoch: i32,
-    /// The connections that have outlived it.
+    /// The connections that stayed open across the reset.
     pub(super) peers: HashSet<SocketAddr>,
     /// Whether clients use TLS or SASL, and so had to reconnect.
     pub(super) has_closed_connections: bool,
@@ -68,7 +65,7 @@ impl Positions {
         *self.0.lock() = Some(restored);
     }
 
-    /// Lowers the offsets of removed records, if the frame is a commit without a member id.
+    /// Lowers committed offsets that point at records removed by the reset, in place. This applies only to an OffsetCommit without a member id.
     pub(in crate::cluster) fn truncate(&self, peer: SocketAddr, frame: &mut [u8], journal: &Journal) {
         if frame.starts_with(&ApiKey::OFFSET_COMMIT.to_be_bytes())
             && let Ok(header @ HeaderView { api_version: 2.., .. }) = HeaderView::parse(frame)
@@ -83,7 +80,7 @@ impl Positions {
 }
 
 impl Restored {
-    /// The index in the frame of each offset to lower, and its new value. A decoded request would not have the indexes.
+    /// Returns the byte position in the frame of each offset to lower, and its new value. The request is parsed by hand, because decoding it would lose the positions.
     fn removed_offsets(
         &mut self,
         header: &HeaderView,
@@ -100,10 +97,13 @@ impl Restored {
         }
         let _instance = if version >= 7 { body.nullable_string(form)? } else { None };
         let _retention_ms = if version <= 4 { body.i64()? } else { -1 };
+
+        // A client that has fetched a partition since the reset has a valid position for it.
         if self.fetched.keys().any(|(reader, ..)| *reader == client) {
             let since = fetched(journal);
             self.fetched.retain(|reader, _| !since.contains_key(reader));
         }
+
         let mut removed = Vec::new();
         for _ in 0..body.count(form)? {
             let topic = if version >= FIRST_VERSION_WITH_TOPIC_IDS {
@@ -116,6 +116,8 @@ impl Restored {
                 let (index, at, offset) = (body.i32()?, frame.len() - body.left(), body.i64()?);
                 let (epoch, _metadata) =
                     (if version >= 6 { body.i32()? } else { -1 }, body.nullable_string(form)?);
+
+                // A lower leader epoch shows that the offset is from before the reset. Without a reliable epoch, compare the offset with the position that the client had at the reset.
                 let end = self.snapshot.logs.get(&TopicPartition::new(topic, index)).map_or(0, |log| log.end);
                 let is_old = if version >= FIRST_VERSION_WITH_RELIABLE_EPOCH && epoch >= 0 {
                     epoch < self.leader_epoch

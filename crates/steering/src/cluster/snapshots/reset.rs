@@ -1,4 +1,4 @@
-//! Replaces the nodes behind the listeners by new ones that have the data of a snapshot.
+//! Replaces the nodes behind the listeners with new nodes that have the data of a snapshot.
 //!
 //! Invariants: no client is served from the first step until every node is ready again. A directory is written only after all
 //! threads of its node have ended.
@@ -25,24 +25,24 @@ use crate::cluster::nodes::{ClusterView, signal_kill, thaw, wait_for_threads};
 use crate::cluster::{Cluster, Launcher};
 use crate::problem::Problem;
 
-/// How long parked requests may take to end. Then their connections are closed.
+/// How long parked requests may take to complete. After that, their connections are closed.
 const RECALL_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long of that time the leaders keep their partitions.
+/// How long to wait for parked requests before the leaders resign, which forces the remaining ones to complete.
 const RESIGN_AFTER: Duration = Duration::from_millis(200);
 /// How long the requests in flight may take to finish. A fault can keep them from ever finishing.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long a node that was frozen runs before the pause begins.
+/// How long a thawed node runs before clients are paused.
 const CATCH_UP_TIME: Duration = Duration::from_millis(20);
-/// The requests that wait for other clients, and so need not finish by themselves.
+/// The APIs whose requests wait for other clients, so they may not finish on their own.
 const WAITING_APIS: [i16; 4] = [ApiKey::FETCH, ApiKey::SHARE_FETCH, ApiKey::JOIN_GROUP, ApiKey::SYNC_GROUP];
-/// How long the brokers may take to know of each other, and to take their roles.
+/// How long the brokers may take to learn of each other and to take up their leaderships.
 const READY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The connections of clients, with the backlog of their listener.
 type Connections = Vec<(Arc<Backlog>, Vec<Recalled>)>;
 
 impl Cluster {
-    /// Takes the other areas back to no fault, and the clock to that of a snapshot. All nodes are down.
+    /// Clears all injected faults, and restores the clock of a snapshot. All nodes must be down.
     fn reset_areas(&self, clock: &[u8]) -> Result<(), Problem> {
         self.delete_rules();
         self.reset_links();
@@ -52,7 +52,7 @@ impl Cluster {
         self.restore_clock(clock)
     }
 
-    /// Like [`Cluster::start`], with the data of `from` if there is any. Remembers the ready cluster for a reset.
+    /// Like [`Cluster::start`], but first loads the snapshot `from`, if there is one. Saves the initial state for later resets.
     pub async fn start_from(
         self: &Arc<Self>,
         mut from: Option<Snapshot>,
@@ -71,11 +71,14 @@ impl Cluster {
             };
             restored.map_err(|problem| format!("--from: {problem}"))?;
         }
+
         self.start(launcher).await?;
         self.snapshots.heard.all_started();
         if from.is_some() {
             self.wait_until_all_serve().await.map_err(|problem| problem.detail)?;
         }
+
+        // Save the initial state, which a reset restores by default. The cluster is still usable if this fails.
         if self.setup.is_throw_away {
             let first = match from {
                 Some(snapshot) => Ok(snapshot),
@@ -89,8 +92,7 @@ impl Cluster {
         Box::pin(self.join_exploration()).await
     }
 
-    /// Takes the cluster back to a snapshot, or with `None` to how it was when it became ready. All nodes run then, without
-    /// a fault. Clients keep their connections, and living members have joined their groups again and fetch.
+    /// Resets the cluster to a snapshot, or with `None` to its state when it became ready. Afterwards, all nodes are running without faults. Clients keep their connections, and connected group members have rejoined and are fetching.
     pub async fn reset(self: &Arc<Self>, to: Option<&str>) -> Result<ClusterView, Problem> {
         if !self.setup.is_throw_away {
             return Err(Problem::conflict(HAS_PERSISTENT_DATA));
@@ -105,25 +107,33 @@ impl Cluster {
                 .cloned()
                 .ok_or(Problem::conflict("the cluster is not ready yet"))?,
         };
+
         self.observe_test().await;
-        // The next test sees neither the events of this one nor the restart of the nodes.
+
+        // Mute the events, so that the next test sees neither those of this test nor the restart of the nodes.
         self.mute_events(true);
         self.events.subscriptions.lock().clone_from(&snapshot.subscriptions);
-        // The requests that frozen nodes and rules have held go first. The pause would keep them for the new nodes.
+
+        // Let the requests that rules or frozen nodes have blocked finish before the pause. Otherwise the pause would hold them, and they would reach the new nodes.
         let had_rules = !self.delete_rules().rules.is_empty();
         let was_frozen = self.thaw_nodes().await;
         let is_stuck = (had_rules || was_frozen) && !self.drain_requests().await;
+
+        // Pause the clients, and let their requests in flight finish, unless that has just timed out.
         let registry = self.schemas.registry.suspend().await;
         let (paused, began) = (self.snapshots.pause.begin(), Instant::now());
         if !is_stuck {
             self.drain_requests().await;
         }
+
+        // Detach the connections, and replace the nodes. An error is returned only after the cleanup below.
         let fetched = positions::fetched(&self.journal);
         let connections = self.recall_clients().await;
         let peers: HashSet<_> = connections.iter().flat_map(|(_, all)| all).map(|one| one.peer).collect();
         let replaced = self.replace_nodes(&snapshot, connections).await;
         self.snapshots.heard.all_started();
-        // Connections with a login are not recalled, so nobody knows whose client lives.
+
+        // Remember the old members and positions, so that their requests can be recognized. Connections with TLS or SASL are not carried over, so all their clients are assumed to be alive.
         self.snapshots
             .members
             .remove_all(|peer| peers.contains(&peer) || self.setup.is_protected, began.elapsed());
@@ -137,14 +147,17 @@ impl Cluster {
             has_closed_connections,
             fetched,
         });
+
         self.page.clear_events();
         self.mute_events(false);
         if replaced.is_ok() {
             let text = format!("The cluster was reset to {}", to.unwrap_or("its start"));
-            // The kits' failure reports show the log from this line on.
+            // The failure reports of the test kits show the log from this line on.
             tracing::info!("{}", text.escape_debug());
             self.note_event(text);
         }
+
+        // Resume the clients before waiting for them to rejoin.
         drop((paused, registry, guard));
         self.changed.notify_waiters();
         replaced?;
@@ -182,15 +195,15 @@ impl Cluster {
         let _ = timeout(RECALL_TIMEOUT, join_all(resigned)).await;
     }
 
-    /// Ends the parked requests of clients, and takes their connections from the nodes.
+    /// Completes the parked requests of clients, and detaches their connections from the nodes.
     async fn recall_clients(&self) -> Connections {
         self.resign(BrokerService::resign_as_coordinator).await;
         let ports = self.slots.iter().flat_map(|slot| slot.ports.lock().clone());
         let backlogs: Vec<_> =
             ports.filter(|port| port.http().is_some()).filter_map(|port| port.listener().backlog()).collect();
         let mut recall = pin!(join_all(backlogs.iter().map(|backlog| backlog.recall(RECALL_TIMEOUT))));
-        // The recall ends parked fetches without an error. After NOT_LEADER_OR_FOLLOWER, kafkajs would join its group once
-        // for each broker, and the surplus members would block the group until their sessions expire.
+
+        // The recall completes parked fetches without an error, so leaders resign only if it takes too long. After NOT_LEADER_OR_FOLLOWER, kafkajs would join its group once for each broker, and the surplus members would block the group until their sessions expire.
         let recalled = match timeout(RESIGN_AFTER, &mut recall).await {
             Ok(recalled) => recalled,
             Err(_) => tokio::join!(recall, self.resign(BrokerService::resign_as_leader)).0,
@@ -209,12 +222,15 @@ impl Cluster {
                 .await
                 .map_err(|problem| Problem::conflict(format!("{problem}. Reset again")))?;
         }
-        // This drops the connections that the old nodes have opened last. New ones wait for the new nodes.
+
+        // Drop the pending connections, which the old nodes may have opened. Later connections wait for the new nodes.
         for slot in &self.slots {
             let ports = slot.ports.lock().clone();
             ports.iter().filter_map(|port| port.listener().backlog()).for_each(|backlog| backlog.clear());
             slot.enter(NodeState::Starting);
         }
+
+        // After a failure, mark the remaining nodes as killed, so that they do not stay in the `starting` state.
         let mut started = self.restore(snapshot).await;
         if started.is_ok() {
             connections.into_iter().for_each(|(backlog, recalled)| backlog.resume(recalled));
@@ -226,13 +242,14 @@ impl Cluster {
             }
         }
         started?;
+
         for slot in &self.slots {
             self.wait_until_started(slot).await?;
         }
         self.wait_until_all_serve().await
     }
 
-    /// Waits until all brokers know of each other, and have taken their roles.
+    /// Waits until all brokers know of each other, and have taken up their leaderships.
     async fn wait_until_all_serve(&self) -> Result<(), Problem> {
         if self.wait_until(READY_TIMEOUT, || self.do_all_serve()).await {
             return Ok(());
@@ -248,16 +265,19 @@ impl Cluster {
         })
     }
 
-    /// Gives the directories, ZooKeeper and the other areas the data of a snapshot. No node runs.
+    /// Restores the log directories, ZooKeeper, the clock and the settings from a snapshot, and clears all faults. No node may be running.
     async fn restore(&self, snapshot: &Snapshot) -> Result<(), Problem> {
         let failed = |error: io::Error| Problem::conflict(format!("the files cannot be written: {error}"));
         self.reset_areas(&snapshot.clock)?;
         self.restore_settings(snapshot.manifest.settings);
+
         let (mut snapshot, znodes) = (snapshot.clone(), self.znodes().await?);
         snapshot
             .keep_transactions_topic(&self.snapshots.heard.transactions(), znodes.as_ref())
             .map_err(failed)?;
         let snapshot = Arc::new(snapshot);
+
+        // Clients ignore metadata whose epochs have gone backwards, so continue above the highest values ever used.
         let highest = self.snapshots.heard.rise_above(&snapshot.image, self.slots.len());
         let metadata = match snapshot.znodes.clone().zip(znodes) {
             Some((saved, now)) => {
@@ -266,6 +286,7 @@ impl Cluster {
             }
             None => Some(Arc::new(snapshot.metadata_file(highest).map_err(failed)?)),
         };
+
         let written = self.slots.iter().map(|slot| {
             let (node, dir) = (slot.id(), slot.dir().to_owned());
             let (snapshot, metadata) = (snapshot.clone(), metadata.clone());

@@ -21,7 +21,7 @@ use storage::producer_state::ProducerStates;
 
 const TOPIC_ID_FILE: &str = "partition.metadata";
 
-/// A file. Retention uses the time of a segment whose records have no timestamps.
+/// A file. Its modification time is kept, because retention uses it for a segment whose records have no timestamps.
 #[derive(Clone, Debug)]
 pub(super) struct SavedFile {
     pub(super) bytes: Bytes,
@@ -34,7 +34,7 @@ impl SavedFile {
     }
 }
 
-/// The folder of a log, and its entries in the checkpoints.
+/// The files of a log, and its offsets in the checkpoint files.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SavedLog {
     pub(super) files: BTreeMap<String, SavedFile>,
@@ -43,25 +43,25 @@ pub(super) struct SavedLog {
     pub(super) cleaned: i64,
 }
 
-/// Whether the folder of a log may have a file of this name.
+/// Whether a file with this name belongs in a log's directory.
 pub(super) fn is_file_of_log(name: &str) -> bool {
     FileKind::parse(name).is_some() || [LEADER_EPOCH_FILE, TOPIC_ID_FILE].contains(&name)
 }
 
 impl SavedLog {
-    /// Copies a log that is open, as a clean stop would leave it.
+    /// Copies an open log, in the state in which a clean shutdown would leave it.
     pub(super) fn of(log: &mut Log) -> io::Result<Self> {
         log.seal().map_err(io::Error::other)?;
         let (start, end, cleaned) = (log.log_start_offset(), log.log_end_offset(), log.clean_offset());
         let mut saved = Self { start, end, cleaned, ..Self::read(log.dir())? };
-        // The file may lack the epoch of the leader.
+        // The file on disk may lack the current leader's epoch, so rebuild it from memory.
         let mut epochs = LeaderEpochs::new();
         log.leader_epochs().iter().for_each(|entry| _ = epochs.assign(entry.epoch, entry.start_offset));
         saved.files.insert(LEADER_EPOCH_FILE.to_owned(), SavedFile::new(epochs.encode()));
         Ok(saved)
     }
 
-    /// Reads a folder, without the snapshots of its producers. The offsets are not known.
+    /// Reads the files of a log's directory, except for producer snapshots. The offsets are left at 0.
     fn read(dir: &Path) -> io::Result<Self> {
         let mut saved = Self::default();
         for entry in fs::read_dir(dir)? {
@@ -75,7 +75,7 @@ impl SavedLog {
         Ok(saved)
     }
 
-    /// Ends the last segment, and says that no producer is known there. Otherwise a start would find them in the batches.
+    /// Starts a new segment with an empty producer snapshot. Otherwise a starting node would rebuild the producer state from the batches.
     pub(super) fn forget_producers(&mut self) {
         for kind in [FileKind::Log, FileKind::Index, FileKind::TimeIndex] {
             self.files.entry(kind.name(self.end)).or_insert_with(|| SavedFile::new(""));
@@ -84,7 +84,7 @@ impl SavedLog {
         self.files.insert(FileKind::Snapshot.name(self.end), SavedFile::new(no_producers));
     }
 
-    /// The files with the batches, in their order.
+    /// Returns the `.log` files, in offset order.
     pub(super) fn segments(&mut self) -> impl DoubleEndedIterator<Item = &mut SavedFile> {
         self.files.iter_mut().filter(|(name, _)| name.ends_with(FileKind::Log.suffix())).map(|(_, file)| file)
     }
@@ -128,7 +128,7 @@ impl SavedLog {
         self.end = end;
     }
 
-    /// Whether a batch has the id of a producer.
+    /// Whether any batch has a producer id.
     pub(super) fn has_producers(&mut self) -> bool {
         self.segments().any(|segment| {
             let mut batches = protocol::batch::batches(&segment.bytes).map_while(Result::ok);
@@ -136,7 +136,7 @@ impl SavedLog {
         })
     }
 
-    /// Its entry in a checkpoint. All records count as committed, since every replica gets them.
+    /// Returns the log's offset for a checkpoint file. All records count as committed, because every replica gets them.
     pub(super) fn offset(&self, kind: Checkpoint) -> i64 {
         match kind {
             Checkpoint::RecoveryPoint | Checkpoint::HighWatermark => self.end,
@@ -149,7 +149,7 @@ impl SavedLog {
         self.files.values().map(|file| file.bytes.len() as u64).sum()
     }
 
-    /// Writes a new folder.
+    /// Creates the directory `dir`, and writes the files into it.
     pub(super) fn write(&self, dir: &Path) -> io::Result<()> {
         fs::create_dir(dir)?;
         self.files.iter().try_for_each(|(name, saved)| {

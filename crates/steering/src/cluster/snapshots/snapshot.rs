@@ -1,6 +1,6 @@
-//! A snapshot: the metadata, and one copy of each log that has had records. It is in memory, and never changes.
+//! A snapshot: the metadata, and one copy of each log that has ever had records. It is kept in memory, and is immutable.
 //!
-//! The copy is that of the leader. So a snapshot waits for no follower, and all replicas agree after a reset.
+//! Each log is copied from its leader, so a snapshot does not wait for followers, and all replicas are identical after a reset.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -21,12 +21,12 @@ use crate::cluster::Settings;
 use crate::cluster::events::Subscriptions;
 use crate::problem::Problem;
 
-/// The most bytes in the logs of all snapshots together.
+/// The maximum total size of the logs in all snapshots.
 pub(super) const BYTES_MAX: u64 = 256 * 1024 * 1024;
-/// The version of an archive.
+/// The version of the archive format.
 pub(super) const VERSION: u32 = 1;
 
-/// What Kafka's files do not say.
+/// The information about a snapshot that is not in Kafka's own files.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Manifest {
@@ -42,20 +42,20 @@ pub(super) struct Manifest {
 #[derive(Clone)]
 pub struct Snapshot {
     pub(super) manifest: Manifest,
-    /// With ZooKeeper, only its topics count.
+    /// In ZooKeeper mode, only the topics of this image are used.
     pub(super) image: MetadataImage,
     pub(super) znodes: Option<Znodes>,
     pub(super) clock: Vec<u8>,
     pub(super) logs: BTreeMap<TopicPartition, SavedLog>,
-    /// The archive does not have them.
+    /// The topics of former group members. They are not stored in the archive.
     pub(super) subscriptions: Subscriptions,
-    /// The archive, once somebody has asked for it. All who ask share it.
+    /// The archive, which is built at the first download and shared by all later ones.
     pub(super) tar: OnceLock<Result<Bytes, String>>,
 }
 
 /// Why no snapshot was taken.
 pub(super) enum CaptureError {
-    /// It may be over in a moment.
+    /// The cause may be temporary, such as an open transaction.
     Retriable(String),
     Fatal(String),
 }
@@ -67,7 +67,7 @@ impl From<CaptureError> for Problem {
 }
 
 impl Snapshot {
-    /// Copies the logs from the running brokers, if they have at most `room` bytes. `newest` has the metadata. This blocks.
+    /// Copies the logs from the running brokers, and the metadata from `newest`. Fails if the logs have more than `room` bytes. This blocks.
     pub(super) fn of(
         brokers: &BTreeMap<i32, Arc<BrokerService>>,
         newest: &BrokerService,
@@ -82,7 +82,8 @@ impl Snapshot {
             for (index, partition) in &topic.partitions {
                 let name = TopicPartition::new(&topic.name, *index);
                 let copy = |log: &mut Log, leader_epoch| copy(&name, log, leader_epoch, room);
-                // A leader that has been replaced may not know it, and lacks the newest records.
+
+                // If any broker knows a newer leader epoch, this leader has been replaced, and may lack the newest records.
                 let mut states = known.iter().filter_map(|image| image.topics.partition(topic.id, *index));
                 let is_replaced = states.any(|state| state.leader_epoch > partition.leader_epoch);
                 let leader = brokers.get(&partition.leader).filter(|_| !is_replaced);
@@ -99,6 +100,7 @@ impl Snapshot {
                 }
             }
         }
+
         let cluster_id = newest.cluster_id().to_owned();
         let manifest = Manifest { version: VERSION, time: net::wall_ms(), cluster_id, nodes, settings };
         Ok(Self {
@@ -112,17 +114,17 @@ impl Snapshot {
         })
     }
 
-    /// The number of its brokers.
+    /// Returns the number of brokers.
     pub fn brokers(&self) -> usize {
         self.manifest.nodes.len()
     }
 
-    /// The id of its first broker.
+    /// Returns the id of the first broker.
     pub fn first_broker_id(&self) -> Option<i32> {
         self.manifest.nodes.first().copied()
     }
 
-    /// Whether its metadata is that of ZooKeeper mode.
+    /// Whether the snapshot was taken in ZooKeeper mode.
     pub fn has_zookeeper(&self) -> bool {
         self.znodes.is_some()
     }
@@ -132,7 +134,7 @@ impl Snapshot {
     }
 }
 
-/// `None` for a log that never had a record: its replicas create it again.
+/// Copies one log. Returns `None` if it has never had a record, because its replicas will recreate it.
 fn copy(
     name: &TopicPartition,
     log: &mut Log,
@@ -142,7 +144,7 @@ fn copy(
     if log.log_end_offset() == 0 {
         return Ok(None);
     }
-    // Its producer will have moved on by the time of a reset, so nobody would end this transaction.
+    // An open transaction would never be completed after a reset, because its producer will have moved on by then.
     if log.producers().first_undecided_offset().is_some() {
         return Err(CaptureError::Retriable(format!(
             "{name} has an open transaction. Commit or abort it first"
@@ -156,6 +158,8 @@ fn copy(
         );
         return Err(CaptureError::Fatal(why));
     }
+
+    // Remove the state that belongs to running clients: group members, unfinished transactions and producer sequence numbers.
     let mut copy = || {
         let mut saved = SavedLog::of(log)?;
         match &*name.topic {

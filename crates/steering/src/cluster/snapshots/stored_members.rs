@@ -1,4 +1,4 @@
-//! Takes the members of all groups out of a saved log of `__consumer_offsets`, with the records that their leave would write.
+//! Removes all group members from a saved log of `__consumer_offsets`, by appending the records that would be written if they left.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -8,10 +8,10 @@ use protocol::internal_topics::offsets::{GroupMetadataValue, OffsetsRecord};
 
 use super::saved_log::SavedLog;
 
-/// The records to write, by their step and their key. An assignment goes before its member.
+/// The records to append, sorted by step and then by key. The steps ensure that a member's assignments are deleted before the member.
 type Leaves = BTreeMap<(u8, Vec<u8>), Option<Bytes>>;
 
-/// Appends the records in the epoch of the log's leader. Groups and their offsets stay.
+/// Appends the records that remove all members, with this leader epoch. Groups and their offsets are kept.
 pub(super) fn remove(log: &mut SavedLog, leader_epoch: i32, now_ms: i64) -> Result<(), Box<dyn Error>> {
     let mut leaves = Leaves::new();
     log.visit_records(|key, value| track_record(&mut leaves, key, value, now_ms))?;
@@ -21,7 +21,7 @@ pub(super) fn remove(log: &mut SavedLog, leader_epoch: i32, now_ms: i64) -> Resu
 
 fn track_record(leaves: &mut Leaves, key: &[u8], value: Option<&[u8]>, now_ms: i64) -> Result<(), Box<dyn Error>> {
     use OffsetsRecord as R;
-    // The coordinator skips such a record too.
+    // Skip a record that cannot be decoded, as the coordinator does.
     let Ok(record) = R::decode(key, value) else { return Ok(()) };
     let step = match &record {
         R::ConsumerGroupCurrentMember(..)
@@ -33,6 +33,8 @@ fn track_record(leaves: &mut Leaves, key: &[u8], value: Option<&[u8]>, now_ms: i
         R::ConsumerGroupMember(..) | R::ShareGroupMember(..) | R::StreamsGroupMember(..) | R::Group(..) => 2,
         _ => return Ok(()),
     };
+
+    // The latest record of a key decides. A classic group with members is rewritten as empty, and any other live record gets a tombstone.
     let entry_key = (step, key.to_vec());
     match record {
         R::Group(key, Some(group)) if !group.members.is_empty() => {

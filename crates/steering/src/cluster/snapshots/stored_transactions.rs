@@ -1,7 +1,6 @@
 //! Completes the unfinished transactions in a saved log of `__transaction_state`.
 //!
-//! No log of a snapshot has undecided records, so these transactions have written nothing, or have their markers already. If
-//! they stayed unfinished, their coordinator would write markers again after every reset.
+//! No log in a snapshot has an open transaction, so these transactions have either written nothing or already have their markers. If they stayed unfinished, their coordinator would write the markers again after every reset.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -18,7 +17,7 @@ const PREPARE_ABORT: i8 = 3;
 const COMPLETE_COMMIT: i8 = 4;
 const COMPLETE_ABORT: i8 = 5;
 
-/// Appends the records in the epoch of the log's leader.
+/// Appends a record that completes each unfinished transaction, with this leader epoch.
 pub(super) fn complete(log: &mut SavedLog, leader_epoch: i32, now_ms: i64) -> Result<(), Box<dyn Error>> {
     let mut unfinished = BTreeMap::new();
     log.visit_records(|key, value| {
@@ -28,11 +27,11 @@ pub(super) fn complete(log: &mut SavedLog, leader_epoch: i32, now_ms: i64) -> Re
         };
         Ok(())
     })?;
+
     let mut records = Vec::new();
     for (key, value) in unfinished {
         let mut bytes = BytesMut::new();
-        // Version 0 is valid at every `transaction.version`. The fields that it lacks matter only to a running producer,
-        // whose state outlives a reset.
+        // Version 0 is valid at every `transaction.version`. The fields that it lacks matter only to a running producer, whose state is preserved separately across a reset.
         encode_value(&value, 0, &mut bytes)?;
         records.push((key, Some(bytes.freeze())));
     }
@@ -40,7 +39,7 @@ pub(super) fn complete(log: &mut SavedLog, leader_epoch: i32, now_ms: i64) -> Re
     Ok(())
 }
 
-/// `None` if no transaction is under way.
+/// Returns the completed form of a transaction's state, or `None` if no transaction is in progress.
 fn completed(value: TransactionLogValue) -> Option<TransactionLogValue> {
     let transaction_status = match value.transaction_status {
         PREPARE_COMMIT => COMPLETE_COMMIT,

@@ -34,6 +34,7 @@ pub(super) async fn apply(cluster: &Cluster, change: Change) -> Result<(), Probl
         }
         Change::DeleteTopic(topic) => cluster.delete_topic(&topic).await.map(drop),
         Change::SetConfig { topic, name, value } => {
+            // `set_topic` replaces all overrides, so start from the existing ones.
             let mut configs = cluster.topic(&topic).await?.configs.unwrap_or_default();
             configs.insert(name, value);
             let configs =

@@ -1,4 +1,4 @@
-//! What `cluster health` would find out, from the metadata and the states of the nodes.
+//! Builds the snapshot that `cluster health` works on, from the metadata and the states of the nodes.
 
 use client::{Reassignment, TopicPartition};
 use metadata::image::TopicImage;
@@ -21,6 +21,7 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Snapshot, Problem> {
         );
     }
 
+    // A broker is live only if it is unfenced and responds to the request for its log directories.
     for node in cluster.view().nodes {
         let mut broker = Broker {
             state: BrokerState::Absent,

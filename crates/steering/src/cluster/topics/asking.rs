@@ -1,6 +1,6 @@
 //! Runs queries and Kafka requests on the running brokers.
 //!
-//! Invariant: a node that is frozen or killed meanwhile ends the wait for its response at once.
+//! Invariant: if a node is frozen or killed during a query, the wait for its response ends immediately.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,12 +22,12 @@ use uuid::Uuid;
 use crate::cluster::{Cluster, NodeState};
 use crate::problem::{Problem, unknown};
 
-/// How long a broker may take to tell what it knows.
+/// The timeout for a query to a broker.
 pub(in crate::cluster) const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a broker may take to change something.
+/// The timeout for a request that changes something.
 pub(in crate::cluster) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Logs by the id of their topic and their partition. One is missing unless its leader runs.
+/// Logs by topic id and partition. A partition is missing if its leader is not running.
 pub(in crate::cluster) type Logs = BTreeMap<(Uuid, i32), Log>;
 
 struct LocalLog(LedLog);
@@ -53,17 +53,17 @@ impl ReadLog for LocalLog {
 }
 
 impl Cluster {
-    /// The newest metadata that a broker has.
+    /// Returns the newest metadata that any broker has.
     pub(in crate::cluster) fn newest_metadata(&self) -> Result<Arc<MetadataImage>, Problem> {
         Ok(self.newest_broker()?.image())
     }
 
-    /// The broker with the newest metadata. Frozen brokers count only if none runs.
+    /// Returns the broker with the newest metadata. A frozen broker is chosen only if none is running.
     pub(in crate::cluster) fn newest_broker(&self) -> Result<Arc<BrokerService>, Problem> {
         let controller = self.controller().map(|slot| slot.id());
         let known = self.slots.iter().filter_map(|slot| {
             let broker = slot.life.lock().running.as_ref()?.broker.clone();
-            // In ZooKeeper mode each broker has offsets of its own.
+            // In ZooKeeper mode, the offsets of different brokers cannot be compared, so the broker on the controller's node wins.
             let offset = if self.setup.has_zookeeper { 0 } else { broker.image().provenance.last_offset };
             Some(((slot.state() == NodeState::Running, offset, controller == Some(slot.id())), broker))
         });
@@ -126,7 +126,7 @@ impl Cluster {
         result
     }
 
-    /// The logs of all partitions of these topics, from their leaders.
+    /// Returns the logs of all partitions of these topics, from their leaders.
     pub(in crate::cluster) async fn logs_of(&self, topics: &[Arc<TopicImage>]) -> Logs {
         let mut partitions = Vec::new();
         for topic in topics {
@@ -135,17 +135,20 @@ impl Cluster {
         self.partition_logs(&partitions).await
     }
 
-    /// The logs of these partitions, from their current leaders.
+    /// Returns the logs of these partitions, from their current leaders.
     pub(in crate::cluster) async fn partition_logs(&self, partitions: &[(Uuid, i32)]) -> Logs {
         let topics = partitions.iter().map(|(topic, _)| *topic).collect();
         let _no_moves = self.leader_moves.prevent(topics).await;
         let Ok(image) = self.newest_metadata() else { return Logs::new() };
+
         let mut by_leader: BTreeMap<i32, Vec<(Uuid, i32)>> = BTreeMap::new();
         for &(topic, index) in partitions {
             if let Some(partition) = image.topics.partition(topic, index) {
                 by_leader.entry(partition.leader).or_default().push((topic, index));
             }
         }
+
+        // Query the leaders concurrently. If a query fails, its partitions are left out.
         let queries = by_leader.into_iter().map(|(leader, partitions)| {
             self.ask_node(leader, QUERY_TIMEOUT, |broker| async move {
                 let logs = broker.led_logs(&partitions).await;
@@ -167,7 +170,7 @@ fn not_running(node: i32) -> Problem {
     Problem::conflict(format!("node {node} is not running"))
 }
 
-/// A topic that a request names.
+/// Looks up a topic by name, or fails with 404.
 pub(in crate::cluster) fn topic_in(image: &MetadataImage, name: &str) -> Result<Arc<TopicImage>, Problem> {
     image.topics.by_name(name).cloned().ok_or_else(|| {
         let known = image.topics.iter().map(|topic| topic.name.as_str());
@@ -175,7 +178,7 @@ pub(in crate::cluster) fn topic_in(image: &MetadataImage, name: &str) -> Result<
     })
 }
 
-/// Refuses a partition that the topic lacks.
+/// Rejects a partition that the topic does not have.
 pub(in crate::cluster) fn check_partition(topic: &TopicImage, partition: i32) -> Result<(), Problem> {
     page::views::topics::check_partition(&topic.name, topic.partitions.len(), partition)
 }

@@ -1,4 +1,4 @@
-//! Creates, changes and deletes topics with Kafka's own requests, at the node of the active controller.
+//! Creates, changes and deletes topics by sending ordinary Kafka requests to the node of the active controller.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,11 +21,11 @@ use super::asking::WRITE_TIMEOUT;
 use crate::cluster::Cluster;
 use crate::problem::{Problem, unknown};
 
-/// The most partitions that a topic gets here.
+/// The maximum number of partitions for a topic that is created or grown through the control API.
 const PARTITIONS_MAX: i32 = 1_000;
-/// The longest value of a configuration. Its record has no room for more.
+/// The maximum length of a property's value. A longer one does not fit into its metadata record.
 const VALUE_BYTES: usize = i16::MAX as usize;
-/// How long a change waits for an election, and then for brokers that have not heard of it.
+/// How long a change waits for a controller election, and then for the brokers to apply the change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 const TIMEOUT_MS: i32 = WRITE_TIMEOUT.as_millis() as i32;
 
@@ -81,7 +81,7 @@ impl TopicWish {
 
     fn has_configs(&self, image: &MetadataImage, topic: &str) -> bool {
         let set = image.configs.of(&ConfigResource::topic(topic));
-        // A creation trims the values.
+        // Creating a topic trims the values, so compare them trimmed.
         let plain =
             |(key, value): (&String, &String)| (key.clone(), value.trim_matches(|c| c <= ' ').to_owned());
         self.configs.as_ref().is_none_or(|requested| requested.iter().map(plain).eq(set.iter().map(plain)))
@@ -97,7 +97,7 @@ fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-/// Groups and transactions would lose their state with another number of partitions.
+/// Rejects an internal topic. Groups and transactions would lose their state if its number of partitions changed.
 fn reject_internal(topic: &str) -> Result<(), Problem> {
     if broker::reads::is_internal(topic) {
         return Err(Problem::invalid(
@@ -108,7 +108,7 @@ fn reject_internal(topic: &str) -> Result<(), Problem> {
     Ok(())
 }
 
-/// The problem for an error code of Kafka, if there is one.
+/// Converts a Kafka error code to a problem. Returns `Ok` for NONE.
 pub(in crate::cluster) fn check_code(code: i16, message: Option<&StrBytes>) -> Result<(), Problem> {
     let error = ErrorCode(code);
     let reason: String = message.map_or(error.message(), StrBytes::as_str).chars().take(500).collect();
@@ -133,6 +133,8 @@ impl Cluster {
         if !is_there || spec.partitions.is_some() {
             reject_internal(name)?;
         }
+
+        // If another caller has just created the topic, update it instead.
         if is_there || !self.create_after_deletion(name, spec).await? {
             self.wait_for_metadata(|image| image.topics.by_name(name).is_some()).await;
             self.change_topic(name, spec).await?;
@@ -153,7 +155,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Like [`Cluster::create_topic`]. In ZooKeeper mode a deleted topic keeps its name until each of its brokers has answered.
+    /// Like [`Cluster::create_topic`], but waits for a deletion in progress. In ZooKeeper mode, the name of a deleted topic stays in use until each of its brokers has responded.
     async fn create_after_deletion(&self, name: &str, spec: &TopicWish) -> Result<bool, Problem> {
         let deadline = tokio::time::Instant::now() + CHANGE_TIMEOUT;
         while !self.create_topic(name, spec).await? {
@@ -165,13 +167,13 @@ impl Cluster {
                     "the topic is still being deleted. Start and reconnect all nodes that hosted it",
                 ));
             }
-            // Nothing tells of the end of a deletion.
+            // The end of a deletion is not reported, so poll.
             tokio::time::sleep(CHANGE_TIMEOUT / 100).await;
         }
         Ok(true)
     }
 
-    /// False if somebody else has just created it.
+    /// Creates a topic. Returns false if it already exists.
     async fn create_topic(&self, name: &str, spec: &TopicWish) -> Result<bool, Problem> {
         let configs = spec.configs.iter().flatten();
         let configs = configs.map(|(key, value)| {
@@ -196,6 +198,8 @@ impl Cluster {
         let topic =
             image.topics.by_name(name).ok_or_else(|| Problem::conflict("the topic is being deleted"))?;
         spec.check_change(topic)?;
+
+        // AlterConfigs replaces all overrides, so properties that are not listed revert to their defaults.
         if !spec.has_configs(&image, name) {
             let configs = spec.configs.iter().flatten();
             let configs = configs.map(|(key, value)| {
@@ -210,6 +214,7 @@ impl Cluster {
                 check_code(result.error_code, result.error_message.as_ref())?;
             }
         }
+
         if let Some(count) = spec.partitions.filter(|_| !spec.has_partitions(&image, name)) {
             let topic = CreatePartitionsTopic::default()
                 .with_name(TopicName(text(name)))
@@ -235,7 +240,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// No link between nodes is on the way of the request, and so no login and no ACL.
+    /// Sends a request to the node of the active controller. The request does not cross any link between nodes, so authentication and ACLs do not apply.
     async fn change_metadata<Q>(&self, version: i16, request: Q) -> Result<Q::Response, Problem>
     where
         Q: Request + Encodable + Send + 'static,
@@ -246,7 +251,7 @@ impl Cluster {
         self.request_at(self.controller().ok_or_else(missing)?.id(), version, request).await
     }
 
-    /// Waits until the running brokers have metadata that `is_expected`. One that is cut off never has.
+    /// Waits until the metadata of the running brokers satisfies `is_expected`. A timeout is not an error, because a disconnected broker never catches up.
     async fn wait_for_metadata(&self, is_expected: impl Fn(&MetadataImage) -> bool + Copy) {
         let applied = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(is_expected)));
         let _ = tokio::time::timeout(CHANGE_TIMEOUT, applied).await;
