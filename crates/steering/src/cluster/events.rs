@@ -40,7 +40,7 @@ pub struct Event {
     /// The group id, if the event is about a group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// What happened to the group: `joined`, `left`, `rebalance`, or through this API `offsets` or `deleted`.
+    /// What happened to the group: `joined`, `left` or `rebalance`. Changes made through this API are `offsets` or `deleted`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<&'static str>,
 }

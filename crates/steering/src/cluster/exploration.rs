@@ -54,15 +54,15 @@ const SHORTEST_TIMEOUT: Duration = Duration::from_millis(250);
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct TestChange {
-    /// A name that is the same in every run.
+    /// The name of the test. It must be the same in every run.
     name: String,
-    /// The language of the kit, for the code in the report.
+    /// The language of the test kit. The report uses it for its example code.
     kit: Option<String>,
-    /// The result. Omit it when the test begins.
+    /// Whether the test passed. Omit it when the test begins.
     passed: Option<bool>,
     /// Why the test failed.
     message: Option<String>,
-    /// Whether the cluster was started apart from the test, so that other tests may use it at the same time.
+    /// Whether the cluster was started separately from the test, so other tests may be using it at the same time.
     #[serde(default)]
     shared: bool,
 }

@@ -138,7 +138,7 @@ impl Serialize for Found {
     }
 }
 
-/// An entry in the request log. Its `group`, `transactionalId`, `error` and `rule` describe the parts that the filter selects.
+/// An entry in the request log. `group`, `transactionalId`, `error` and `rule` refer only to the parts of the request that match the filter.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestView {
@@ -188,7 +188,7 @@ pub struct RequestedTopic {
     pub topic: String,
     /// The partition numbers. Empty if the request applies to the whole topic.
     pub partitions: Vec<i32>,
-    /// By partition, the offset that was produced at, fetched from, committed, deleted up to, or looked up.
+    /// The offset for each partition. Depending on the API, it is the produced, fetched, committed or listed offset, or the offset up to which records were deleted.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schema(value_type = BTreeMap<String, i64>)]
     pub offsets: BTreeMap<i32, i64>,
@@ -201,8 +201,8 @@ pub struct RequestedTopic {
     pub errors: BTreeMap<i32, &'static str>,
 }
 
-/// The outcome of a request: still `waiting`, `answered`, `unanswered` (a Produce with acks=0), or its connection was
-/// `closed` before the response.
+/// The outcome of a request: `waiting`, `answered`, `unanswered` (a Produce with acks=0), or `closed` (the connection
+/// closed before the response).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum RequestState {

@@ -98,7 +98,7 @@ pub struct PartitionWish {
 pub struct PartitionChange {
     /// The new leader's node id. It must be in the ISR, unless `unclean` is set.
     pub leader: Option<i32>,
-    /// Elects `leader` from outside the ISR, regardless of `unclean.leader.election.enable`. The records that it lacks are lost.
+    /// Elects `leader` from outside the ISR, regardless of `unclean.leader.election.enable`. Records that the new leader does not have are lost.
     #[serde(default)]
     pub unclean: bool,
     /// Restricts the ISR to these nodes. `null` lets the other replicas rejoin.

@@ -68,7 +68,7 @@ pub struct NodeView {
     /// The reason for the failure, if the node has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
-    /// Explains why a change of state did not have its full effect. Only in the response to that change.
+    /// Explains why a change of state did not have its full effect. It appears only in the response to that change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
 }

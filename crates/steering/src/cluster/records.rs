@@ -27,7 +27,7 @@ struct DecodedQuery(Vec<(String, String)>);
 
 #[derive(Deserialize, IntoParams)]
 struct StyleQuery {
-    /// Shows decimals as numbers, dates and times in ISO 8601, and the default values of Protobuf.
+    /// Shows decimals as numbers, dates and times in ISO 8601, and Protobuf fields that have their default value.
     readable: Option<bool>,
 }
 

@@ -81,7 +81,7 @@ pub struct Expectation {
     pub lag: Option<Amount>,
     /// The committed offset. A partition without one counts as 0.
     pub committed: Option<Amount>,
-    /// Whether the group is stable and has fetched each partition since it was assigned, so that it gets the next record.
+    /// Whether the group is stable and has fetched each partition since its assignment. Such a group cannot miss the next record.
     pub reading: Option<bool>,
     /// The node whose `state` to check.
     pub node: Option<i32>,

@@ -20,7 +20,7 @@ const KEY_BYTES: usize = 4096;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct When {
-    /// Matches requests of this Kafka API, such as `Produce`, or of several that are separated by commas. A rule can
+    /// Matches requests of this Kafka API, such as `Produce`, or of any API in a comma-separated list. A rule can
     /// also name the Schema Registry's `RegistryGetSchema`, `RegistryRegister` and `RegistryOther`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub api: Option<String>,

@@ -30,7 +30,7 @@ pub enum Cause {
     CoordinatorMove,
     /// The leader is lost before it has replicated the records of a Produce request.
     LeaderLoss,
-    /// The node resets the connections of clients that have not got metadata from another node.
+    /// The node resets the connections of clients, unless they have already requested metadata from another node.
     BootstrapOutage,
     /// Another producer takes over the request's transactional id.
     ProducerFencing,
@@ -40,7 +40,7 @@ pub enum Cause {
     BrokerFreeze,
     /// A Fetch response keeps only its first record, and the next request on its connection waits for two seconds.
     ShortFetch,
-    /// Like `bootstrapOutage`, for whichever node each client id contacts first.
+    /// Like `bootstrapOutage`, but each client id is affected only at the first node that it contacts.
     FirstContactOutage,
     /// The Schema Registry responds with 503 to this request, and to all others for five seconds.
     RegistryOutage,

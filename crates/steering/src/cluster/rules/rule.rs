@@ -49,7 +49,7 @@ pub struct Rule {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Then {
-    /// Responds with a Kafka error, such as `NOT_ENOUGH_REPLICAS`, or for the Schema Registry with an HTTP status, such as `503`.
+    /// Responds with a Kafka error, such as `NOT_ENOUGH_REPLICAS`, or with an HTTP status such as `503` if the rule is for the Schema Registry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// Delays the request by this duration. Later requests on the same connection wait too.
