@@ -9,13 +9,31 @@
 //!   store ────┘                                     └─▶ store.append ─▶ Committed ─▶ publish, then respond
 //! ```
 //!
+//! A CreateTopics request takes this path:
+//!
+//! 1. The API handler authorizes the request. `ControllerHandle::decide` then queues it as a [`Command`], and
+//!    waits for the response.
+//! 2. The loop in `Controller::run` wakes up and calls `on_commands`. If this node is not the active controller,
+//!    the response is NOT_CONTROLLER.
+//! 3. `Controller::decide` passes the tip and the request to the pure function [`crate::decide::decide`]. There,
+//!    `topics::create` validates the topics, and returns their records together with the response.
+//! 4. `append` queues the records in the store. `apply_decision` replays them on the tip, so a second request
+//!    for the same name already sees the topic. It holds the response back in a [`Pending`] entry.
+//! 5. The loop decides the other requests that have arrived in the same way, and then flushes the store once
+//!    for all of them (group commit).
+//! 6. When the records are committed, the store reports [`StoreEvent::Committed`]. `on_committed` updates the
+//!    committed image and publishes the delta.
+//! 7. Most responses are sent at this point. After a topic change, however, the client may contact any broker
+//!    next. `release_delayed_responses` therefore sends this response only when the live brokers have the new
+//!    metadata, or after a timeout ([`delayed_responses`]).
+//!
 //! Invariants:
 //!
 //! - Decisions are based on the tip, which includes uncommitted records. Only committed metadata is published.
-//! - A response is sent only after all records that it depends on are committed and published.
-//! - A controller that loses leadership discards the tip and all pending requests.
-//!
-//! Group commit: the loop decides all requests that have arrived, appends their records, and flushes once.
+//! - The response of a decision is sent only after all records that it depends on are committed and published.
+//!   If the decision cannot be written, an error is sent at once instead.
+//! - A controller that loses leadership discards the tip, and its pending requests fail with NOT_CONTROLLER
+//!   (`drop_active`). Responses that were waiting only for brokers are still sent.
 
 mod dead_brokers;
 mod decision;

@@ -11,9 +11,30 @@
 //!      leadership, load    timers
 //! ```
 //!
+//! An OffsetCommit request takes this path:
+//!
+//! 1. The API handler calls `GroupCoordinator::commit`. [`Coordinator::partition_for`] maps the group id to a
+//!    partition, and `after_commit` creates a [`Token`] that identifies the request.
+//! 2. `Coordinator::with_parking` locks the partition's shard. The request fails with NOT_COORDINATOR if this
+//!    broker does not lead the partition, and with COORDINATOR_LOAD_IN_PROGRESS while the shard is being loaded.
+//! 3. The group shard's `commit` validates the member, and writes the offsets with [`Cx::append`]. That builds
+//!    one batch and passes it to the broker's [`TopicLog::append`].
+//! 4. The shard applies the offsets in memory. Unless the batch is already committed, `wait_committed` stores
+//!    the token with the batch's end offset, and starts a timer for the commit timeout.
+//! 5. `with_parking` parks the request under its token, unlocks the shard, and returns a [`Reply`] for the
+//!    handler to await.
+//! 6. When the followers have the batch, the broker calls [`Coordinator::on_high_watermark`]. `catch_up` locks
+//!    the shard, or leaves the update to the thread that holds the lock.
+//! 7. [`Shard::settle`] finds that the write is committed, and adds the response to [`Cx::responses`]. `deliver`
+//!    unlocks the shard and completes the [`Reply`].
+//!
+//! The wait can also end with an error: [`Coordinator::run`] fires the commit timeout, or
+//! [`Coordinator::resign`] unloads the shard. The records may still be committed in both cases.
+//!
 //! Invariants:
 //! - The partition's log has every record that the shard has applied, in the same order.
-//! - A response that depends on a record is sent only once the record is below the high watermark.
+//! - A request that waits for a record succeeds only once the record is below the high watermark. Each shard
+//!   decides which requests wait.
 //! - Every parked request gets exactly one response, which is NOT_COORDINATOR if leadership is lost.
 //! - Reporting a new high watermark or a topic deletion never waits for a shard's lock. Such updates are
 //!   queued outside the lock.

@@ -7,12 +7,38 @@
 //!       └──── higher epoch, from any state ──────────────────────────────────────────────┘
 //! ```
 //!
+//! The node is a state machine. Its driver passes each [`Input`] to [`Node::step`], and executes the returned
+//! [`Effect`]s in order. A record takes this path from the append to its commit:
+//!
+//! 1. The leader receives an [`Input::Append`]. `handle_append` checks the epoch, and `append_data` appends and
+//!    flushes the batch.
+//! 2. The leader never pushes records. Each follower keeps a Fetch waiting at the leader, and `leader_log_grew`
+//!    calls `complete_delayed_fetches` to respond to those with the new batch.
+//! 3. On a follower, `handle_fetch_response` calls `append_fetched`, which appends and flushes the batch. `poll`
+//!    runs at the end of every step, and sends the next Fetch.
+//! 4. The offset of that Fetch acknowledges the record. On the leader, `handle_fetch` checks that the logs match
+//!    (`position`), and `record_fetch` stores the follower's progress.
+//! 5. Once a majority of the voters has the record, `update_leader_high_watermark` commits it and emits
+//!    [`Effect::HighWatermark`]. The followers learn the new high watermark from their Fetch responses.
+//!
+//! If the leader fails in between, an election decides whether the record survives:
+//!
+//! 1. A follower's fetch timeout expires, and `start_pre_vote` polls the voters without changing the epoch. With
+//!    a majority, `become_candidate` increments the epoch, and `send_votes` requests the real votes.
+//! 2. `decide_vote` rejects a candidate whose log is behind the voter's. The winner therefore has every
+//!    committed record.
+//! 3. `become_leader` appends a LeaderChange record. Committing it also commits the uncommitted records that
+//!    the winner has, and emits [`Effect::Leading`].
+//! 4. A follower that has records which the winner lacks gets a diverging epoch in its Fetch response, and
+//!    removes those records in `truncate_after`.
+//!
 //! Invariants:
 //! - `epoch` never decreases. `voted` changes at most once per epoch, from `None` to a candidate.
 //! - The leader, vote and epoch are persisted (by an effect) before any message reveals them to other nodes.
-//! - `high_watermark` never decreases, and the log is never truncated below it.
+//! - `high_watermark` never decreases while the node runs, and the log is never truncated below it.
 //! - A leader appends data only after the first batch of its epoch is committed.
-//! - An observer is always Unattached or Follower.
+//! - An observer never runs an election. It is Unattached or Follower, unless it was the leader of the current
+//!   epoch: a leader that is removed from the voters leads until its removal is committed, and then resigns.
 
 mod begin_end;
 mod committed;

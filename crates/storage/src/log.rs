@@ -1,19 +1,40 @@
 //! The log of one partition replica: a sequence of segments, of which only the last (active) one is appended to.
 //!
+//! ```text
 //!   log start                 high watermark        log end
 //!      │  000.log  │  420.log  │      │  900.log (active)  │
 //!      └──────── consumers read ──────┘── followers read ──┘
+//! ```
+//!
+//! A produced batch takes this path from the append to a consumer:
+//!
+//! 1. The broker validates the batch and passes it to [`Log::append_as_leader`], which writes the next offsets
+//!    and the leader epoch into its header.
+//! 2. The producer state's `prepare` checks the producer's epoch and sequence number. If the batch is a retry,
+//!    the append ends here and returns the original offsets.
+//! 3. `assign_leader_epoch` records the start of a new leader epoch, before any record of that epoch is written.
+//! 4. `write` rolls a new segment if `must_roll` requires one. It then calls `Segment::append`, which writes
+//!    and indexes the batch, and advances the log end offset. Only after that does `commit_producers` update
+//!    the producer state.
+//! 5. Followers fetch the batch with [`Log::read`], bounded by the log end offset. They store it unchanged with
+//!    [`Log::append_as_follower`].
+//! 6. Once the in-sync replicas have the batch, the broker calls [`Log::set_high_watermark`].
+//! 7. A consumer's [`Log::read`] is bounded by the high watermark or the last stable offset. `segment_index`
+//!    selects the segment, and `Segment::find` locates the batch in it. The result is a [`LogSlice`]: a range
+//!    of the segment file, which the broker can send without copying it.
+//!
+//! All IO is blocking. As in Kafka, an append does not sync its records. A later flush does
+//! ([`Log::prepare_flush`]), and then advances the recovery point.
 //!
 //! Invariants:
 //!
 //! - The base offsets of the segments increase.
 //! - log start offset <= high watermark <= log end offset.
-//! - A read only returns batches that were appended since the log was opened, or that have been validated.
-//!
-//! All IO is blocking. As in Kafka, an append does not sync its records.
-//!
-//! After a failed write, the file is truncated to its last valid batch. After a failed sync, the log rejects writes
-//! until it is reopened, because the kernel may have discarded data that never reached the disk.
+//! - A read returns only batches that were appended or recovered since the log was opened, or whose headers
+//!   `Segment::plausible_end` has checked. The CRCs of such older batches are left to the reader to verify.
+//! - After a failed write, the file is truncated to its last valid batch, at the latest before the next append.
+//! - If a flush fails to sync, the log rejects appends until it is reopened, because the kernel may have
+//!   discarded data that never reached the disk.
 
 mod aborted;
 mod ages;
