@@ -50,16 +50,16 @@ impl BrokerService {
         self.ctx.metadata.image()
     }
 
-    /// Waits until clients of this broker see metadata that `is_wanted`. The wait does not keep the broker alive.
+    /// Waits until clients of this broker see metadata that `predicate`. The wait does not keep the broker alive.
     pub fn wait_for_image<F: Fn(&MetadataImage) -> bool>(
         self: Arc<Self>,
-        is_wanted: F,
+        predicate: F,
     ) -> impl Future<Output = Arc<MetadataImage>> + use<F> {
         let metadata = self.ctx.metadata.clone();
         async move {
             loop {
                 let image = metadata.image();
-                if is_wanted(&image) {
+                if predicate(&image) {
                     return image;
                 }
                 metadata.wait_for(image.provenance.last_offset + 1).await;

@@ -152,9 +152,9 @@ impl BrokerService {
             AgeJob::Prepare(limit) => {
                 // Lets the runtime notice connections that were closed just before the call.
                 tokio::time::sleep(Duration::from_millis(1)).await;
-                let all_back = ctx.groups.members_reconnected();
+                let reconnected = ctx.groups.members_reconnected();
                 let ended = ctx.transactions.markers_written();
-                let _ = tokio::time::timeout(limit, async { tokio::join!(all_back, ended) }).await;
+                let _ = tokio::time::timeout(limit, async { tokio::join!(reconnected, ended) }).await;
             }
             AgeJob::Sessions => age_sessions(&ctx, &report).await,
             AgeJob::ShareLocks => {
@@ -174,7 +174,7 @@ impl BrokerService {
                 report.lock().compacted.extend(compacted);
             }
             AgeJob::Files => {
-                let _ = tokio::time::timeout(JOB_TIMEOUT, log_starts_replicated(&ctx, &report)).await;
+                let _ = tokio::time::timeout(JOB_TIMEOUT, wait_for_log_starts(&ctx, &report)).await;
                 blocking(move || age_followed_logs(&ctx.replicas)).await;
                 self.ctx.replicas.remove_now().await;
             }
@@ -256,13 +256,13 @@ fn age_led_logs(replicas: &ReplicaManager, report: &Report) {
 }
 
 /// A follower may not know yet that its last records are committed. It would keep them, and show them if it leads next.
-async fn log_starts_replicated(ctx: &Context, report: &Report) {
-    let news = ChangeListener::subscribe();
+async fn wait_for_log_starts(ctx: &Context, report: &Report) {
+    let listener = ChangeListener::subscribe();
     let log_starts = report.lock().log_starts.clone();
     for ((topic, index), start) in log_starts {
         let Ok(partition) = ctx.replicas.by_id(topic, index) else { continue };
         loop {
-            let changed = news.coming();
+            let changed = listener.coming();
             let is_done = partition.is_offline()
                 || partition.try_enter().is_some_and(|state| {
                     !state.isr.contains(&ctx.config.node_id) || state.log.log_start_offset() >= start

@@ -124,10 +124,10 @@ impl Entry {
     /// The number of the rule that has affected the selected parts of the request.
     pub fn rule(&self, selector: &Selector) -> Option<u64> {
         let Fired { rule, error } = self.fired?;
-        let is_spared = selector.names_partitions()
+        let is_unaffected = selector.names_partitions()
             && error.is_some()
             && !self.errors(selector).any(|found| Some(found) == error);
-        (!is_spared).then_some(rule)
+        (!is_unaffected).then_some(rule)
     }
 
     /// Whether it is a fetch that waits for records.
@@ -144,7 +144,7 @@ impl Entry {
     pub fn matches(&self, query: &Query) -> bool {
         let Query { selector, since, error, rule } = query;
         self.seq >= *since
-            && self.check(|asked| selector.matches(asked))
+            && self.check(|request| selector.matches(request))
             && rule.is_none_or(|rule| self.rule(selector) == Some(rule))
             && error.is_none_or(|error| self.errors(selector).any(|found| found == error))
     }
@@ -152,7 +152,7 @@ impl Entry {
     /// Whether the parts that did not fit might meet the conditions of a query.
     fn may_hide_match(&self, query: &Query) -> bool {
         self.is_cut()
-            && self.check(|asked| query.selector.matches_header(asked))
+            && self.check(|request| query.selector.matches_header(request))
             && query.rule.is_none_or(|rule| self.fired.is_some_and(|fired| fired.rule == rule))
             && (query.error.is_none() || self.ending.is_some_and(|ending| ending.error.is_error()))
     }
@@ -195,14 +195,14 @@ struct Ring {
 
 impl Ring {
     /// The place of the first entry with this number or a higher one.
-    fn place(&self, seq: u64) -> usize {
+    fn position(&self, seq: u64) -> usize {
         let first = self.next - self.entries.len() as u64;
         (seq.clamp(first, self.next) - first) as usize
     }
 
     fn entry(&mut self, seq: u64) -> Option<&mut Entry> {
-        let place = self.place(seq);
-        self.entries.get_mut(place).filter(|entry| entry.seq == seq)
+        let position = self.position(seq);
+        self.entries.get_mut(position).filter(|entry| entry.seq == seq)
     }
 }
 
@@ -231,7 +231,7 @@ impl Journal {
         while since < next {
             entries.reserve(COPY_STEP);
             let ring = self.ring.lock();
-            let step = ring.entries.range(ring.place(since)..ring.place(next)).take(COPY_STEP);
+            let step = ring.entries.range(ring.position(since)..ring.position(next)).take(COPY_STEP);
             since = step.clone().next_back().map_or(next, |last| last.seq + 1);
             entries.extend(step.cloned());
             MutexGuard::unlock_fair(ring);
@@ -272,14 +272,14 @@ impl Journal {
     }
 
     /// Makes the parked fetches at these nodes answer with what is there, if they are selected. Returns their numbers.
-    /// Those that one of the rules in `spared` has reserved go on waiting.
-    pub fn hurry(&self, selector: &Selector, nodes: &[i32], spared: &[u64]) -> Vec<u64> {
+    /// Those that one of the rules in `exempt_rules` has reserved go on waiting.
+    pub fn hurry(&self, selector: &Selector, nodes: &[i32], exempt_rules: &[u64]) -> Vec<u64> {
         let query = Query { selector: selector.clone(), ..Query::default() };
         let (entries, _) = self.copy(0);
         let parked = entries.iter().filter_map(|entry| Some((entry, entry.wait.as_ref()?)));
         let selected = parked.filter(|(entry, _)| {
             nodes.contains(&entry.node)
-                && entry.reserved_by.is_none_or(|rule| !spared.contains(&rule))
+                && entry.reserved_by.is_none_or(|rule| !exempt_rules.contains(&rule))
                 && (entry.matches(&query) || entry.may_hide_match(&query))
         });
         selected.inspect(|(_, wait)| wait.answer_now()).map(|(entry, _)| entry.seq).collect()
@@ -298,7 +298,7 @@ impl Journal {
         }
     }
 
-    fn end(&self, ends: &[End]) {
+    fn end(&self, ends: &[Completion]) {
         if !ends.is_empty() {
             let (now, mut ring) = (Instant::now(), self.ring.lock());
             for &(seq, error, response_bytes) in ends {
@@ -313,7 +313,7 @@ impl Journal {
 }
 
 /// The number of an entry, [`Ending::error`] and [`Ending::response_bytes`].
-type End = (u64, ErrorCode, Option<usize>);
+type Completion = (u64, ErrorCode, Option<usize>);
 
 /// Serves a request that rules have matched, in place of the broker.
 pub trait Interceptor {
@@ -358,7 +358,7 @@ pub struct Recorder {
     /// The arrival of the requests of this turn.
     arrived: Option<Instant>,
     /// The requests that have ended in this turn.
-    ends: Vec<End>,
+    ends: Vec<Completion>,
     /// The key, version and correlation id of the frame that will be passed again, and its entry.
     early: Option<([u8; 8], Option<OpenEntry>)>,
 }
@@ -396,23 +396,23 @@ impl Recorder {
         let open = if self.is_again(frame) {
             self.early.take().and_then(|(_, open)| open)
         } else {
-            self.give_up();
+            self.abandon_early_request();
             self.begin(frame, interceptor.as_deref())
         };
-        let before = out.len();
+        let len_before = out.len();
         let (outcome, error) = match (&open, interceptor) {
             (Some(open), Some(rules)) => open.observe(|| rules.serve(open.seq, connection, frame, out)),
             (Some(open), None) => open.observe(|| self.broker.call(connection, frame, out)),
             (None, _) => (self.broker.call(connection, frame, out), ErrorCode::NONE),
         };
         let response_bytes = match outcome {
-            RequestOutcome::Answered | RequestOutcome::Unanswered => Some(out.len().saturating_sub(before)),
+            RequestOutcome::Answered | RequestOutcome::Unanswered => Some(out.len().saturating_sub(len_before)),
             RequestOutcome::Close(_) => None,
             RequestOutcome::Early(_) => {
                 self.early = frame.first_chunk().map(|start| (*start, open));
                 return outcome;
             }
-            waits => return self.park(open, error, waits, connection.kept.wait.as_ref()),
+            pending => return self.park(open, error, pending, connection.kept.wait.as_ref()),
         };
         self.ends.extend(open.map(|open| (open.seq, error, response_bytes)));
         outcome
@@ -478,17 +478,17 @@ impl Recorder {
         {
             entry.wait = wait.cloned();
         }
-        let parked = |answer| Box::pin(Parked { journal: Some(self.journal.clone()), open, error, answer });
+        let parked = |response| Box::pin(Parked { journal: Some(self.journal.clone()), open, error, response });
         match outcome {
-            RequestOutcome::Pending(answer) => RequestOutcome::Pending(parked(answer)),
-            RequestOutcome::Exclusive(answer) => RequestOutcome::Exclusive(parked(answer)),
-            RequestOutcome::Last(answer) => RequestOutcome::Last(parked(answer)),
+            RequestOutcome::Pending(response) => RequestOutcome::Pending(parked(response)),
+            RequestOutcome::Exclusive(response) => RequestOutcome::Exclusive(parked(response)),
+            RequestOutcome::Last(response) => RequestOutcome::Last(parked(response)),
             early => early,
         }
     }
 
     /// Ends the entry of a frame that is not passed again after all.
-    fn give_up(&mut self) {
+    fn abandon_early_request(&mut self) {
         if let Some((_, Some(open))) = self.early.take() {
             self.ends.push((open.seq, ErrorCode::NONE, None));
         }
@@ -497,7 +497,7 @@ impl Recorder {
 
 impl Drop for Recorder {
     fn drop(&mut self) {
-        self.give_up();
+        self.abandon_early_request();
         self.journal.end(&self.ends);
     }
 }
@@ -509,15 +509,15 @@ struct Parked {
     open: OpenEntry,
     /// A rule may keep a response back, so the error can be known before the last poll.
     error: ErrorCode,
-    answer: PendingResponse,
+    response: PendingResponse,
 }
 
 impl Future for Parked {
     type Output = Option<Outbox>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { open, answer, .. } = &mut *self;
-        let (polled, error) = open.observe(|| answer.as_mut().poll(cx));
+        let Self { open, response, .. } = &mut *self;
+        let (polled, error) = open.observe(|| response.as_mut().poll(cx));
         if !self.error.is_error() {
             self.error = error;
         }

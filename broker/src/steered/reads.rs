@@ -94,9 +94,9 @@ impl BrokerService {
     }
 
     async fn respond(&self, mut frame: BytesMut) -> Result<Bytes, RequestError> {
-        let here = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let localhost = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let principal = Arc::new(Principal::anonymous());
-        let info = ConnectionInfo { listener: "".into(), peer: here, local: here, principal };
+        let info = ConnectionInfo { listener: "".into(), peer: localhost, local: localhost, principal };
         let mut connection = ConnectionState::new(&info, None, OpenConnection::default());
         let mut out = loop {
             let mut out = Outbox::new();
@@ -105,10 +105,10 @@ impl BrokerService {
             match outcome {
                 RequestOutcome::Answered => break out,
                 RequestOutcome::Early(wait) => wait.await,
-                RequestOutcome::Pending(later)
-                | RequestOutcome::Exclusive(later)
-                | RequestOutcome::Last(later) => {
-                    break later.await.ok_or(RequestError::NoController)?;
+                RequestOutcome::Pending(pending)
+                | RequestOutcome::Exclusive(pending)
+                | RequestOutcome::Last(pending) => {
+                    break pending.await.ok_or(RequestError::NoController)?;
                 }
                 RequestOutcome::Unanswered => return Err(RequestError::NoResponse),
                 RequestOutcome::Close(reason) => return Err(RequestError::Closed(reason)),

@@ -20,7 +20,7 @@ use crate::server::BrokerService;
 use crate::wire::TopicKey;
 
 /// The APIs that can fail for single partitions or topics.
-const IN_PART: [i16; 5] =
+const PARTIAL_FAILURE_APIS: [i16; 5] =
     [ApiKey::PRODUCE, ApiKey::FETCH, ApiKey::LIST_OFFSETS, ApiKey::OFFSET_COMMIT, ApiKey::METADATA];
 
 /// Whether a partition of a topic is meant. A request that names only the topic has the partition -1.
@@ -66,10 +66,10 @@ impl BrokerService {
         code: ErrorCode,
         only: Option<Partitions<'_>>,
     ) -> RequestOutcome {
-        let can_be_split = frame.first_chunk().is_some_and(|key| IN_PART.contains(&i16::from_be_bytes(*key)));
+        let can_be_split = frame.first_chunk().is_some_and(|key| PARTIAL_FAILURE_APIS.contains(&i16::from_be_bytes(*key)));
         // This error is about the connection, and clients do not look for it at a topic.
         let can_be_split = can_be_split && code != ErrorCode::REBOOTSTRAP_REQUIRED;
-        let only = only.filter(|_| can_be_split).map(|is_meant| self.meant(frame, is_meant));
+        let only = only.filter(|_| can_be_split).map(|is_selected| self.selected_partitions(frame, is_selected));
         if only.as_ref().is_none_or(|only| !only.is_empty()) {
             connection.refusal = Some(Arc::new(Refusal { code, only }));
         }
@@ -104,22 +104,22 @@ impl BrokerService {
     }
 
     /// The partitions of a request that are meant, by the name and by the id of their topic.
-    fn meant(&self, frame: &[u8], is_meant: Partitions<'_>) -> HashMap<TopicKey, HashSet<i32>> {
-        let (image, mut meant) = (self.image(), HashMap::<_, HashSet<_>>::new());
+    fn selected_partitions(&self, frame: &[u8], is_selected: Partitions<'_>) -> HashMap<TopicKey, HashSet<i32>> {
+        let (image, mut selected_partitions) = (self.image(), HashMap::<_, HashSet<_>>::new());
         self.subjects(frame, &mut |subject| {
             let (name, index) = match subject {
                 Subject::Partition(name, index) => (name, index),
                 Subject::Topic(name) => (name, WHOLE_TOPIC),
                 _ => return,
             };
-            if is_meant(name, index) {
+            if is_selected(name, index) {
                 let id = image.topics.by_name(name).map(|topic| TopicKey::Id(topic.id));
                 for key in id.into_iter().chain([TopicKey::Name(name.into())]) {
-                    meant.entry(key).or_default().insert(index);
+                    selected_partitions.entry(key).or_default().insert(index);
                 }
             }
         });
-        meant
+        selected_partitions
     }
 }
 

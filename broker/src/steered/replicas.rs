@@ -47,8 +47,8 @@ impl BrokerService {
         if !groups.is_loaded(groups.partition_for(group)) {
             return None;
         }
-        let is_beside = |id: &String| id != group && groups.partition_for(id) == groups.partition_for(group);
-        Some(groups.list().ok()?.iter().map(|listed| listed.group_id.to_string()).filter(is_beside).collect())
+        let is_in_same_partition = |id: &String| id != group && groups.partition_for(id) == groups.partition_for(group);
+        Some(groups.list().ok()?.iter().map(|listed| listed.group_id.to_string()).filter(is_in_same_partition).collect())
     }
 
     /// Whether a log directory is out of service.

@@ -57,14 +57,14 @@ pub struct Selector {
 
 impl Selector {
     /// Whether all conditions hold for a request.
-    pub fn matches(&self, asked: Asked<'_>) -> bool {
-        let fits_header = self.matches_header(asked);
+    pub fn matches(&self, request: Asked<'_>) -> bool {
+        let fits_header = self.matches_header(request);
         if !fits_header || !self.names_subjects() {
             return fits_header;
         }
         let (mut in_group, mut in_transaction) = (self.group.is_none(), self.transaction.is_none());
         let mut is_match = false;
-        (asked.subjects)(&mut |subject| {
+        (request.subjects)(&mut |subject| {
             let mut has_topic = !self.names_partitions();
             match subject {
                 Subject::Group(id) => in_group = allows(self.group.as_ref(), id),
@@ -81,15 +81,15 @@ impl Selector {
     }
 
     /// Whether the conditions on the API, the node and the client hold.
-    pub(super) fn matches_header(&self, asked: Asked<'_>) -> bool {
-        self.apis.as_ref().is_none_or(|apis| apis.contains(&asked.api))
-            && self.node.is_none_or(|node| node == asked.node)
-            && allows(self.client.as_ref(), asked.client)
+    pub(super) fn matches_header(&self, request: Asked<'_>) -> bool {
+        self.apis.as_ref().is_none_or(|apis| apis.contains(&request.api))
+            && self.node.is_none_or(|node| node == request.node)
+            && allows(self.client.as_ref(), request.client)
     }
 
     /// Whether some of `scope` is selected.
     pub fn overlaps(&self, scope: &Scope<'_>) -> bool {
-        scope.partition.zip(self.partition).is_none_or(|(index, wanted)| index == wanted)
+        scope.partition.zip(self.partition).is_none_or(|(index, selected)| index == selected)
             && scope.topic.is_none_or(|topic| allows(self.topic.as_ref(), topic))
             && scope.group.is_none_or(|id| allows(self.group.as_ref(), id))
             && scope.transaction.is_none_or(|id| allows(self.transaction.as_ref(), id))

@@ -20,7 +20,7 @@ const KEYWORDS: [(&[u8], &str); 9] = [
 /// The subject of a certificate. `None` if the bytes are no certificate.
 pub fn subject(certificate: &[u8]) -> Option<String> {
     let (subject, _) = subject_and_rest(certificate)?;
-    written(subject.whole)
+    format_name(subject.whole)
 }
 
 /// The alternative names of a certificate, as encoded there and sorted.
@@ -62,7 +62,7 @@ fn subject_and_rest(certificate: &[u8]) -> Option<(Element<'_>, DerReader<'_>)> 
 }
 
 /// The text of an encoded name.
-fn written(name: &[u8]) -> Option<String> {
+fn format_name(name: &[u8]) -> Option<String> {
     let mut parts = DerReader(DerReader(name).expect(SEQUENCE)?.content);
     let mut texts = Vec::new();
     while !parts.0.is_empty() {
@@ -136,16 +136,16 @@ mod tests {
                 .step_by(2)
                 .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap())
                 .collect();
-            assert_eq!(written(&der).as_deref(), case["answer"].as_str(), "{}", case["subject"]);
+            assert_eq!(format_name(&der).as_deref(), case["answer"].as_str(), "{}", case["subject"]);
         }
     }
 
     #[test]
     fn truncated_distinguished_names_are_rejected() {
         let name = [0x30, 0x0e, 0x31, 0x0c, 0x30, 0x0a, 6, 3, 0x55, 4, 3, 0x13, 3, b'a', b'b', b'c'];
-        assert_eq!(written(&name).as_deref(), Some("CN=abc"));
+        assert_eq!(format_name(&name).as_deref(), Some("CN=abc"));
         for end in 0..name.len() {
-            assert_eq!(written(&name[..end]), None);
+            assert_eq!(format_name(&name[..end]), None);
         }
         assert_eq!((subject(&name), alternative_names(&name)), (None, Vec::new()));
     }

@@ -60,7 +60,7 @@ impl JaasEntry {
 #[error("{0}")]
 pub struct JaasError(pub String);
 
-fn refuse<T>(why: impl Into<String>) -> Result<T, JaasError> {
+fn reject<T>(why: impl Into<String>) -> Result<T, JaasError> {
     Err(JaasError(why.into()))
 }
 
@@ -72,7 +72,7 @@ fn flag(name: Option<&str>) -> Result<&'static str, JaasError> {
 }
 
 /// Modules that Kafka refuses, because they can make the server load code from elsewhere.
-const REFUSED: [&str; 2] =
+const DISALLOWED_MODULES: [&str; 2] =
     ["com.sun.security.auth.module.JndiLoginModule", "com.sun.security.auth.module.LdapLoginModule"];
 
 /// Reads the value of a key: exactly one entry.
@@ -81,21 +81,21 @@ const REFUSED: [&str; 2] =
 ///
 /// What is wrong, in Kafka's words.
 pub fn parse_entry(text: &str) -> Result<JaasEntry, JaasError> {
-    let mut words = Words::new(text);
+    let mut tokenizer = Words::new(text);
     let mut entries = Vec::new();
     loop {
-        match words.next() {
+        match tokenizer.next() {
             Token::End => break,
-            module => entries.push(entry(&module, &mut words)?),
+            module => entries.push(entry(&module, &mut tokenizer)?),
         }
     }
     let count = entries.len();
     match entries.pop() {
-        None => refuse("Login module not specified in JAAS config"),
+        None => reject("Login module not specified in JAAS config"),
         Some(_) if count > 1 => {
-            refuse(format!("JAAS config property contains {count} login modules, should be 1 module"))
+            reject(format!("JAAS config property contains {count} login modules, should be 1 module"))
         }
-        Some(entry) if REFUSED.contains(&entry.module.as_str()) => refuse(format!(
+        Some(entry) if DISALLOWED_MODULES.contains(&entry.module.as_str()) => reject(format!(
             "{0} is not allowed. Update System property 'org.apache.kafka.disallowed.login.modules' to allow {0}",
             entry.module
         )),
@@ -103,25 +103,25 @@ pub fn parse_entry(text: &str) -> Result<JaasEntry, JaasError> {
     }
 }
 
-fn entry(module: &Token, words: &mut Words<'_>) -> Result<JaasEntry, JaasError> {
-    let named = words.next();
-    if named == Token::End {
-        return refuse("Login module control flag not specified in JAAS config");
+fn entry(module: &Token, tokenizer: &mut Words<'_>) -> Result<JaasEntry, JaasError> {
+    let flag_token = tokenizer.next();
+    if flag_token == Token::End {
+        return reject("Login module control flag not specified in JAAS config");
     }
-    let flag = flag(named.text())?;
+    let flag = flag(flag_token.text())?;
     let mut options = BTreeMap::new();
     loop {
-        let key = match words.next() {
+        let key = match tokenizer.next() {
             Token::Sign(';') => break,
-            Token::End => return refuse("JAAS config entry not terminated by semi-colon"),
+            Token::End => return reject("JAAS config entry not terminated by semi-colon"),
             key => key.text().unwrap_or("null").to_owned(),
         };
-        let value = match words.next() {
-            Token::Sign('=') => words.next(),
+        let value = match tokenizer.next() {
+            Token::Sign('=') => tokenizer.next(),
             _ => Token::End,
         };
         let Some(value) = value.text() else {
-            return refuse(format!(
+            return reject(format!(
                 "Value not specified for key number {} in JAAS config",
                 options.len() + 1
             ));
@@ -130,7 +130,7 @@ fn entry(module: &Token, words: &mut Words<'_>) -> Result<JaasEntry, JaasError> 
     }
     match module.text().filter(|module| !module.is_empty()) {
         Some(module) => Ok(JaasEntry { module: module.to_owned(), flag, options }),
-        None => refuse("Login module not specified in JAAS config"),
+        None => reject("Login module not specified in JAAS config"),
     }
 }
 
@@ -143,13 +143,13 @@ pub type JaasFile = BTreeMap<String, Vec<JaasEntry>>;
 ///
 /// What is wrong, with the number of the line.
 pub fn parse_file(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<JaasFile, JaasError> {
-    let mut file = FileReader { words: Words::new(text), property };
+    let mut file = FileReader { tokenizer: Words::new(text), property };
     let mut blocks = JaasFile::new();
     loop {
-        let name = match file.words.next() {
+        let name = match file.tokenizer.next() {
             Token::End => return Ok(blocks),
             Token::Word(name) | Token::Quoted('"', name) => name,
-            found => return file.refuse("the name of a block", &found),
+            found => return file.reject("the name of a block", &found),
         };
         file.sign('{')?;
         let mut entries = Vec::new();
@@ -158,7 +158,7 @@ pub fn parse_file(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
         }
         file.sign(';')?;
         if blocks.contains_key(&name) {
-            return refuse(format!("Configuration Error: Can not specify multiple entries for {name}"));
+            return reject(format!("Configuration Error: Can not specify multiple entries for {name}"));
         }
         if !entries.is_empty() {
             blocks.insert(name, entries);
@@ -168,14 +168,14 @@ pub fn parse_file(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
 
 /// The lines of a file with curly quotes in the place of `"`. Java takes them for letters, so they become part of a password.
 pub fn warnings(text: &str) -> Vec<Warning> {
-    let (mut words, mut warnings) = (Words::new(text), Vec::new());
+    let (mut tokenizer, mut warnings) = (Words::new(text), Vec::new());
     loop {
-        match words.next() {
+        match tokenizer.next() {
             Token::End => break,
             Token::Word(word) if word.contains(CURLY_QUOTES) => {
                 let cause =
                     "curly quotes are treated as part of the name or password. Use \" instead".to_owned();
-                warnings.push(Warning { line: words.line(), cause });
+                warnings.push(Warning { line: tokenizer.line(), cause });
             }
             _ => {}
         }
@@ -207,12 +207,12 @@ pub fn named_file(options: &str, read: impl Fn(&str) -> io::Result<String>) -> R
 }
 
 struct FileReader<'a> {
-    words: Words<'a>,
+    tokenizer: Words<'a>,
     property: &'a dyn Fn(&str) -> Option<String>,
 }
 
 impl FileReader<'_> {
-    fn refuse<T>(&self, expected: &str, found: &Token) -> Result<T, JaasError> {
+    fn reject<T>(&self, expected: &str, found: &Token) -> Result<T, JaasError> {
         let cause = match found {
             Token::Sign('#') => ". Comments begin with //, not with #",
             Token::Sign('}') => ". A semicolon may be missing before the }",
@@ -221,36 +221,36 @@ impl FileReader<'_> {
             Token::End => ", but the file ends",
             _ => "",
         };
-        refuse(format!("Configuration Error: Line {}: expected [{expected}]{cause}", self.words.line()))
+        reject(format!("Configuration Error: Line {}: expected [{expected}]{cause}", self.tokenizer.line()))
     }
 
     fn sign(&mut self, sign: char) -> Result<(), JaasError> {
-        match self.words.next() {
+        match self.tokenizer.next() {
             Token::Sign(found) if found == sign => Ok(()),
-            found => self.refuse(&sign.to_string(), &found),
+            found => self.reject(&sign.to_string(), &found),
         }
     }
 
     /// The next entry, or `None` at the end of the block.
     fn entry(&mut self) -> Result<Option<JaasEntry>, JaasError> {
-        let module = match self.words.next() {
+        let module = match self.tokenizer.next() {
             Token::Sign('}') => return Ok(None),
             Token::Word(name) | Token::Quoted('"', name) => name,
-            found => return self.refuse("module class name", &found),
+            found => return self.reject("module class name", &found),
         };
-        let named = self.words.next();
-        let flag = flag(named.text()).or_else(|_| self.refuse("control flag, such as required", &named))?;
+        let flag_token = self.tokenizer.next();
+        let flag = flag(flag_token.text()).or_else(|_| self.reject("control flag, such as required", &flag_token))?;
         let mut options = BTreeMap::new();
         loop {
-            let key = match self.words.next() {
+            let key = match self.tokenizer.next() {
                 Token::Sign(';') => break,
                 Token::Word(key) | Token::Quoted('"', key) => key,
-                found => return self.refuse("option key", &found),
+                found => return self.reject("option key", &found),
             };
             self.sign('=')?;
-            match self.words.next() {
+            match self.tokenizer.next() {
                 Token::Word(value) | Token::Quoted('"', value) => options.insert(key, self.expand(&value)?),
-                found => return self.refuse("option value", &found),
+                found => return self.reject("option value", &found),
             };
         }
         Ok(Some(JaasEntry { module, flag, options }))
@@ -262,7 +262,7 @@ impl FileReader<'_> {
         while let Some((before, after)) = rest.split_once("${") {
             let Some((name, after)) = after.split_once('}') else { break };
             let Some(property) = (self.property)(name) else {
-                return refuse(format!("Configuration Error: unable to expand the property {name}"));
+                return reject(format!("Configuration Error: unable to expand the property {name}"));
             };
             expanded += before;
             expanded += &property;

@@ -50,7 +50,7 @@ enum Rule {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Case {
-    Kept,
+    Unchanged,
     Lower,
     Upper,
 }
@@ -101,7 +101,7 @@ impl PrincipalRules {
             let Some(groups) = pattern.captures(subject).ok()? else { continue };
             let name = expanded(replacement, &groups);
             return Some(match case {
-                Case::Kept => name,
+                Case::Unchanged => name,
                 Case::Lower => name.to_lowercase(),
                 Case::Upper => name.to_uppercase(),
             });
@@ -120,7 +120,7 @@ fn rule(text: &str) -> Option<(Rule, &str)> {
     let (case, rest) = match rest.as_bytes().first() {
         Some(b'L') => (Case::Lower, &rest[1..]),
         Some(b'U') => (Case::Upper, &rest[1..]),
-        _ => (Case::Kept, rest),
+        _ => (Case::Unchanged, rest),
     };
     let has_flag = |group: &str| group.chars().take_while(char::is_ascii_alphabetic).any(|flag| flag == 'i');
     let ignores_case = pattern.split("(?").skip(1).any(has_flag);
@@ -134,25 +134,25 @@ fn rule(text: &str) -> Option<(Rule, &str)> {
 
 /// Writes a pattern of Java so that it means the same to the library.
 fn translated(pattern: &str) -> String {
-    let mut ours = String::new();
+    let mut output = String::new();
     let mut rest = pattern;
     while let Some((before, escaped)) = rest.split_once('\\') {
-        ours += before;
+        output += before;
         if let Some((name, class)) = CLASSES.into_iter().find(|(name, _)| escaped.starts_with(*name)) {
-            ours += class;
+            output += class;
             rest = &escaped[name.len()..];
         } else if let Some(quoted) = escaped.strip_prefix('Q') {
             let (text, after) = quoted.split_once(r"\E").unwrap_or((quoted, ""));
-            ours.extend(text.chars().map(|c| format!(r"\u{{{:x}}}", u32::from(c))));
+            output.extend(text.chars().map(|c| format!(r"\u{{{:x}}}", u32::from(c))));
             rest = after;
         } else {
             let mut after = escaped.chars();
-            ours.push('\\');
-            ours.extend(after.next());
+            output.push('\\');
+            output.extend(after.next());
             rest = after.as_str();
         }
     }
-    ours + rest
+    output + rest
 }
 
 /// Splits at the next slash that has no backslash before it.

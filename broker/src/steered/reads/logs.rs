@@ -105,7 +105,7 @@ impl BrokerService {
 }
 
 async fn led_log(partition: &Arc<Partition>, deadline: Instant) -> Option<LedLog> {
-    let look = || {
+    let read_offsets = || {
         let state = partition.try_enter()?;
         let Role::Leader(leadership) = &state.role else { return None };
         let offsets = partition.offsets(&state);
@@ -115,16 +115,16 @@ async fn led_log(partition: &Arc<Partition>, deadline: Instant) -> Option<LedLog
             end >= leadership.epoch_start_offset,
         ))
     };
-    let mut news: Option<ChangeListener> = None;
+    let mut listener: Option<ChangeListener> = None;
     loop {
-        let coming = news.as_ref().map(ChangeListener::coming);
-        let (log, is_settled) = look()?;
-        if is_settled || Instant::now() >= deadline {
+        let coming = listener.as_ref().map(ChangeListener::coming);
+        let (log, knows_high_watermark) = read_offsets()?;
+        if knows_high_watermark || Instant::now() >= deadline {
             return Some(log);
         }
         match coming {
             Some(coming) => drop(timeout_at(deadline, coming).await),
-            None => news = Some(ChangeListener::subscribe()),
+            None => listener = Some(ChangeListener::subscribe()),
         }
     }
 }

@@ -30,7 +30,7 @@ impl BrokerService {
         // As in validation, only a request that decompresses much waits behind others that do.
         let is_done = (frame.len() <= INLINE_BYTES && read(INLINE_BYTES)) || aside(|| read(LIGHT_BYTES));
         if !is_done {
-            let _turn = self.ctx.unpackers.take().map_err(|freed| RequestOutcome::Early(Box::pin(freed)))?;
+            let _permit = self.ctx.unpackers.take().map_err(|freed| RequestOutcome::Early(Box::pin(freed)))?;
             aside(|| read(usize::MAX));
         }
         Ok(())

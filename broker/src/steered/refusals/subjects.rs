@@ -54,21 +54,21 @@ pub struct SubjectKinds {
 }
 
 /// No topic has a longer name. Such a name is left out, because it would be repeated for each of its partitions.
-const LONGEST_TOPIC: usize = 249;
+const MAX_TOPIC_NAME_BYTES: usize = 249;
 /// A fetch that takes more partitions out of its session is not read further. This bounds the memory for them.
-const MOST_FORGOTTEN: usize = 100_000;
+const MAX_FORGOTTEN_PARTITIONS: usize = 100_000;
 /// The key types of FindCoordinator.
 const GROUP_KEY: i8 = 0;
 const TRANSACTION_KEY: i8 = 1;
 
 /// How a request names a topic.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Named<'a> {
+enum TopicRef<'a> {
     Name(&'a str),
     Id(Uuid),
 }
 
-impl<'a> Named<'a> {
+impl<'a> TopicRef<'a> {
     fn read(fields: &mut Reader<'a>, form: Form) -> Option<Self> {
         let has_ids = form.version >= 13;
         Some(if has_ids {
@@ -136,7 +136,7 @@ impl Finder<'_> {
     }
 
     fn topic(&mut self, name: &str) {
-        if name.len() <= LONGEST_TOPIC {
+        if name.len() <= MAX_TOPIC_NAME_BYTES {
             (self.found)(Subject::Topic(name));
         }
     }
@@ -147,14 +147,14 @@ impl Finder<'_> {
         }
     }
 
-    fn of(&mut self, topic: Named<'_>, indexes: impl IntoIterator<Item = i32>) {
+    fn of(&mut self, topic: TopicRef<'_>, indexes: impl IntoIterator<Item = i32>) {
         self.with_offsets(topic, indexes.into_iter().map(|index| (index, None)));
     }
 
-    fn with_offsets(&mut self, topic: Named<'_>, partitions: impl IntoIterator<Item = (i32, Option<i64>)>) {
+    fn with_offsets(&mut self, topic: TopicRef<'_>, partitions: impl IntoIterator<Item = (i32, Option<i64>)>) {
         let name = match topic {
-            Named::Name(name) => Some(name).filter(|name| name.len() <= LONGEST_TOPIC),
-            Named::Id(id) => self.image.topics.by_id(id).map(|topic| &*topic.name),
+            TopicRef::Name(name) => Some(name).filter(|name| name.len() <= MAX_TOPIC_NAME_BYTES),
+            TopicRef::Id(id) => self.image.topics.by_id(id).map(|topic| &*topic.name),
         };
         // The indexes may be read from the request, so all of them are taken even without a name.
         for (index, offset) in partitions {
@@ -168,11 +168,11 @@ impl Finder<'_> {
     }
 
     fn named(&mut self, name: &str, indexes: impl IntoIterator<Item = i32>) {
-        self.of(Named::Name(name), indexes);
+        self.of(TopicRef::Name(name), indexes);
     }
 
     fn with_id(&mut self, id: Uuid, indexes: impl IntoIterator<Item = i32>) {
-        self.of(Named::Id(id), indexes);
+        self.of(TopicRef::Id(id), indexes);
     }
 
     /// Reads a list of topics with their partitions. `rest` reads the fields after the index, and returns the offset if any.
@@ -183,7 +183,7 @@ impl Finder<'_> {
         rest: impl Fn(&mut Reader<'_>) -> Option<Option<i64>>,
     ) -> Option<()> {
         for _ in 0..fields.count(form).ok()? {
-            let (topic, mut left) = (Named::read(fields, form)?, fields.count(form).ok()?);
+            let (topic, mut left) = (TopicRef::read(fields, form)?, fields.count(form).ok()?);
             let indexes = (0..left).map_while(|_| {
                 let index = fields.i32().ok()?;
                 let offset = rest(fields)?;
@@ -225,18 +225,18 @@ impl Finder<'_> {
         };
         let mut forgotten = HashSet::new();
         for _ in 0..fields.count(form).ok()? {
-            let topic = Named::read(fields, form)?;
+            let topic = TopicRef::read(fields, form)?;
             for _ in 0..fields.count(form).ok()? {
                 forgotten.insert((topic, fields.i32().ok()?));
-                (forgotten.len() <= MOST_FORGOTTEN).then_some(())?;
+                (forgotten.len() <= MAX_FORGOTTEN_PARTITIONS).then_some(())?;
             }
             fields.end_struct(form).ok()?;
         }
         for requested in session.lock().requested() {
             let (topic, index) = &requested.key;
             let topic = match topic {
-                TopicKey::Name(name) => Named::Name(name),
-                TopicKey::Id(id) => Named::Id(*id),
+                TopicKey::Name(name) => TopicRef::Name(name),
+                TopicKey::Id(id) => TopicRef::Id(*id),
             };
             if !forgotten.contains(&(topic, *index)) {
                 self.with_offsets(topic, [(*index, Some(requested.fetch_offset))]);
@@ -303,7 +303,7 @@ macro_rules! commit {
         for t in &$request.topics {
             let id = $has_ids.then_some(t.topic_id);
             let offsets = t.partitions.iter().map(|p| (p.partition_index, Some(p.committed_offset)));
-            $finder.with_offsets(id.map_or(Named::Name(&t.name), Named::Id), offsets);
+            $finder.with_offsets(id.map_or(TopicRef::Name(&t.name), TopicRef::Id), offsets);
         }
     };
 }
@@ -315,7 +315,7 @@ subjects! {
     }
     DeleteRecordsRequest [topics, partitions] => {
         for t in &r.topics {
-            f.with_offsets(Named::Name(&t.name), t.partitions.iter().map(|p| (p.partition_index, Some(p.offset))));
+            f.with_offsets(TopicRef::Name(&t.name), t.partitions.iter().map(|p| (p.partition_index, Some(p.offset))));
         }
     }
     MetadataRequest [topics] => {
@@ -390,7 +390,7 @@ subjects! {
             f.member(&g.group_id, g.member_id.as_deref().unwrap_or_default());
             for t in g.topics.into_iter().flatten() {
                 let id = (version >= 10).then_some(t.topic_id);
-                f.of(id.map_or(Named::Name(&t.name), Named::Id), t.partition_indexes);
+                f.of(id.map_or(TopicRef::Name(&t.name), TopicRef::Id), t.partition_indexes);
             }
         }
     }

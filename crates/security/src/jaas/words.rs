@@ -126,9 +126,9 @@ impl<'a> Words<'a> {
             't' => '\t',
             'v' => '\u{b}',
             '0'..='7' => {
-                let most = if escaped <= '3' { 2 } else { 1 };
+                let max_more_digits = if escaped <= '3' { 2 } else { 1 };
                 let mut code = escaped.to_digit(8).unwrap_or(0);
-                for _ in 0..most {
+                for _ in 0..max_more_digits {
                     match self.rest.next_if(|c| c.is_digit(8)) {
                         Some(digit) => code = code * 8 + digit.to_digit(8).unwrap_or(0),
                         None => break,

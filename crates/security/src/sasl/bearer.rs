@@ -43,7 +43,7 @@ impl BearerRules {
         Ok(Self {
             user_claim: option("PrincipalClaimName").unwrap_or("sub").to_owned(),
             scope_claim: option("ScopeClaimName").unwrap_or("scope").to_owned(),
-            required_scope: words(option("RequiredScope").unwrap_or_default()),
+            required_scope: split_scope(option("RequiredScope").unwrap_or_default()),
             clock_skew_ms: skew.ok_or_else(|| {
                 JaasError("unsecuredValidatorAllowableClockSkewMs must be a number".to_owned())
             })?,
@@ -52,7 +52,7 @@ impl BearerRules {
     }
 }
 
-fn words(text: &str) -> Vec<String> {
+fn split_scope(text: &str) -> Vec<String> {
     text.split_whitespace().map(str::to_owned).collect()
 }
 
@@ -119,7 +119,7 @@ fn read(rules: &BearerRules, token: &str, now_ms: i64) -> Result<(String, Vec<St
     let expires_ms = lifetime_end(rules, &claims, now_ms)?;
     let scope = match &claims[&rules.scope_claim] {
         Value::Array(items) => items.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
-        other => words(other.as_str().unwrap_or_default()),
+        other => split_scope(other.as_str().unwrap_or_default()),
     };
     let user = claims[&rules.user_claim].as_str().filter(|user| !user.trim().is_empty());
     let user =

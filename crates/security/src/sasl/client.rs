@@ -155,13 +155,13 @@ pub fn token_end_ms(token: &str) -> Option<i64> {
 }
 
 /// Reads the response of a server that issues tokens: the token, and for how many milliseconds it is valid if the response says so.
-pub fn parse_token_answer(answer: &[u8]) -> Option<(String, Option<i64>)> {
-    let answer: serde_json::Value = serde_json::from_slice(answer).ok()?;
-    let field = |name: &str| answer[name].as_str().map(str::trim).filter(|token| !token.is_empty());
+pub fn parse_token_answer(response: &[u8]) -> Option<(String, Option<i64>)> {
+    let response: serde_json::Value = serde_json::from_slice(response).ok()?;
+    let field = |name: &str| response[name].as_str().map(str::trim).filter(|token| !token.is_empty());
     let token = field("access_token").or_else(|| field("id_token"))?;
     // The token is a part of a message in which some characters have a meaning.
     let is_token = token.bytes().all(|byte| byte.is_ascii_graphic());
-    is_token.then(|| (token.to_owned(), answer["expires_in"].as_i64().map(|s| s.saturating_mul(1000))))
+    is_token.then(|| (token.to_owned(), response["expires_in"].as_i64().map(|s| s.saturating_mul(1000))))
 }
 
 /// An exchange that goes on.

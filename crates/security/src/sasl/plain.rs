@@ -29,18 +29,18 @@ impl PlainUsers {
 }
 
 pub(super) fn check(users: &PlainUsers, message: &[u8]) -> Result<Reply, Refusal> {
-    let told = |reason: &str| Err(Refusal::Told(reason.to_owned()));
+    let reject = |reason: &str| Err(Refusal::Told(reason.to_owned()));
     let text = String::from_utf8_lossy(message);
     let parts: Vec<&str> = text.split('\0').collect();
     let [authorization_id, user, password] = parts[..] else {
         let count = parts.len();
-        return told(&format!("Invalid SASL/PLAIN response: expected 3 tokens, got {count}"));
+        return reject(&format!("Invalid SASL/PLAIN response: expected 3 tokens, got {count}"));
     };
     if user.is_empty() {
-        return told("Authentication failed: username not specified");
+        return reject("Authentication failed: username not specified");
     }
     if password.is_empty() {
-        return told("Authentication failed: password not specified");
+        return reject("Authentication failed: password not specified");
     }
     // Java and earlier releases read properties in UTF-8 as ISO 8859-1. So a client with the very same password in its file
     // sends this other form. A name has only one form, because rights belong to it.
@@ -49,7 +49,7 @@ pub(super) fn check(users: &PlainUsers, message: &[u8]) -> Result<Reply, Refusal
     let is_right =
         expected.is_some_and(|expected| (is_sent(expected) | is_sent(&latin1(expected.as_bytes()))).into());
     if !is_right {
-        return told("Authentication failed: Invalid username or password");
+        return reject("Authentication failed: Invalid username or password");
     }
     if !authorization_id.is_empty() && authorization_id != user {
         return Err(other_authorization_id());

@@ -24,7 +24,7 @@ const MAX_CLIENT_FIRST_BYTES: usize = 1024;
 const TOKEN: &str = "tokenauth";
 
 /// The client's first message.
-struct First<'a> {
+struct ClientFirst<'a> {
     authorization_id: String,
     user: String,
     nonce: &'a str,
@@ -34,7 +34,7 @@ struct First<'a> {
     bare: &'a str,
 }
 
-impl<'a> First<'a> {
+impl<'a> ClientFirst<'a> {
     fn parse(message: &'a str) -> Option<Self> {
         let (header, bare) = message.strip_prefix("n,")?.split_once(',')?;
         let authorization_id = match header {
@@ -107,7 +107,7 @@ impl ServerExchange {
         find: impl FnOnce(&str, bool) -> Option<(C, Proof)>,
     ) -> Result<(Self, Vec<u8>), Refusal> {
         let text = str::from_utf8(message).ok().filter(|text| text.len() <= MAX_CLIENT_FIRST_BYTES);
-        let first = text.and_then(First::parse).ok_or(Refusal::Hidden("invalid first message"))?;
+        let first = text.and_then(ClientFirst::parse).ok_or(Refusal::Hidden("invalid first message"))?;
         let found = find(&first.user, first.is_token);
         let (credential, proof) = found.ok_or(Refusal::Hidden("unknown user"))?;
         let credential = credential.as_ref();
@@ -118,17 +118,17 @@ impl ServerExchange {
             return Err(Refusal::Hidden("the stored credential has too few iterations"));
         }
         let nonce = format!("{}{server_nonce}", first.nonce);
-        let answer = format!("r={nonce},s={},i={}", STANDARD.encode(&credential.salt), credential.iterations);
+        let response = format!("r={nonce},s={},i={}", STANDARD.encode(&credential.salt), credential.iterations);
         let exchange = Self {
             mechanism,
-            signed: format!("{},{answer}", first.bare),
+            signed: format!("{},{response}", first.bare),
             stored_key: credential.stored_key.to_vec(),
             server_key: credential.server_key.to_vec(),
             nonce,
             client_nonce: first.nonce.to_owned(),
             proof,
         };
-        Ok((exchange, answer.into_bytes()))
+        Ok((exchange, response.into_bytes()))
     }
 
     /// Checks the proof in the second message.
@@ -149,8 +149,8 @@ impl ServerExchange {
             return Err(Refusal::Hidden("wrong password"));
         }
         let signature = self.mechanism.hmac(&self.server_key, signed.as_bytes());
-        let answer = format!("v={}", STANDARD.encode(signature));
-        Ok(Reply::Proven(answer.into_bytes(), self.proof.clone()))
+        let response = format!("v={}", STANDARD.encode(signature));
+        Ok(Reply::Proven(response.into_bytes(), self.proof.clone()))
     }
 }
 
@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn client_first_message_is_parsed_strictly() {
-        let user = |message| First::parse(message).map(|first| first.user);
+        let user = |message| ClientFirst::parse(message).map(|first| first.user);
         assert_eq!(user("n,,n=a=2Cb=3Dc,r=x").as_deref(), Some("a,b=c"));
         assert_eq!(user("n,a=x,m=y,n=x,r=z,foo=bar").as_deref(), Some("x"));
         for wrong in [

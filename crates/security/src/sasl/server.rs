@@ -179,8 +179,8 @@ impl Login {
     }
 
     /// Notes whether ApiVersions was answered without an error.
-    pub fn versions_answered(&mut self, is_good: bool) {
-        if is_good {
+    pub fn versions_answered(&mut self, succeeded: bool) {
+        if succeeded {
             self.state = State::Versions;
         }
     }
@@ -201,9 +201,9 @@ impl Login {
     }
 
     /// Handles a frame of the client.
-    pub fn step(&mut self, frame: &[u8], at: &LoginContext<'_>) -> Step {
+    pub fn step(&mut self, frame: &[u8], context: &LoginContext<'_>) -> Step {
         if matches!(&self.state, State::Exchange(exchange) if exchange.is_bare) {
-            return self.bare_token(frame, at);
+            return self.bare_token(frame, context);
         }
         let Ok(header) = HeaderView::parse(frame) else {
             return Step::Closed("undecodable request header before authentication".to_owned());
@@ -216,7 +216,7 @@ impl Login {
                 "Unexpected Kafka request with API key {key} during SASL handshake. The client sent an \
                  unauthenticated request to a SASL listener. Check its security.protocol"
             )),
-            (State::Exchange(_), ApiKey::SASL_AUTHENTICATE) => self.authenticate(&header, body, at),
+            (State::Exchange(_), ApiKey::SASL_AUTHENTICATE) => self.authenticate(&header, body, context),
             (State::Exchange(_), key) => {
                 let reason = format!("unexpected request during authentication: API key {key}");
                 Step::Refused(out_of_place(&header), reason)
@@ -232,19 +232,19 @@ impl Login {
             Ok(request) => request,
             Err(error) => return Step::Closed(format!("malformed SaslHandshake: {error}")),
         };
-        let wanted = &*request.mechanism;
+        let requested = &*request.mechanism;
         let names = self.rules.offers.iter().map(|offer| offer.way.mechanism().name());
-        let found = names.clone().position(|name| name == wanted);
+        let found = names.clone().position(|name| name == requested);
         let code = if found.is_some() { ErrorCode::NONE } else { ErrorCode::UNSUPPORTED_SASL_MECHANISM };
-        let answer = SaslHandshakeResponse::default()
+        let response = SaslHandshakeResponse::default()
             .with_error_code(code.code())
             .with_mechanisms(names.map(StrBytes::from_static_str).collect());
-        let answer = encoded(header, &answer);
+        let response = encoded(header, &response);
         let Some(offer) = found else {
             // A stranger chooses this text for the log. Real names have at most 20 characters (RFC 4422).
-            return Step::Refused(answer, format!("Unsupported SASL mechanism {wanted:.20}"));
+            return Step::Refused(response, format!("Unsupported SASL mechanism {requested:.20}"));
         };
-        let is_other = self.before.as_ref().is_some_and(|before| before.mechanism.name() != wanted);
+        let is_other = self.before.as_ref().is_some_and(|before| before.mechanism.name() != requested);
         self.state = match is_other {
             true => State::OtherMechanism,
             false => {
@@ -252,66 +252,66 @@ impl Login {
                 State::Exchange(Exchange { offer, is_bare, progress: Progress::Begun })
             }
         };
-        answer.map_or_else(unanswerable, Step::Answer)
+        response.map_or_else(close_unencodable, Step::Answer)
     }
 
-    fn authenticate(&mut self, header: &HeaderView, body: &[u8], at: &LoginContext<'_>) -> Step {
+    fn authenticate(&mut self, header: &HeaderView, body: &[u8], context: &LoginContext<'_>) -> Step {
         let request: SaslAuthenticateRequest = match guard::decode(header.api_version, body) {
             Ok(request) => request,
             Err(error) => return Step::Closed(format!("malformed SaslAuthenticate: {error}")),
         };
-        let answer = SaslAuthenticateResponse::default().with_error_message(Some(StrBytes::default()));
-        match self.message(&request.auth_bytes, at) {
+        let response = SaslAuthenticateResponse::default().with_error_message(Some(StrBytes::default()));
+        match self.message(&request.auth_bytes, context) {
             Ok(Outcome::More(bytes)) => {
-                encoded(header, &answer.with_auth_bytes(bytes.into())).map_or_else(unanswerable, Step::Answer)
+                encoded(header, &response.with_auth_bytes(bytes.into())).map_or_else(close_unencodable, Step::Answer)
             }
             Ok(Outcome::LoggedIn(bytes, session)) => {
-                let lifetime = session.ends_ms.map_or(0, |ends| (ends - at.now_ms).max(0));
-                let answer = answer.with_auth_bytes(bytes.into());
-                let answer = match header.api_version {
-                    0 => answer,
-                    _ => answer.with_session_lifetime_ms(lifetime),
+                let lifetime = session.ends_ms.map_or(0, |ends| (ends - context.now_ms).max(0));
+                let response = response.with_auth_bytes(bytes.into());
+                let response = match header.api_version {
+                    0 => response,
+                    _ => response.with_session_lifetime_ms(lifetime),
                 };
-                encoded(header, &answer).map_or_else(unanswerable, |answer| Step::LoggedIn(answer, session))
+                encoded(header, &response).map_or_else(close_unencodable, |response| Step::LoggedIn(response, session))
             }
-            Err(refused) => {
-                let told = StrBytes::from_string(refused.told);
-                let answer = SaslAuthenticateResponse::default()
+            Err(rejection) => {
+                let client_message = StrBytes::from_string(rejection.client_message);
+                let response = SaslAuthenticateResponse::default()
                     .with_error_code(ErrorCode::SASL_AUTHENTICATION_FAILED.code())
-                    .with_error_message(Some(told));
-                Step::Refused(encoded(header, &answer), refused.logged)
+                    .with_error_message(Some(client_message));
+                Step::Refused(encoded(header, &response), rejection.log_message)
             }
         }
     }
 
-    fn bare_token(&mut self, token: &[u8], at: &LoginContext<'_>) -> Step {
-        match self.message(token, at) {
+    fn bare_token(&mut self, token: &[u8], context: &LoginContext<'_>) -> Step {
+        match self.message(token, context) {
             Ok(Outcome::More(bytes)) => Step::Answer(bytes.into()),
             Ok(Outcome::LoggedIn(bytes, session)) => Step::LoggedIn(bytes.into(), session),
-            Err(refused) => Step::Refused(None, refused.logged),
+            Err(rejection) => Step::Refused(None, rejection.log_message),
         }
     }
 
     /// Handles a message of the mechanism.
-    fn message(&mut self, message: &[u8], at: &LoginContext<'_>) -> Result<Outcome, Refused> {
-        let State::Exchange(exchange) = &mut self.state else { return Err(Refused::same("no exchange")) };
+    fn message(&mut self, message: &[u8], context: &LoginContext<'_>) -> Result<Outcome, Rejection> {
+        let State::Exchange(exchange) = &mut self.state else { return Err(Rejection::same("no exchange")) };
         let offer = &self.rules.offers[exchange.offer];
         let mechanism = offer.way.mechanism();
-        match exchange.message(&offer.way, message, at) {
+        match exchange.message(&offer.way, message, context) {
             Ok(Reply::More(bytes)) => Ok(Outcome::More(bytes)),
             Ok(Reply::Proven(bytes, proof)) => {
-                let session = self.session(mechanism, offer.max_session_ms, proof, at.now_ms)?;
+                let session = self.session(mechanism, offer.max_session_ms, proof, context.now_ms)?;
                 Ok(Outcome::LoggedIn(bytes, session))
             }
-            Err(Refusal::Told(told)) => {
-                Err(Refused { logged: self.refusal().unwrap_or_else(|| told.clone()), told })
+            Err(Refusal::Told(client_message)) => {
+                Err(Rejection { log_message: self.refusal().unwrap_or_else(|| client_message.clone()), client_message })
             }
             Err(Refusal::Hidden(reason)) => {
                 let when = if self.before.is_some() { "re-authentication" } else { "authentication" };
-                let told = format!(
+                let client_message = format!(
                     "Authentication failed during {when} due to invalid credentials with SASL mechanism {mechanism}"
                 );
-                Err(Refused { logged: format!("{told}: {reason}"), told })
+                Err(Rejection { log_message: format!("{client_message}: {reason}"), client_message })
             }
         }
     }
@@ -322,13 +322,13 @@ impl Login {
         max_session_ms: Option<i64>,
         proof: Proof,
         now_ms: i64,
-    ) -> Result<Session, Refused> {
-        let most = max_session_ms.map(|most| now_ms.saturating_add(most));
-        let ends_ms = most.into_iter().chain(proof.expires_ms).min();
+    ) -> Result<Session, Rejection> {
+        let limit = max_session_ms.map(|limit| now_ms.saturating_add(limit));
+        let ends_ms = limit.into_iter().chain(proof.expires_ms).min();
         let again_ms = self.before.as_ref().and_then(|before| before.again_ms);
         if let Some(before) = self.before.as_ref().filter(|before| before.principal.name != proof.user) {
             let (old, new) = (&before.principal, &proof.user);
-            return Err(Refused::same(format!(
+            return Err(Rejection::same(format!(
                 "Cannot change principals during re-authentication from {}.{}: User.{new}",
                 old.kind, old.name
             )));
@@ -346,49 +346,49 @@ enum Outcome {
 }
 
 /// Why a client is refused: for the client, and for the log.
-struct Refused {
-    told: String,
-    logged: String,
+struct Rejection {
+    client_message: String,
+    log_message: String,
 }
 
-impl Refused {
+impl Rejection {
     fn same(reason: impl Into<String>) -> Self {
-        let told = reason.into();
-        Self { logged: told.clone(), told }
+        let client_message = reason.into();
+        Self { log_message: client_message.clone(), client_message }
     }
 }
 
 impl Exchange {
     fn message(
         &mut self,
-        way: &ServerMechanism,
+        server_mechanism: &ServerMechanism,
         message: &[u8],
-        at: &LoginContext<'_>,
+        context: &LoginContext<'_>,
     ) -> Result<Reply, Refusal> {
-        match (way, &self.progress) {
+        match (server_mechanism, &self.progress) {
             (_, Progress::Scram(exchange)) => exchange.finish(message),
             (_, Progress::BadToken(token)) => Err(Refusal::Told(token.status.clone())),
             (ServerMechanism::Plain(users), _) => plain::check(users, message),
             (ServerMechanism::Scram(mechanism), _) => {
                 let find = |name: &str, is_token| match is_token {
-                    false => Some((at.credentials.scram(*mechanism, name)?, Proof::of(name))),
+                    false => Some((context.credentials.scram(*mechanism, name)?, Proof::of(name))),
                     true => {
-                        let (token, credential) = at.credentials.token(*mechanism, name)?;
+                        let (token, credential) = context.credentials.token(*mechanism, name)?;
                         let expires_ms = Some(token.expiration_timestamp);
                         let owner = Proof::of(Principal::parse(&token.owner)?.name);
                         Some((credential, Proof { is_token: true, expires_ms, ..owner }))
                     }
                 };
-                let (exchange, answer) = scram::ServerExchange::begin(*mechanism, message, at.nonce, find)?;
+                let (exchange, response) = scram::ServerExchange::begin(*mechanism, message, context.nonce, find)?;
                 self.progress = Progress::Scram(exchange);
-                Ok(Reply::More(answer))
+                Ok(Reply::More(response))
             }
-            (ServerMechanism::OauthBearer(rules), _) => match bearer::check(rules, message, at.now_ms)? {
+            (ServerMechanism::OauthBearer(rules), _) => match bearer::check(rules, message, context.now_ms)? {
                 Ok(reply) => Ok(reply),
                 Err(token) => {
-                    let answer = token.status.clone().into_bytes();
+                    let response = token.status.clone().into_bytes();
                     self.progress = Progress::BadToken(token);
-                    Ok(Reply::More(answer))
+                    Ok(Reply::More(response))
                 }
             },
         }
@@ -421,20 +421,20 @@ pub fn answer_out_of_place(header: &HeaderView) -> Option<Bytes> {
         return out_of_place(header);
     }
     let reason = "SaslAuthenticate request received after successful authentication";
-    let answer = SaslAuthenticateResponse::default()
+    let response = SaslAuthenticateResponse::default()
         .with_error_code(ErrorCode::ILLEGAL_SASL_STATE.code())
         .with_error_message(Some(StrBytes::from_static_str(reason)));
-    encoded(header, &answer)
+    encoded(header, &response)
 }
 
-fn encoded(header: &HeaderView, answer: &impl Encodable) -> Option<Bytes> {
+fn encoded(header: &HeaderView, response: &impl Encodable) -> Option<Bytes> {
     let mut out = BytesMut::new();
     put_response_header(header.api_key, header.api_version, header.correlation_id, &mut out);
-    answer.encode(&mut out, header.api_version).ok()?;
+    response.encode(&mut out, header.api_version).ok()?;
     Some(out.freeze())
 }
 
-fn unanswerable() -> Step {
+fn close_unencodable() -> Step {
     Step::Closed("the response cannot be encoded".to_owned())
 }
 

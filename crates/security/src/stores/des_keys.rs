@@ -35,7 +35,7 @@ pub(super) fn decrypted(key: &[u8], password: &str) -> Option<Result<Vec<u8>, St
     let [scheme, bytes] = inside(key)[..] else { return None };
     let (name, parameters) = algorithm(scheme)?;
     let password = password.as_bytes();
-    let (key, first) = match (&*name, &inside(parameters.whole)[..]) {
+    let (key, iv) = match (&*name, &inside(parameters.whole)[..]) {
         (PBES2, [derivation, cipher]) => by_pbkdf2(*derivation, *cipher, password)?,
         (MD5_DES, [salt, count]) => {
             let start = [password, salt.content].concat();
@@ -51,7 +51,7 @@ pub(super) fn decrypted(key: &[u8], password: &str) -> Option<Result<Vec<u8>, St
         }
         _ => return None,
     };
-    let key = chained(&key, &first, bytes.content).filter(|key| PrivateKey::from_der(key).is_ok());
+    let key = decrypt_cbc(&key, &iv, bytes.content).filter(|key| PrivateKey::from_der(key).is_ok());
     Some(key.ok_or(StoreError::Password))
 }
 
@@ -68,7 +68,7 @@ fn rounds(count: Element<'_>) -> Option<NonZeroU32> {
 }
 
 fn by_pbkdf2(derivation: Element<'_>, cipher: Element<'_>, password: &[u8]) -> Option<Secret> {
-    let (_, first) = algorithm(cipher).filter(|(name, _)| name == TRIPLE_DES)?;
+    let (_, iv) = algorithm(cipher).filter(|(name, _)| name == TRIPLE_DES)?;
     let (_, parameters) = algorithm(derivation).filter(|(name, _)| name == PBKDF2)?;
     let parameters = inside(parameters.whole);
     let [salt, count, rest @ ..] = &parameters[..] else { return None };
@@ -83,13 +83,13 @@ fn by_pbkdf2(derivation: Element<'_>, cipher: Element<'_>, password: &[u8]) -> O
     };
     let mut key = vec![0; 24];
     pbkdf2::derive(hash, rounds(*count)?, salt.content, password, &mut key);
-    Some((key, first.content.to_vec()))
+    Some((key, iv.content.to_vec()))
 }
 
 /// Decrypts in the mode CBC, and removes the padding.
-fn chained(key: &[u8], first: &[u8], bytes: &[u8]) -> Option<Vec<u8>> {
+fn decrypt_cbc(key: &[u8], iv: &[u8], bytes: &[u8]) -> Option<Vec<u8>> {
     let cipher = TdesEde3::new_from_slice(key).ok()?;
-    let (mut plain, mut before) = (Vec::new(), first);
+    let (mut plain, mut before) = (Vec::new(), iv);
     for encrypted in bytes.as_chunks::<8>().0 {
         let mut block = (*encrypted).into();
         cipher.decrypt_block(&mut block);

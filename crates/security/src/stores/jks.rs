@@ -45,13 +45,13 @@ pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, St
         let _created = input.array::<8>()?;
         match kind {
             1 => {
-                let hidden = long(&mut input)?;
+                let encrypted = long(&mut input)?;
                 let chain = u32::from_be_bytes(input.array()?);
                 let chain = (0..chain).map(|_| certificate(&mut input)).collect::<Result<Vec<_>, _>>()?;
                 content.certificates.extend(chain.first().cloned());
                 let password = passwords.key.or(passwords.store).ok_or(StoreError::NoPassword);
                 let key = password.and_then(|password| {
-                    des_keys::decrypted(hidden, password).unwrap_or_else(|| revealed(hidden, password))
+                    des_keys::decrypted(encrypted, password).unwrap_or_else(|| decrypt_key(encrypted, password))
                 });
                 content.keys.push(key.map(|key| KeyEntry { key: pkcs8(key), chain }));
             }
@@ -83,22 +83,22 @@ fn certificate(input: &mut Reader<'_>) -> Result<CertificateDer<'static>, StoreE
 }
 
 /// Decrypts a key: salt, hidden bytes, and a check value.
-fn revealed(info: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
-    let hidden = || {
+fn decrypt_key(info: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
+    let encrypted = || {
         let mut parts = DerReader(DerReader(info).expect(SEQUENCE)?.content);
         parts.expect(SEQUENCE)?;
-        let hidden = parts.expect(OCTET_STRING)?.content;
-        let (salt, rest) = hidden.split_first_chunk::<DIGEST_BYTES>()?;
+        let encrypted = parts.expect(OCTET_STRING)?.content;
+        let (salt, rest) = encrypted.split_first_chunk::<DIGEST_BYTES>()?;
         let (data, check) = rest.split_last_chunk::<DIGEST_BYTES>()?;
         Some((*salt, data, check))
     };
     let (mut digest, data, check) =
-        hidden().ok_or_else(|| StoreError::Malformed("a key in it cannot be read".to_owned()))?;
+        encrypted().ok_or_else(|| StoreError::Malformed("a key in it cannot be read".to_owned()))?;
     let password = utf16(password);
     let mut key = Vec::with_capacity(data.len());
     for piece in data.chunks(DIGEST_BYTES) {
         digest = sha1(&[&password, &digest]);
-        key.extend(piece.iter().zip(digest).map(|(hidden, mask)| hidden ^ mask));
+        key.extend(piece.iter().zip(digest).map(|(encrypted, mask)| encrypted ^ mask));
     }
     if sha1(&[&password, &key]) == *check { Ok(key) } else { Err(StoreError::Password) }
 }

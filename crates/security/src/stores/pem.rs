@@ -9,7 +9,7 @@ use crate::der::DerReader;
 
 pub(super) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, StoreError> {
     // Java takes OpenSSL's other names too, and ignores what follows the certificate in such a section.
-    let text = in_lines(bytes)?.replace(" TRUSTED CERTIFICATE-", " CERTIFICATE-");
+    let text = normalize(bytes)?.replace(" TRUSTED CERTIFICATE-", " CERTIFICATE-");
     let text = text.replace(" X509 CERTIFICATE-", " CERTIFICATE-");
     let first =
         |section: CertificateDer<'_>| DerReader(&section).next().map_or(&*section, |one| one.whole).to_vec();
@@ -27,7 +27,7 @@ pub(super) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>,
 
 /// The first private key of a text. Only the form PKCS#8 has encrypted keys.
 pub(crate) fn key(text: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'static>, StoreError> {
-    let text = in_lines(text)?;
+    let text = normalize(text)?;
     if let Some(encrypted) = encrypted_key(&text)? {
         return pkcs12::decrypted_key(&encrypted, password.ok_or(StoreError::NoPassword)?).map(pkcs8);
     }
@@ -41,7 +41,7 @@ pub(crate) fn key(text: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'
 
 /// Gives each marker a line of its own, as the library for PEM texts wants it. Kafka takes any white space, and a value that
 /// is continued with backslashes in a properties file is one line. A variable may have `\n` for each line end.
-fn in_lines(bytes: &[u8]) -> Result<String, StoreError> {
+fn normalize(bytes: &[u8]) -> Result<String, StoreError> {
     const DASHES: &str = "-----";
     let text = match kind_of(bytes) {
         Kind::Jks | Kind::Pkcs12 => return Err(StoreError::IsNotPem),

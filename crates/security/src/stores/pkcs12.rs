@@ -56,7 +56,7 @@ pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, St
     let mut bags = Bags::default();
     match open(store, passwords.store.unwrap_or_default()) {
         Ok(archive) => bags.add(archive),
-        Err(_) => bags = in_pieces(store, passwords)?,
+        Err(_) => bags = read_in_pieces(store, passwords)?,
     }
     let chains: Vec<_> = bags.keys.iter().map(|key| chain(&bags, key)).collect();
     // The issuers of a key are in the store to be shown to others. That does not make them trusted.
@@ -69,10 +69,10 @@ pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, St
 }
 
 fn open(store: &[u8], password: &str) -> Result<Pkcs12Archive, StoreError> {
-    Pkcs12Archive::from_pkcs12(store, password).map_err(refusal)
+    Pkcs12Archive::from_pkcs12(store, password).map_err(store_error)
 }
 
-fn refusal(error: Error) -> StoreError {
+fn store_error(error: Error) -> StoreError {
     match error {
         Error::MacError(_) | Error::UnpadError | Error::Pkcs5Error(_) | Error::InvalidPrivateKey => {
             StoreError::Password
@@ -87,7 +87,7 @@ fn damaged() -> StoreError {
 }
 
 /// As in Java, a store without a password is not checked, and gives the certificates that are not encrypted.
-fn in_pieces(store: &[u8], passwords: Passwords<'_>) -> Result<Bags, StoreError> {
+fn read_in_pieces(store: &[u8], passwords: Passwords<'_>) -> Result<Bags, StoreError> {
     let store = from_ber(store).ok_or_else(damaged)?;
     let parts = inside(&store);
     let safes = parts.get(1).and_then(|safes| octets(safes.whole)).ok_or_else(damaged)?;
@@ -120,7 +120,7 @@ fn verify(safes: &[u8], check: &[u8], password: &str) -> Result<(), StoreError> 
     let store = put(SEQUENCE, &[VERSION_3, &content_of(SIGNED_DATA, safes), check].concat());
     match Pkcs12Archive::from_pkcs12(&store, password) {
         Err(Error::UnsupportedContentType) => Ok(()),
-        other => other.map(drop).map_err(refusal),
+        other => other.map(drop).map_err(store_error),
     }
 }
 

@@ -189,7 +189,7 @@ impl SignedTokens {
             expected => expected.iter().any(|expected| audience.contains(&expected.as_str())),
         };
         if !is_for_us {
-            let (found, expected) = (shown(&claims["aud"]), &self.audience);
+            let (found, expected) = (for_log(&claims["aud"]), &self.audience);
             return Err(format!(
                 "its audience is {found}, but sasl.oauthbearer.expected.audience is {expected:?}"
             ));
@@ -197,7 +197,7 @@ impl SignedTokens {
         match self.issuer.as_deref().filter(|issuer| claims["iss"] != *issuer) {
             Some(expected) => Err(format!(
                 "its issuer is {}, but sasl.oauthbearer.expected.issuer is {expected:?}",
-                shown(&claims["iss"])
+                for_log(&claims["iss"])
             )),
             None => Ok(()),
         }
@@ -213,7 +213,7 @@ impl SignedTokens {
             self.keys.lacks(id.unwrap_or_default());
             return Err(format!(
                 "its key {} is not among the {} keys of the issuer",
-                shown(&header["kid"]),
+                for_log(&header["kid"]),
                 keys.len()
             ));
         }
@@ -224,13 +224,13 @@ impl SignedTokens {
         };
         match is_signed() {
             Some(true) => Ok(()),
-            _ => Err(format!("its signature with the algorithm {} is not valid", shown(&header["alg"]))),
+            _ => Err(format!("its signature with the algorithm {} is not valid", for_log(&header["alg"]))),
         }
     }
 }
 
 /// A value for the log. A stranger may have chosen it, so it is cut short.
-fn shown(value: &Value) -> String {
+fn for_log(value: &Value) -> String {
     if value.is_null() { "(none)".to_owned() } else { format!("{:.100}", value.to_string()) }
 }
 
